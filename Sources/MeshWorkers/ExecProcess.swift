@@ -12,6 +12,7 @@ struct ExecProcess: ActorHandler, Sendable {
     /// Where the program's state is among the actor's values.
     private static let stateKey = "state"
     private static let atomicBytesMax = 4096
+    private static let endOfOutput = "it ended, or closed its standard output"
 
     private let execution: Running
     private let timeout: Duration
@@ -40,8 +41,13 @@ struct ExecProcess: ActorHandler, Sendable {
             return answer.turn
         } catch {
             // Only one that says no can be trusted with the next message.
-            if case .refused = error {} else { self.kill() }
-            throw error
+            if case .refused = error { throw error }
+            defer { self.kill() }
+            // Asked before it is killed here, which would be all that its status tells.
+            guard error == .crashed(Self.endOfOutput),
+                let status = await ExitStatus.awaited(of: self.execution.processIdentifier.value)
+            else { throw error }
+            throw .crashed(status.description)
         }
     }
 
@@ -61,7 +67,7 @@ struct ExecProcess: ActorHandler, Sendable {
                     }
                 }
             }
-            self.answers.end(because: "it ended, or closed its standard output")
+            self.answers.end(because: Self.endOfOutput)
         } catch {
             self.answers.end(because: "its standard output cannot be read: \(error)")
         }

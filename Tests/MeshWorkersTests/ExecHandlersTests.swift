@@ -114,10 +114,15 @@ struct ExecHandlersTests {
         }
     }
 
-    @Test("a program that dies in its turn is a crash that says so")
-    func dies() async throws {
-        let results = try await self.converse(self.python("sys.stdin.readline(); sys.exit(3)"), ["1"])
-        #expect(self.reason(results).contains("it ended"))
+    @Test(
+        "a program that dies in its turn is a crash that says how",
+        arguments: [
+            ("os._exit(3)", "exit status 3"), ("os.kill(os.getpid(), 9)", "signal 9 (SIGKILL"),
+            ("os.close(1); time.sleep(600)", "closed its standard output"),
+        ])
+    func dies(act: String, expected: String) async throws {
+        let results = try await self.converse(self.python("sys.stdin.readline(); " + act), ["1"])
+        #expect(self.reason(results).contains(expected))
     }
 
     @Test("garbage, another id, a line too long and a line too many are crashes with a reason")
