@@ -2,7 +2,6 @@
 import http.client
 import json
 import random
-import re
 import threading
 import time
 
@@ -13,9 +12,6 @@ CHAINS, CHAIN_LENGTH, TIMERS = 3, 4, 3
 LONGEST_WAIT_SECONDS = 10
 # The clock that timers are set by and the one that they are judged by may part so far meanwhile.
 EARLY_SECONDS = 0.02
-# What a message is told that was accepted and expired where it waited. If another leader may have tried it before, that is what a
-# repeat is told, too. A repeat that was not accepted hears the same text of itself alone: that says nothing of the first.
-NEVER_RUN = re.compile("passed before its turn.*; accepted: yes$")
 # What comes out of these was processed.
 ENDS = [
     f"/meshnode/queue/{kind}-{key}"
@@ -221,23 +217,16 @@ class Reader(Client):
                 pass
 
     def pop(self, path):
-        """False if nothing was there. A pop whose outcome stays unknown would lose a message, so it is never given up: nor when it expired,
-        for an earlier try may still be on its way, and takes effect if its key is free again. But a key whose message may have been
-        tried stays taken, and is told to have expired for ever."""
+        """False if nothing was there. A pop whose outcome stays unknown would lose a message, so it is repeated under its key until
+        it is answered: also after it expired, for an earlier try may still be on its way."""
         headers = {"Idempotency-Key": "key-" + self.unique(), "Meshnode-Deadline-Ms": str(CALL_SECONDS * 1000)}
-        deadline, tries, expired_since = time.monotonic() + self.chaos.patience, [], None
+        deadline, tries = time.monotonic() + self.chaos.patience, []
         while time.monotonic() < deadline:
             outcome, answer = self.attempt("/v1/call" + path, {"pop": True}, headers, tries)
             if outcome == "ok":
                 if (message := answer["value"]) is not None:
                     self.note(path, message, tries)
                 return message is not None
-            if not NEVER_RUN.search(tries[-1][-1]):
-                expired_since = None
-            elif expired_since is None:
-                expired_since = time.monotonic()
-            elif time.monotonic() > expired_since + 2 * CALL_SECONDS:
-                headers["Idempotency-Key"], expired_since = "key-" + self.unique(), None
             time.sleep(0.2)
         raise self.chaos.failure(f"{path} did not answer a pop for {self.chaos.patience} s: {tries[-3:]}")
 

@@ -32,17 +32,6 @@ final class Arrival: Sendable {
     }
 }
 
-/// A message that is not taken, unless its idempotency key stands for one that was.
-struct RefusedRequest: Sendable {
-    static let countMax = 1_024
-
-    var id: MessageID
-    var path: ActorPath
-    var key: Fingerprint
-    var body: Fingerprint
-    var error: MeshError
-}
-
 /// The life of an actor on one host, from its first turn to its last.
 struct Activation: Sendable {
     /// What stands behind its turns.

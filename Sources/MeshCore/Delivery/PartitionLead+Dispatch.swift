@@ -116,46 +116,6 @@ extension PartitionLead {
         self.rest(path, at: now, into: &effects)
     }
 
-    /// What is past its deadline is not run. Returns the message that is next then.
-    private mutating func dropExpired(
-        at path: ActorPath, _ slot: LeadSlot, _ record: ActorRecord?, in context: LeadContext,
-        into effects: inout Effects
-    ) -> MailboxOffset? {
-        while let arrival = slot.ephemerals.first, arrival.letter.envelope.message.isExpired(at: context.wall) {
-            _ = slot.ephemerals.popFirst()
-            self.ephemeralBytes -= arrival.byteCount
-            self.reject(arrival.id, self.expired(path, accepted: .no), into: &effects)
-        }
-        while let arrival = slot.arrivals.first, arrival.letter.envelope.message.isExpired(at: context.wall) {
-            slot.takeArrival()
-            self.arrivalBytes -= arrival.byteCount
-            self.settle(arrival)
-            self.reject(arrival.id, self.expired(path, accepted: .no), into: &effects)
-        }
-        while let next = slot.tail.next(in: record) {
-            guard let message = slot.tail.body(of: next), message.envelope.message.isExpired(at: context.wall) else {
-                return next
-            }
-            let wasTried = record?.trial(of: next) != nil || self.mayHaveRun(message, slot)
-            self.giveUp(message, of: path, self.expired(path, accepted: .yes), .expired(wasTried: wasTried))
-        }
-        return nil
-    }
-
-    /// What inline turns do is in the log or was not done.
-    private func mayHaveRun(_ message: MailboxTail.Waiting, _ slot: LeadSlot) -> Bool {
-        guard !message.isFresh, !slot.kind.isInline else { return false }
-        return self.recovering?.isInherited == true || slot.begun.contains(message.offset)
-            || slot.inherited.contains { $0.contains(message.offset) }
-    }
-
-    func expired(_ path: ActorPath, accepted: MeshError.Accepted) -> MeshError {
-        let obstacle = self.slots[path]?.obstacle.map { "; it cannot run: \($0)" } ?? ""
-        return MeshError(
-            .deadlineExceeded, "the deadline of the message to \(path) passed before its turn\(obstacle)",
-            accepted: accepted)
-    }
-
     // MARK: Turns
 
     private mutating func runNext(

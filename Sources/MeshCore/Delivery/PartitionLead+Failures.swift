@@ -111,7 +111,12 @@ extension PartitionLead {
         switch outcome {
         case .deadLetter, .expired:
             self.slots[path]?.tailGivesUp(message.offset)
-            self.finish(message.envelope.message.id, .failed(failure.error), into: &effects)
+            let id = message.envelope.message.id
+            if case .expired(wasTried: false) = failure.disposition, let key = message.envelope.message.idempotency {
+                self.freed(key, of: id, by: failure, into: &effects)
+            } else {
+                self.finish(id, .failed(failure.error), into: &effects)
+            }
         case .notQueued: self.slots[path]?.tailGivesUp(message.offset)
         case .retrying, .staleToken, .tooManyRetries: self.giveBack(message, at: path)
         }

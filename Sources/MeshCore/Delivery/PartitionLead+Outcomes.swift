@@ -254,17 +254,14 @@ extension PartitionLead {
         case .enqueue(let arrival, let failure):
             if failure != nil { self.slots[arrival.letter.path]?.failing -= 1 }
             self.slots[arrival.letter.path]?.enqueuing -= arrival.messageCount
-            self.settle(arrival)
-            self.reject(arrival.id, error, into: &effects)
+            self.refuse(arrival, error, into: &effects)
             // Others may have waited for it.
             self.ring.add(arrival.letter.path, class: 1)
         case .turn(let turn):
             if self.activation(of: turn) != nil { self.end(turn.turn.path, into: &effects) }
             switch turn.source {
             case .waiting(let message): self.giveBack(message, at: turn.turn.path)
-            case .arrival(let arrival):
-                self.settle(arrival)
-                self.reject(arrival.id, error, into: &effects)
+            case .arrival(let arrival): self.refuse(arrival, error, into: &effects)
             case .ephemeral(let arrival): self.rejectEphemeral(arrival, at: turn.turn.path, into: &effects)
             }
         case .grant(let path, _): self.end(path, into: &effects)

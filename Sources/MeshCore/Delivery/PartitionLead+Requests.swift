@@ -23,11 +23,7 @@ extension PartitionLead {
             if state.actor(request.letter.path)?.isBusy != true { self.disposeIfIdle(request.letter.path) }
             return self.refuse(request, error, at: context.now, into: &effects)
         }
-        self.add(
-            Waiters.Waiter(
-                requester: request.requester, wantsOutcome: request.letter.envelope.kind == .ask,
-                until: context.now + min(request.patience, self.limits.patience)),
-            for: id, at: request.letter.path)
+        self.addWaiter(of: request, accepted: .no, at: context.now)
         self.take(request, slot)
         if self.limits.flaw == .acknowledgedBeforeCommit { self.accepted(id, into: &effects) }
         if case .ephemeral = request.delivery, request.letter.envelope.kind != .ask {
@@ -37,66 +33,11 @@ extension PartitionLead {
         self.ring.add(request.letter.path, class: Int(request.letter.envelope.priority.rawValue))
     }
 
-    /// Under an idempotency key it may be what was accepted before, and then it is answered as that. Only the table of keys knows.
-    private mutating func refuse(
-        _ request: MessageRequest, _ error: MeshError, at now: Instant, into effects: inout Effects
-    ) {
-        var error = error
-        let message = request.letter.envelope.message
-        if let key = message.idempotency, request.delivery == .durable, error.accepted == .no {
-            if self.refused.count < RefusedRequest.countMax, self.waiters.accepted(message.id) == nil {
-                let waiter = Waiters.Waiter(
-                    requester: request.requester, wantsOutcome: request.letter.envelope.kind == .ask,
-                    until: now + min(request.patience, self.limits.patience))
-                self.waiters.add(waiter, for: message.id, at: request.letter.path, accepted: .unknown)
-                self.refused.append(
-                    RefusedRequest(
-                        id: message.id, path: request.letter.path, key: key, body: Fingerprint(of: message.body),
-                        error: error))
-                return self.lookUpRefused(into: &effects)
-            }
-            error.accepted = .unknown
-        }
-        effects.put(.answer(request.requester, .outcome(message.id, .failed(error))))
-    }
-
-    /// One read at a time, for all that were refused meanwhile: who is refused must not keep the disk from those who are not.
-    private mutating func lookUpRefused(into effects: inout Effects) {
-        guard !self.isLookingUp, !self.refused.isEmpty else { return }
-        self.isLookingUp = true
-        for place in self.refused.indices where self.keysUnderWay[self.refused[place].key] != nil {
-            self.refused[place].error.accepted = .unknown
-        }
-        let number = self.number()
-        self.readings[number] = .keys(self.refused)
-        effects.read(number, self.refused.map { .key(PartitionKeys.idempotencyKey($0.key)) })
-        self.refused = []
-    }
-
-    mutating func lookedUp(
-        _ refused: [RefusedRequest], _ answers: [[StorageEntry]], over state: PartitionState,
-        into effects: inout Effects
-    ) {
-        self.isLookingUp = false
-        for (request, entries) in zip(refused, answers) {
-            if let record = entries.first.flatMap({ try? IdempotencyRecord(decoding: $0.value) }) {
-                // It may have ended since.
-                let outcome = record.outcome ?? state.outcome(of: record.id)
-                let known = EnqueueOutcome.duplicate(of: record.id, outcome.map { .finished($0) } ?? .waiting)
-                self.answer(
-                    request.id, at: request.path, record.body == request.body ? known : .conflict(with: record.id),
-                    over: state, into: &effects)
-            } else {
-                var error = request.error
-                if self.keysUnderWay[request.key] != nil { error.accepted = .unknown }
-                self.reject(request.id, error, into: &effects)
-            }
-        }
-        self.lookUpRefused(into: &effects)
-    }
-
-    private mutating func add(_ waiter: Waiters.Waiter, for id: MessageID, at path: ActorPath) {
-        self.waiters.add(waiter, for: id, at: path, accepted: .no)
+    mutating func addWaiter(of request: MessageRequest, accepted: MeshError.Accepted, at now: Instant) {
+        let waiter = Waiters.Waiter(
+            requester: request.requester, wantsOutcome: request.letter.envelope.kind == .ask,
+            until: now + min(request.patience, self.limits.patience))
+        self.waiters.add(waiter, for: request.letter.envelope.message.id, at: request.letter.path, accepted: accepted)
     }
 
     /// The same message is under way: one of them is enough, and both requesters hear of it.
@@ -113,11 +54,7 @@ extension PartitionLead {
                 .overloaded, "\(self.limits.waitersPerMessageMax) requests wait for this message already",
                 accepted: accepted, retryAfter: self.limits.overloadPause)
         }
-        self.waiters.add(
-            Waiters.Waiter(
-                requester: request.requester, wantsOutcome: wantsOutcome,
-                until: now + min(request.patience, self.limits.patience)),
-            for: id, at: request.letter.path, accepted: accepted)
+        self.addWaiter(of: request, accepted: accepted, at: now)
         return true
     }
 

@@ -26,8 +26,12 @@ extension PartitionLead {
         guard var cursor = self.recovering else { return }
         for path in cursor.paths.prefix(self.limits.actorsPerStep) {
             self.ring.add(path, class: Int(Envelope.Priority.normal.rawValue))
-            // Without a definition nobody runs it, and the slot comes later.
-            guard cursor.isInherited, let slot = try? self.slot(of: path), !slot.kind.isInline else { continue }
+            guard self.inheritedOrphans.remove(path) != nil || cursor.isInherited else { continue }
+            guard let slot = try? self.slot(of: path) else {
+                self.inheritedOrphans.insert(path)
+                continue
+            }
+            guard !slot.kind.isInline else { continue }
             slot.inherited = (state.actor(path)?.lanes ?? []).map { lane in
                 let end = min(lane.next, lane.head + UInt64(self.limits.turnsAheadMax))
                 return MailboxOffset(lane.priority, lane.head)..<MailboxOffset(lane.priority, end)

@@ -7,8 +7,8 @@ internal import DequeModule
 /// (an acceptance, a reply, a message to another actor) leaves only after the entry that it rests on was applied, and
 /// what is run before that is a guess which the state checks (`Turn.fence`, `Turn.basis`).
 ///
-/// The files beside this one hold one topic each, in the order of a message's life: requests, dispatch, activations,
-/// turns, failures, the log, the outbox, timers, and the term of a leader.
+/// The files beside this one hold one topic each, in the order of a message's life: requests, refusals, dispatch,
+/// deadlines, activations, turns, failures, the log, the outbox, timers, and the term of a leader.
 public struct PartitionLead: GroupLead {
     public typealias State = PartitionState
     public typealias Request = PartitionRequest
@@ -52,6 +52,8 @@ public struct PartitionLead: GroupLead {
     var ring = ReadyRing(weights: [16, 4, 1])
     /// Actors with messages that the state knows of from before this leader's term, not looked at yet.
     var recovering: RecoveryCursor?
+    /// Those of them that had no definition then: they are looked at again when definitions change.
+    var inheritedOrphans: Set<ActorPath> = []
     var activations: [ActivationID: ActorPath] = [:]
     var placements: [ActivationID: ActorPath] = [:]
     var readings: [UInt64: ReadPurpose] = [:]

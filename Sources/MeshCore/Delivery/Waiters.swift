@@ -16,6 +16,8 @@ struct Waiters {
         var requester: Requester
         var wantsOutcome: Bool
         var until: Instant
+        /// He brought another message under the same idempotency key.
+        var isRepetition = false
     }
 
     /// An object, so that it changes where it is: two or three times for each message.
@@ -112,7 +114,17 @@ struct Waiters {
     /// The message is a repetition of another: its requesters wait for that one.
     mutating func redirect(_ id: MessageID, to original: MessageID, at path: ActorPath) {
         guard id != original else { return }
-        for waiter in self.finish(id) { self.add(waiter, for: original, at: path, accepted: .yes) }
+        for var waiter in self.finish(id) {
+            waiter.isRepetition = true
+            self.add(waiter, for: original, at: path, accepted: .yes)
+        }
+    }
+
+    /// Those who were redirected to the message wait for it no longer.
+    mutating func takeRepetitions(of id: MessageID) -> [Waiter] {
+        guard let entry = self.entries[id] else { return [] }
+        defer { self.keep(id, entry) { !$0.isRepetition } }
+        return entry.all.filter(\.isRepetition)
     }
 
     /// Requesters whose patience has ended, with the message they asked about.

@@ -34,4 +34,6 @@ public enum PartitionFlaw: String, Sendable, CaseIterable {
     case failureOvertaken
     /// Whatever a destination answers, it has what was delivered.
     case deliveredUnheard
+    /// Who repeats a call under its key is told that time is up when that of the first try is.
+    case repetitionExpiresWithFirst
 }

@@ -141,6 +141,11 @@ extension PartitionRouter {
     private mutating func accepted(
         _ pending: Pending, _ id: MessageID, at moment: Moment, into effects: inout [Effect]
     ) {
+        // It waits for the first under its key, which may yet expire and leave nothing of either.
+        if pending.wantsOutcome, id != pending.id {
+            pending.isUnknown = true
+            return
+        }
         self.settle(pending, used: true, at: moment, into: &effects)
         if !pending.isAccepted { effects.append(.accepted(pending.number, id)) }
         pending.isAccepted = true
@@ -154,7 +159,7 @@ extension PartitionRouter {
         switch error.accepted {
         case .yes:
             self.settle(pending, used: true, at: moment, into: &effects)
-            pending.isAccepted = true
+            if id == pending.id { pending.isAccepted = true }
             // What came of it is asked for like what became of a try that was lost.
             pending.isUnknown = true
         case .unknown: pending.isUnknown = true

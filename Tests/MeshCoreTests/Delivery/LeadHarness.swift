@@ -30,6 +30,7 @@ final class KindChanges: Sendable {
     private let state = Mutex<(deleted: Set<String>, revision: UInt64)>(([], 0))
 
     func delete(_ name: String) { self.state.withLock { _ = $0.deleted.insert(name) } }
+    func restore(_ name: String) { self.state.withLock { _ = $0.deleted.remove(name) } }
     func isDeleted(_ name: String) -> Bool { self.state.withLock { $0.deleted.contains(name) } }
     func revise() { self.state.withLock { $0.revision += 1 } }
     var revision: UInt64 { self.state.withLock { $0.revision } }

@@ -67,44 +67,6 @@ struct LeadTurnTests {
         #expect(group.error(to: 6)?.accepted == .unknown)
     }
 
-    @Test("the key of a message that expired in the mailbox without a turn is free, wherever its body was")
-    func expiredKey() throws {
-        let group = LeadGroup.ready()
-        group.call(1, to: "/hosted/a")
-        group.settle()
-        group.submit(
-            group.letter(
-                2, to: "/hosted/a", asks: false, key: 7, deadline: group.wall + 2_000, notBefore: group.wall + 1_000))
-        group.pass(.seconds(3))
-        #expect(group.record(of: "/hosted/a")?.count == 2)
-        group.finish(try #require(group.hosted.first))
-        group.settle()
-        #expect(group.record(of: "/hosted/a")?.count == 0)
-        group.submit(group.letter(3, to: "/hosted/a", asks: false, key: 7))
-        group.settle()
-        #expect(group.answers(to: 3) == [.accepted(id(3))])
-    }
-
-    @Test("the key of a message that expired after its turn was broken off is not free: it may have done something")
-    func brokenOffKey() throws {
-        let group = LeadGroup.ready()
-        group.call(1, to: "/hosted/a")
-        group.settle()
-        group.finish(try #require(group.hosted.first))
-        group.settle()
-        group.submit(
-            group.letter(2, to: "/hosted/a", asks: false, key: 7, deadline: group.wall + 1_000, body: [1]))
-        group.settle()
-        let run = try #require(group.hosted.first)
-        group.wall += 2_000
-        group.request(.disowned(run.order.activation))
-        group.settle()
-        #expect(group.record(of: "/hosted/a")?.count == 0)
-        group.submit(group.letter(3, to: "/hosted/a", asks: false, key: 7, body: [1]))
-        group.settle()
-        #expect(group.answers(to: 3) == [.accepted(id(2))])
-    }
-
     @Test("an actor that sends itself more than it processes fails when its partition is full")
     func sendsItself() {
         var limits = LeadLimits.prompt

@@ -62,6 +62,20 @@ import Testing
         #expect(bench.outcome(1) == .reply([7]))
     }
 
+    @Test("brings a repetition again whose first try expired, and no longer calls it accepted") func sentBack() throws {
+        var bench = RouterBench()
+        bench.request(2, kind: .ask, key: Fingerprint(high: 1, low: 1))
+        let first = try bench.lastAsk()
+        bench.step(.answer(first.number, .accepted(RouterBench.id(1)), from: first.to))
+        let back = MeshError(.unavailable, "the first expired", retryAfter: .milliseconds(50))
+        bench.step(.answer(first.number, .outcome(RouterBench.id(1), .failed(back)), from: first.to))
+        bench.pass(.milliseconds(50))
+        let second = try bench.lastAsk()
+        let full = MeshError(.overloaded, "full", retryAfter: .seconds(1))
+        bench.step(.answer(second.number, .outcome(RouterBench.id(2), .failed(full)), from: second.to))
+        #expect(bench.error(2)?.accepted == .unknown)
+    }
+
     @Test("goes where it is told that the leader is") func elsewhere() throws {
         var bench = RouterBench()
         bench.request(1)

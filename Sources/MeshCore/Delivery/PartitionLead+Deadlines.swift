@@ -1,0 +1,82 @@
+internal import DequeModule
+
+// Messages whose deadline passes before their turn, and what becomes of their idempotency keys (docs/decisions/0042).
+extension PartitionLead {
+    /// What is past its deadline is not run. Returns the message that is next then.
+    mutating func dropExpired(
+        at path: ActorPath, _ slot: LeadSlot, _ record: ActorRecord?, in context: LeadContext,
+        into effects: inout Effects
+    ) -> MailboxOffset? {
+        while let arrival = slot.ephemerals.first, arrival.letter.envelope.message.isExpired(at: context.wall) {
+            _ = slot.ephemerals.popFirst()
+            self.ephemeralBytes -= arrival.byteCount
+            self.reject(arrival.id, self.expired(path, accepted: .no), into: &effects)
+        }
+        while let arrival = slot.arrivals.first, arrival.letter.envelope.message.isExpired(at: context.wall) {
+            slot.takeArrival()
+            self.arrivalBytes -= arrival.byteCount
+            self.refuse(arrival, self.expired(path, accepted: .no), into: &effects)
+        }
+        while let next = slot.tail.next(in: record) {
+            guard let message = slot.tail.body(of: next), message.envelope.message.isExpired(at: context.wall) else {
+                return next
+            }
+            let wasTried = self.mayHaveActed(message, at: path, slot, record)
+            let keepsKey = wasTried && message.envelope.message.idempotency != nil
+            let error = keepsKey ? self.expiredForGood(path) : self.expired(path, accepted: .yes)
+            self.giveUp(message, of: path, error, .expired(wasTried: wasTried))
+        }
+        return nil
+    }
+
+    /// Outside of the mesh. What inline turns do is in the log or was not done.
+    private func mayHaveActed(
+        _ message: MailboxTail.Waiting, at path: ActorPath, _ slot: LeadSlot, _ record: ActorRecord?
+    ) -> Bool {
+        guard !slot.kind.isInline else { return false }
+        if record?.trial(of: message.offset) != nil { return true }
+        guard !message.isFresh else { return false }
+        return self.recovering?.isInherited == true || self.inheritedOrphans.contains(path)
+            || slot.begun.contains(message.offset)
+            || slot.inherited.contains { $0.contains(message.offset) }
+    }
+
+    /// A message has expired untried, and the next one under its key is the first.
+    mutating func freed(_ key: Fingerprint, of id: MessageID, by failure: PendingFailure, into effects: inout Effects) {
+        self.sendBackRepetitions(of: id, at: failure.path, into: &effects)
+        // That may be a copy of the same, which its router has brought to this leader meanwhile: it will run, and be answered.
+        let isBroughtAgain = self.keysUnderWay[key] != nil && self.waiters.accepted(id) != .yes
+        if !isBroughtAgain { self.finish(id, .failed(failure.error), into: &effects) }
+    }
+
+    /// Whoever repeated a call has a deadline of his own: his router brings his message again.
+    private mutating func sendBackRepetitions(of id: MessageID, at path: ActorPath, into effects: inout Effects) {
+        guard self.limits.flaw != .repetitionExpiresWithFirst else { return }
+        for waiter in self.waiters.takeRepetitions(of: id) {
+            let error = MeshError(
+                .unavailable, "the first message to \(path) under this idempotency key expired before its turn",
+                hint: "send it again under the same key", retryAfter: self.limits.leaderPause)
+            effects.put(.answer(waiter.requester, .outcome(id, .failed(error))))
+        }
+    }
+
+    private func expired(_ path: ActorPath, accepted: MeshError.Accepted) -> MeshError {
+        MeshError(
+            .deadlineExceeded,
+            "the deadline of the message to \(path) passed before its turn\(self.obstacle(of: path))",
+            accepted: accepted)
+    }
+
+    /// What its key is answered from now on. Not as a deadline, after which a client would try again, and in vain.
+    private func expiredForGood(_ path: ActorPath) -> MeshError {
+        MeshError(
+            .conflict,
+            "the message to \(path) may have been tried, and no try succeeded before its deadline\(self.obstacle(of: path))",
+            hint: "it has not changed the actor's state and never will; to run it again, take a new idempotency key",
+            accepted: .yes)
+    }
+
+    private func obstacle(of path: ActorPath) -> String {
+        self.slots[path]?.obstacle.map { "; it cannot run: \($0)" } ?? ""
+    }
+}
