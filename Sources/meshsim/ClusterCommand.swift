@@ -37,7 +37,7 @@ struct ClusterCommand: AsyncParsableCommand {
     @Option(help: "Virtual minutes, fractions allowed. The last 16 seconds are without faults.")
     var minutes = Minutes(1)
 
-    @Option(help: "Client operations per virtual second and group.")
+    @Option(help: "Operations per virtual second and group that clients want; fewer are done while they wait.")
     var operations = 20
 
     @Option(help: "Clients for each group, with one operation at a time; most of them wait while there are faults.")
@@ -92,7 +92,7 @@ struct ClusterCommand: AsyncParsableCommand {
 
     func run() async throws {
         var broken: [UInt64] = []
-        var (writes, reads, elections, moved) = (0, 0, 0, 0)
+        var (writes, reads, elections, moved, undecided) = (0, 0, 0, 0, 0)
         let before = (cpu: Console.processorTime, wall: ContinuousClock.now)
         // What is narrated is said while it happens, so nothing may happen beside it.
         let series = SeedSeries(first: self.seed, count: self.seeds, jobs: self.narrate ? 1 : self.jobs)
@@ -104,6 +104,7 @@ struct ClusterCommand: AsyncParsableCommand {
             reads += report.counters.reads
             elections += report.counters.elections
             moved += report.counters.removed
+            undecided += report.counters.undecided
             guard report.violation != nil else { return }
             broken.append(report.scenario.seed)
             // Whoever looks at one run has it as small as he wants it.
@@ -114,6 +115,9 @@ struct ClusterCommand: AsyncParsableCommand {
             var parts = ["\(self.seeds) runs", "\(broken.count) broken", "elections \(elections)", "writes \(writes)"]
             parts += ["reads \(reads)", "moved \(moved)", "wall \((ContinuousClock.now - before.wall).inSeconds)"]
             parts += ["cpu \(cpu.inSeconds)", "x\(Int(self.minutes.duration * self.seeds / cpu))"]
+            let seconds = self.minutes.duration * self.seeds / .seconds(1)
+            parts.append("answered \(Int((Double(writes + reads) / seconds).rounded()))/s")
+            if undecided > 0 { parts.append("undecided \(undecided)") }
             if !broken.isEmpty {
                 parts.append("broken seeds " + broken.prefix(20).map(String.init).joined(separator: ","))
             }

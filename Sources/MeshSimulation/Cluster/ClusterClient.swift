@@ -13,6 +13,10 @@ struct ClusterClient: Sendable {
         case session
         /// The production router of the node that it asks, which tries again as long as it may.
         case routed
+        /// An idempotency key, and the router of another node for each try: as programs ask over HTTP, until they have a reply.
+        case stubborn
+
+        var isRouted: Bool { self == .routed || self == .stubborn }
     }
 
     struct Session: Sendable {
@@ -77,6 +81,8 @@ struct ClusterOperation: Sendable {
     /// Which try is under way.
     var attempt: UInt64 = 0
     var tries = 0
+    /// Before this no clock, however it drifts, has reached the deadline of the try.
+    var hasTimeUntil = VirtualTime.zero
     /// An earlier try may have had its effect, or have it yet.
     var isUncertain = false
     /// Who is asked next, if somebody was named.

@@ -41,7 +41,7 @@ extension ClusterSimulation {
         var message = Message(id: MessageID(using: &self.random), body: ClusterOperation.body(of: wish))
         switch self.clients[client].manner {
         case .plain, .routed: break
-        case .keyed: message.idempotency = Fingerprint(ofKey: "\(message.id)", path: path)
+        case .keyed, .stubborn: message.idempotency = Fingerprint(ofKey: "\(message.id)", path: path)
         case .session:
             operation.request = self.clients[client].sessions[group].map {
                 Enqueue.Request(session: $0.id, number: $0.next)
@@ -110,7 +110,7 @@ extension ClusterSimulation {
         operation.attempt = self.lastAttempt
         operation.tries += 1
         let partition = Partition(index: UInt16(operation.group))
-        if self.clients[client].manner == .routed {
+        if self.clients[client].manner.isRouted {
             return self.route(client, operation, partition, through: process, on: host)
         }
         let target = operation.target ?? self.guess(GroupID(UInt32(operation.group)), process)
@@ -138,13 +138,22 @@ extension ClusterSimulation {
         _ client: Int, _ operation: ClusterOperation, _ partition: Partition, through process: ClusterProcess,
         on host: Int
     ) {
-        guard let letter = operation.letter else { return }
+        guard var letter = operation.letter else { return }
+        // One call in four has between a millisecond and a second, and so may expire wherever it waits.
+        let isHasty = operation.isAsk && self.random.below(4) == 0
+        let limit = isHasty ? .milliseconds(1 << self.random.below(11)) : Self.attemptTimeout
+        let moment = self.moment(on: host)
+        letter.envelope.message.id = MessageID(using: &self.random)
+        if operation.isAsk { letter.envelope.message.deadline = moment.wall + UInt64(limit / .milliseconds(1)) }
+        var operation = operation
+        operation.letter = letter
+        operation.hasTimeUntil = self.now + limit / 2
         self.clients[client].operation = operation
         self.attempts[operation.attempt] = Attempt(client: client, host: host, life: process.life)
         let isRead = if case .register(_, .read) = operation.wish { true } else { false }
         let request = PartitionRouter.Request(
             number: operation.attempt, partition: partition, letter: letter, delivery: .durable,
-            deadline: self.moment(on: host).now + Self.attemptTimeout, isRead: isRead)
+            deadline: moment.now + limit, isRead: isRead && letter.envelope.message.idempotency == nil)
         self.queue.schedule(
             .timeout(client, attempt: operation.attempt), at: self.now + Self.attemptTimeout + Self.routerSlack)
         self.route(.request(request), of: partition, on: host)
@@ -161,16 +170,21 @@ extension ClusterSimulation {
 
     mutating func timeout(_ client: Int, attempt: UInt64) {
         guard self.clients[client].operation?.attempt == attempt else { return }
-        if self.clients[client].manner == .routed { return self.routerIsSilent(client, attempt) }
+        if self.clients[client].manner.isRouted { return self.routerIsSilent(client, attempt) }
         self.attempts[attempt] = nil
         self.uncertain(client, after: .milliseconds(10))
     }
 
     /// Past the deadline: the node that was asked is gone, or stopped, or has broken its word.
     private mutating func routerIsSilent(_ client: Int, _ attempt: UInt64) {
-        guard let asked = self.attempts[attempt], let process = self.hosts[asked.host].process,
+        // It has answered, and the client pauses.
+        guard let asked = self.attempts[attempt] else { return }
+        guard let process = self.hosts[asked.host].process,
             process.life == asked.life
-        else { return self.end(client, .unknown) }
+        else {
+            self.attempts[attempt] = nil
+            return self.uncertain(client, after: .milliseconds(10))
+        }
         if let until = process.pausedUntil {
             // The end of all faults ends it sooner.
             let goesOnAt = until > self.scenario.healAt ? max(self.now, self.scenario.healAt) : until
@@ -190,12 +204,20 @@ extension ClusterSimulation {
         self.end(attempt.client, .done([]))
     }
 
-    mutating func ended(_ number: UInt64, _ outcome: Outcome, on host: Int) {
-        guard let attempt = self.attempts[number], let operation = self.clients[attempt.client].operation else {
+    mutating func ended(_ number: UInt64, _ id: MessageID, _ outcome: Outcome, on host: Int) {
+        guard let attempt = self.attempts.removeValue(forKey: number),
+            let operation = self.clients[attempt.client].operation
+        else {
             return
         }
         switch outcome {
         case .reply(let body): self.end(attempt.client, .done(body))
+        case .failed(let error) where self.clients[attempt.client].manner == .stubborn:
+            let isOfAnother = id != operation.letter?.envelope.message.id
+            if error.code == .deadlineExceeded, isOfAnother, self.now < operation.hasTimeUntil {
+                self.partitions.report("a repetition has its own deadline", at: self.now, host: host, "\(error)")
+            }
+            self.failed(attempt.client, operation, error)
         case .failed(let error):
             switch error.accepted {
             case .no: self.end(attempt.client, .failed)
@@ -242,7 +264,7 @@ extension ClusterSimulation {
         switch error.accepted {
         case .yes where !operation.isAsk: self.end(client, .done([]))
         case .yes:
-            let mayAskAgain = self.clients[client].manner == .keyed && error.code != .handlerFailed
+            let mayAskAgain = operation.letter?.envelope.message.idempotency != nil && error.code != .handlerFailed
             mayAskAgain ? self.uncertain(client, after: pause) : self.end(client, .unknown)
         case .unknown: self.uncertain(client, after: pause)
         case .no:
@@ -258,7 +280,9 @@ extension ClusterSimulation {
     private mutating func uncertain(_ client: Int, after pause: Duration) {
         guard let operation = self.clients[client].operation else { return }
         self.clients[client].operation?.isUncertain = true
-        if self.clients[client].manner == .plain, operation.letter != nil { return self.end(client, .unknown) }
+        if [.plain, .routed].contains(self.clients[client].manner), operation.letter != nil {
+            return self.end(client, .unknown)
+        }
         self.counters.retries += 1
         self.again(client, after: pause)
     }

@@ -79,7 +79,21 @@ extension ClusterSimulation {
         }
         self.counters.partitionMessages += 1
         guard let time = self.arrival(from: host, to: target), time <= self.now + patience else { return }
-        self.queue.schedule(.message(to: target, message, for: node, from: process.id), at: time)
+        let carried = self.carry(message, from: host, to: target, arriving: time)
+        self.queue.schedule(.message(to: target, carried, for: node, from: process.id), at: time)
+    }
+
+    /// Through the codec, in which a deadline is what is left of it: a try that comes late still has its time.
+    private mutating func carry(
+        _ message: PartitionMessage, from host: Int, to target: Int, arriving time: VirtualTime
+    ) -> PartitionMessage {
+        guard case .frame(let frame, let number) = message else { return message }
+        let bytes = frame.encoded(at: self.moment(on: host).wall)
+        let wall = self.moment(on: target).wall + UInt64((time - self.now).nanoseconds / 1_000_000)
+        do { return .frame(try PartitionFrame(decoding: bytes, at: wall), number: number) } catch {
+            self.checks.undecodable(on: host, at: self.now)
+            return message
+        }
     }
 
     mutating func receive(_ message: PartitionMessage, for node: NodeID, from sender: NodeID, on host: Int) {

@@ -57,7 +57,7 @@ extension ClusterSimulation {
             guard self.places[node] != nil else { return .unsent(number) }
             self.tell(.frame(frame, number: number), to: node, from: host, within: Self.streamPatience)
         case .accepted(let number, _): self.accepted(number, on: host)
-        case .ended(let number, _, let outcome): self.ended(number, outcome, on: host)
+        case .ended(let number, let id, let outcome): self.ended(number, id, outcome, on: host)
         }
         return nil
     }

@@ -22,16 +22,17 @@ struct ClusterMutationTests {
         Hunt(flaw: .keysForgotten, from: 1),
         Hunt(flaw: .repeatsTaken, from: 1),
         Hunt(flaw: .timersStayArmed, from: 1),
-        Hunt(flaw: .timeJumps, from: 2),
-        Hunt(flaw: .acknowledgedBeforeCommit, from: 2),
-        Hunt(flaw: .answeredBeforeCommit, from: 3),
+        Hunt(flaw: .timeJumps, from: 1),
+        Hunt(flaw: .acknowledgedBeforeCommit, from: 1),
+        Hunt(flaw: .answeredBeforeCommit, from: 1),
         Hunt(flaw: .deliveredUnheard, from: 1),
         Hunt(flaw: .failureOvertaken, from: 1),
-        Hunt(flaw: .staleTurnApplied, from: 10, clients: 12),
-        Hunt(flaw: .messageGoesWithTurn, from: 10, clients: 12),
-        Hunt(flaw: .numbersBeforeApply, from: 2, clients: 12),
+        Hunt(flaw: .staleTurnApplied, from: 1, clients: 12),
+        Hunt(flaw: .messageGoesWithTurn, from: 1, clients: 12),
+        Hunt(flaw: .numbersBeforeApply, from: 1, clients: 12),
+        Hunt(flaw: .repetitionExpiresWithFirst, from: 1, clients: 12),
         // Somebody has to read at a leader that was cut off, before it gives up and after another has been written to.
-        Hunt(flaw: .readsUnconfirmed, from: 144, clients: 24, faults: .only([.pause, .lostleader, .partition])),
+        Hunt(flaw: .readsUnconfirmed, from: 1, clients: 24, faults: .only([.pause, .lostleader, .partition])),
     ]
 
     private static func run(_ hunt: Hunt, _ seed: UInt64) -> ClusterReport {
@@ -47,7 +48,11 @@ struct ClusterMutationTests {
 
     @Test("within 500 seeds", arguments: Self.hunts)
     func found(hunt: Hunt) {
-        for seed in hunt.from..<hunt.from + 500 where Self.run(hunt, seed).violation != nil { return }
+        for seed in hunt.from..<hunt.from + 500 {
+            guard let violation = Self.run(hunt, seed).violation else { continue }
+            // For the table.
+            return print("\(hunt.flaw.rawValue): seed \(seed), \(violation.check)")
+        }
         Issue.record("\(hunt.flaw.rawValue) was not found")
     }
 
