@@ -33,6 +33,6 @@ struct ExitStatus: CustomStringConvertible {
     private static let signals = [
         SIGABRT: "SIGABRT", SIGBUS: "SIGBUS", SIGFPE: "SIGFPE", SIGILL: "SIGILL", SIGSEGV: "SIGSEGV",
         SIGTERM: "SIGTERM",
-        SIGKILL: "SIGKILL, which the kernel sends when memory runs out",
+        SIGKILL: "SIGKILL; did memory or its time run out?",
     ]
 }

@@ -12,6 +12,7 @@ import json, os, sys, time
 for line in sys.stdin:
     message = json.loads(line)
     body = message["body"]
+    open(sys.argv[0] + ".seen", "w").write(json.dumps(body))
     while not os.path.exists(body.get("gate", "/")):
         time.sleep(0.01)
     if body.get("crash"):
@@ -45,18 +46,22 @@ class Deadlines(MeshCase):
         return self.node.request("POST", "/v1/call/gated/a", json.dumps(body), headers)
 
     def test_a_repetition_runs_in_the_place_of_a_call_that_expired_untried(self):
-        self.assertEqual(self.node.request("POST", "/v1/send/gated/a", json.dumps({"gate": str(self.gate)})).status, 202)
+        # Behind the second one nothing is seen to have expired, so that the repetitions find the key taken.
+        for body in ({"gate": str(self.gate)}, {}):
+            self.assertEqual(self.node.request("POST", "/v1/send/gated/a", json.dumps(body)).status, 202)
         self.assertEqual(self.call({}, "k", 500).status, 504)
         with concurrent.futures.ThreadPoolExecutor() as pool:
             patient = [pool.submit(self.call, {}, "k") for _ in range(3)]
             self.assertEqual(self.call({}, "k", 500).status, 504)
             self.gate.touch()
-            self.assertEqual([call.result().json for call in patient], [3, 3, 3])
-        self.assertEqual(self.call({}, "next").json, 4)
+            self.assertEqual([call.result().json for call in patient], [4, 4, 4])
+        self.assertEqual(self.call({}, "next").json, 5)
 
     def test_the_key_of_a_call_that_expired_after_a_try_is_spent(self):
         body = {"gate": str(self.gate), "crash": True}
-        self.assertEqual(self.call(body, "k", 3000).status, 504)
+        seen = self.mesh.folder / "gated.py.seen"
+        self.node.wait_until(
+            "a call expires in its turn", lambda: self.call(body, "k", 500).status == 504 and "crash" in seen.read_text())
         self.gate.touch()
         spent = self.call(body, "k")
         self.assertEqual((spent.status, spent.json["error"]["accepted"]), (409, "yes"), spent.body)

@@ -33,9 +33,8 @@ extension PartitionLead {
     private func mayHaveActed(
         _ message: MailboxTail.Waiting, at path: ActorPath, _ slot: LeadSlot, _ record: ActorRecord?
     ) -> Bool {
-        guard !slot.kind.isInline else { return false }
+        guard !slot.kind.isInline, !message.isFresh else { return false }
         if record?.trial(of: message.offset) != nil { return true }
-        guard !message.isFresh else { return false }
         return self.recovering?.isInherited == true || self.inheritedOrphans.contains(path)
             || slot.begun.contains(message.offset)
             || slot.inherited.contains { $0.contains(message.offset) }

@@ -33,7 +33,9 @@ extension PartitionLead {
             }
             guard !slot.kind.isInline else { continue }
             slot.inherited = (state.actor(path)?.lanes ?? []).map { lane in
-                let end = min(lane.next, lane.head + UInt64(self.limits.turnsAheadMax))
+                // Not by their numbers: what expired has left gaps.
+                var end = lane.head
+                for _ in 0..<self.limits.turnsAheadMax { end = lane.first(from: end).map { $0 + 1 } ?? end }
                 return MailboxOffset(lane.priority, lane.head)..<MailboxOffset(lane.priority, end)
             }
         }

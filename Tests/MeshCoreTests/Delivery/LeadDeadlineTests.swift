@@ -104,6 +104,43 @@ struct LeadDeadlineTests {
         #expect(group.error(to: 3)?.code == .conflict && group.ran == [1, 2])
     }
 
+    @Test("what an earlier leader may have tried keeps its key, however many have expired before it")
+    func behindGaps() throws {
+        let group = LeadGroup.ready(replicas: 2)
+        group.call(1, to: "/hosted/a")
+        for number in UInt64(100)..<180 {
+            group.submit(group.letter(number, to: "/hosted/a", deadline: group.wall + 10))
+        }
+        group.pass(.seconds(1))
+        group.submit(group.letter(2, to: "/hosted/a", key: 7, deadline: group.wall + 1_000, body: [9]))
+        group.pass(.milliseconds(10))
+        group.finish(try #require(group.hosted.first))
+        #expect(group.ran == [1, 2])
+        group.wall += 2_000
+        group.elect(1)
+        group.settle()
+        group.finish(try #require(group.hosted.first))
+        group.settle()
+        group.submit(group.letter(3, to: "/hosted/a", key: 7, body: [9]))
+        group.settle()
+        #expect(group.error(to: 3)?.code == .conflict)
+    }
+
+    @Test("a grant is no try: the key of a message that expires while its actor is activated is free")
+    func onlyGranted() {
+        let group = LeadGroup.ready()
+        group.submit(group.letter(1, to: "/hosted/a", key: 7, deadline: group.wall + 1_000, body: [9]))
+        group.flush()
+        group.commit()
+        group.flush()
+        group.wall += 2_000
+        group.settle()
+        #expect(group.ran.isEmpty && group.error(to: 1)?.code == .deadlineExceeded)
+        group.submit(group.letter(2, to: "/hosted/a", key: 7, body: [9]))
+        group.settle()
+        #expect(group.ran == [2])
+    }
+
     @Test("the key of an inline actor's message is free even after a try: that has done nothing")
     func inlineKey() {
         let group = LeadGroup.ready()
