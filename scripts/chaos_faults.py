@@ -2,8 +2,10 @@
 import random
 import signal
 import subprocess
+import sys
 import time
 
+import chaos_cable
 from namespaces import run
 
 QUIET_SECONDS = (0.5, 5)
@@ -178,6 +180,16 @@ class Faults:
             "delay", "20ms", "10ms", "loss", "10%", "duplicate", "2%", "reorder", "5%")
         yield
         run(*node.host.network.prefix, "tc", "qdisc", "delete", "dev", "eth0", "root")
+
+    def cable(self, node):
+        """What netem does, by a program."""
+        with node.host.network.spliced() as ends:
+            command = ["ip", "netns", "exec", node.host.network.wire, sys.executable, chaos_cable.__file__]
+            carrier = subprocess.Popen([*command, *ends, str(self.random.random())], stdin=subprocess.PIPE)
+            yield
+            carrier.stdin.close()
+            if carrier.wait(30) != 0:
+                self.chaos.troubles.append(f"the cable of {node.name} ended with {carrier.returncode}")
 
     # Disks and clocks
 

@@ -3,6 +3,7 @@
 What loopback cannot show is shown here: a path on which UDP is lost while TCP passes, a narrow path, a cut. Needs root,
 `ip` and `nft`; `unavailable()` says why where they are missing, and tests skip with that reason.
 """
+import contextlib
 import itertools
 import os
 import shutil
@@ -61,6 +62,17 @@ class Host:
     def plug(self, is_in):
         """Its cable, at the switch: without it packets vanish and nobody gets an error."""
         run("ip", "-n", self.wire, "link", "set", self.port, "up" if is_in else "down")
+
+    @contextlib.contextmanager
+    def spliced(self):
+        """Its cable is in two, and somebody has to carry frames between the ends: two devices in the switch's namespace."""
+        link, loose, port = ["ip", "-n", self.wire, "link"], f"{self.port}-loose", f"{self.port}-port"
+        run(*link, "add", loose, "up", "type", "veth", "peer", "name", port)
+        run(*link, "set", port, "master", "switch", "up")
+        run(*link, "set", self.port, "nomaster")
+        yield self.port, loose
+        run(*link, "delete", loose)
+        run(*link, "set", self.port, "master", "switch")
 
     def nft(self, rule):
         run(*self.prefix, "nft", *rule.split())
