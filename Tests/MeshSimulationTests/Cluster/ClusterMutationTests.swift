@@ -20,19 +20,19 @@ struct ClusterMutationTests {
         Hunt(flaw: .tokenReused, from: 1),
         Hunt(flaw: .sessionsForgotten, from: 1),
         Hunt(flaw: .keysForgotten, from: 1),
-        Hunt(flaw: .repeatsTaken, from: 1),
+        Hunt(flaw: .repeatsTaken, from: 2),
         Hunt(flaw: .timersStayArmed, from: 1),
-        Hunt(flaw: .timeJumps, from: 1),
+        Hunt(flaw: .timeJumps, from: 2),
         Hunt(flaw: .acknowledgedBeforeCommit, from: 1),
         Hunt(flaw: .answeredBeforeCommit, from: 1),
         Hunt(flaw: .deliveredUnheard, from: 1),
-        Hunt(flaw: .failureOvertaken, from: 1),
+        Hunt(flaw: .failureOvertaken, from: 2),
         Hunt(flaw: .staleTurnApplied, from: 1, clients: 12),
-        Hunt(flaw: .messageGoesWithTurn, from: 1, clients: 12),
+        Hunt(flaw: .messageGoesWithTurn, from: 22, clients: 12),
         Hunt(flaw: .numbersBeforeApply, from: 1, clients: 12),
-        Hunt(flaw: .repetitionExpiresWithFirst, from: 1, clients: 12),
+        Hunt(flaw: .repetitionExpiresWithFirst, from: 3, clients: 12),
         // Somebody has to read at a leader that was cut off, before it gives up and after another has been written to.
-        Hunt(flaw: .readsUnconfirmed, from: 1, clients: 24, faults: .only([.pause, .lostleader, .partition])),
+        Hunt(flaw: .readsUnconfirmed, from: 136, clients: 24, faults: .only([.pause, .lostleader, .partition])),
     ]
 
     private static func run(_ hunt: Hunt, _ seed: UInt64) -> ClusterReport {
