@@ -7,6 +7,7 @@ extension Runtime {
     private static let actsMax = 10_000
     private static let actPatience = Duration.seconds(10)
     private static let retryPause = Duration.milliseconds(100)
+    private static let repetitionsMax = 20
 
     /// A page of them, in order of ids; of the members that answer in time.
     public func deadLetters(_ page: DeadLetterPage) async throws -> DeadLettersView {
@@ -66,10 +67,18 @@ extension Runtime {
             ids = Array(Set(named)).sorted()
         case .under(let prefix):
             var page = DeadLetterPage(prefix: prefix)
+            var repetitions = 0
             while ids.count < Self.actsMax {
                 let part = try await self.deadLetters(page)
+                // A partition may just be between two leaders.
+                if part.leaderless > 0, part.missing.isEmpty, repetitions < Self.repetitionsMax {
+                    repetitions += 1
+                    try await Task.sleep(for: Self.retryPause)
+                    continue
+                }
                 // Whoever answers later is asked only for what comes behind this page.
                 view.unreached = Set(view.unreached).union(part.missing).sorted()
+                view.leaderless = max(view.leaderless, part.leaderless)
                 ids += part.dead_letters.compactMap { DeadLetterID($0.id) }
                 guard let next = part.next.flatMap({ DeadLetterID($0) }) else { break }
                 page.after = next
@@ -119,9 +128,11 @@ extension Runtime {
             }
             try await Task.sleep(for: Self.retryPause)
         }
+        let mayHaveActed = if case .act = query { true } else { false }
         throw MeshError(
             .unavailable, "nobody who leads partition \(partition.index) answered within \(Self.actPatience)",
-            hint: "'meshnode partitions --lacking' shows what it lacks", accepted: .unknown, retryAfter: .seconds(1))
+            hint: "'meshnode partitions --lacking' shows what it lacks", accepted: mayHaveActed ? .unknown : .no,
+            retryAfter: .seconds(1))
     }
 
     private func ask(_ node: NodeID, _ query: DeadLetterQuery, deadline: Instant) async -> DeadLetterAnswer? {

@@ -129,6 +129,9 @@ class DeadLetters(PartitionCase):
         self.assertIn("purged 39", self.succeed(alpha.command("deadletters", "purge", "--prefix", "/")).stdout)
         self.wait_letters(beta, 0)
         self.assertEqual(self.processed(), [])
+        beta.kill()
+        alpha.wait_until("there is no quorum", lambda: self.list(alpha)["leaderless"])
+        self.refuse(alpha.command("deadletters", "purge", "--prefix", "/"), 1, "without a leader were not looked at")
 
     def test_mistakes_are_named(self):
         alpha = self.nodes[0]

@@ -63,6 +63,8 @@ public struct DeadLetterResultView: Codable, Sendable {
     public var more = false
     /// Names of members that did not answer in time: what they lead was not looked at.
     public var unreached: [String] = []
+    /// Partitions that nobody leads who answers: nor were those.
+    public var leaderless = 0
 
     public init() {}
 }

@@ -32,6 +32,8 @@ struct MessageCourier {
     /// Its own time can be over while its sender still waits; the node says the same of both.
     var isMortal: Bool { self.expires || self.headers.contains { $0.0 == Self.life } }
     let isRepeatable: Bool
+    /// With this `--idempotency-key` the command can be repeated.
+    var key: String?
 
     /// The header that says how long the message itself waits.
     static let life = "Meshnode-Deadline-Ms"
@@ -114,7 +116,13 @@ struct MessageCourier {
             if told.accepted != .yes, fate == .accepted { told.message += " (the message was accepted)" }
             if told.accepted == .no || told.accepted == nil && !told.isLost, fate == .unknown {
                 told.message += " (whether the message was accepted is unknown: an earlier try got no answer)"
-                told.hint = "with an --idempotency-key of your own you can send it again, and it takes effect once"
+                if self.key == nil {
+                    told.hint = "with an --idempotency-key of your own you can send it again, and it takes effect once"
+                }
+            }
+            if fate != .refused, let key = self.key {
+                let repetition = "repeated with --idempotency-key \(key) it takes effect once"
+                told.hint = told.hint.isEmpty ? repetition : "\(told.hint); \(repetition)"
             }
         }
         return told

@@ -118,6 +118,11 @@ extension DeadLetterActCommand {
             if !view.unreached.isEmpty {
                 warn("no answer in time from \(printable(view.unreached.joined(separator: ", "))): say it again later")
             }
+            guard view.leaderless == 0 else {
+                throw CommandFailure(
+                    "the dead letters of \(counted(view.leaderless, "partition")) without a leader were not looked at",
+                    hint: "'meshnode partitions --lacking' shows what they lack; then say it again")
+            }
             guard self.prefix != nil || !view.done.isEmpty else { throw ExitCode(ExitStatus.notFound.rawValue) }
         }
     }

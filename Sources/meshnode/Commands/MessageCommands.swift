@@ -101,7 +101,7 @@ struct MessageOptions: ParsableArguments {
         let key = self.idempotencyKey ?? (self.delivery == .durable ? MessageCourier.newKey() : nil)
         return MessageCourier(
             addresses: addresses, method: "POST", headers: self.headers(body, key: key) + headers, body: body,
-            timeout: timeout, expires: expires, isRepeatable: key != nil)
+            timeout: timeout, expires: expires, isRepeatable: key != nil, key: key)
     }
 
     private func headers(_ body: [UInt8], key: String?) -> [(String, String)] {
@@ -232,7 +232,8 @@ struct SendCommand: ClientCommand {
         for number in 1... {
             guard let lines = try reader.next(countMax: self.batch) else { break }
             message.idempotencyKey = "\(key)/\(number)"
-            let courier = message.courier(addresses, lines, timeout: timeout, expires: false, headers: headers)
+            var courier = message.courier(addresses, lines, timeout: timeout, expires: false, headers: headers)
+            courier.key = self.message.idempotencyKey
             do {
                 let answer = try await courier.deliver("/v1/send\(path)")
                 count += try JSONDecoder().decode(MessageReceipt.self, from: Data(answer.body)).count ?? 0

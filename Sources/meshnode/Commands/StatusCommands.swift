@@ -103,7 +103,7 @@ struct ActorsCommand: FolderCommand {
 
     private func print(_ view: ActorsView) {
         var table = Table([
-            .flexible("PATH", min: 24), .flexible("NODE", min: 8), .flexible("DEFINITION", min: 8), .left("STATE"),
+            .flexible("PATH", min: 24), .flexible("LEADER", min: 8), .flexible("DEFINITION", min: 8), .left("STATE"),
             .right("DEPTH"), .right("PROCESSED"),
         ])
         for actor in view.actors {

@@ -68,7 +68,3 @@ public enum DataText {
         return table.text(width: nil)
     }
 }
-
-private func counted(_ count: Int, _ noun: String, _ plural: String? = nil) -> String {
-    "\(count) \(count == 1 ? noun : plural ?? noun + "s")"
-}

@@ -59,3 +59,8 @@ private func fixed(_ value: Double, places: Int) -> String {
     let digits = String(scaled % Int(scale))
     return "\(scaled / Int(scale))." + String(repeating: "0", count: places - digits.count) + digits
 }
+
+/// `1 actor`, `2 actors`.
+func counted(_ count: Int, _ noun: String, _ plural: String? = nil) -> String {
+    "\(count) \(count == 1 ? noun : plural ?? noun + "s")"
+}
