@@ -10,38 +10,7 @@ extension Runtime: PeerHandler {
             case .definitions:
                 let body = try DefinitionsFrame(decoding: frame.body)
                 self.definitionTable.received(body, correlation: frame.correlation, from: node)
-            case .query:
-                switch try QueryFrame(decoding: frame.body) {
-                case .actors(let prefix):
-                    self.list(prefix: prefix, node: "") { actors in
-                        let body = ActorListing(actors: actors).encoded()
-                        _ = self.transmit(
-                            PeerFrame(kind: .answer, correlation: frame.correlation, body: body), to: node)
-                    }
-                case .partitions:
-                    let body = PartitionListing(partitions: self.partitions.status).encoded()
-                    _ = self.transmit(PeerFrame(kind: .answer, correlation: frame.correlation, body: body), to: node)
-                case .actor(let path):
-                    // Whoever leads no longer says nothing.
-                    guard let place = self.partitions.place(of: path) else { return }
-                    _ = self.transmit(
-                        PeerFrame(kind: .answer, correlation: frame.correlation, body: place.encoded()), to: node)
-                case .digests:
-                    self.digestQuestions.continuation.yield(DigestQuestion(node: node, number: frame.correlation))
-                case .wish(let wish):
-                    self.partitions.meta.grant(wish) { answer in
-                        _ = self.transmit(
-                            PeerFrame(kind: .answer, correlation: frame.correlation, body: answer.encoded()), to: node)
-                    }
-                case .deadLetters(let query):
-                    self.partitions.answer(query) { answer in
-                        _ = self.transmit(
-                            PeerFrame(kind: .answer, correlation: frame.correlation, body: answer.encoded()), to: node)
-                    }
-                case .logs(let query):
-                    let body = self.journal.logs(query).encodedLogs()
-                    _ = self.transmit(PeerFrame(kind: .answer, correlation: frame.correlation, body: body), to: node)
-                }
+            case .query: self.answer(try QueryFrame(decoding: frame.body), number: frame.correlation, of: node)
             case .answer: self.requests.answered(frame.correlation, by: node, .listing(frame.body))
             case .membership, .keyring, .diagnosis, .heartbeat, .consensus, .snapshot, .partition, .placement,
                 .hosting:
@@ -52,6 +21,23 @@ extension Runtime: PeerHandler {
             self.logger.debug(
                 "a frame does not parse",
                 metadata: ["kind": "\(frame.kind)", "from": "\(node.short)", "reason": "\(error)"])
+        }
+    }
+
+    private func answer(_ query: QueryFrame, number: UInt64, of node: NodeID) {
+        @Sendable func reply(_ body: [UInt8]) {
+            _ = self.transmit(PeerFrame(kind: .answer, correlation: number, body: body), to: node)
+        }
+        switch query {
+        case .actors(let prefix): self.list(prefix: prefix, node: "") { reply(ActorListing(actors: $0).encoded()) }
+        case .partitions: reply(PartitionListing(partitions: self.partitions.status).encoded())
+        // Whoever leads no longer says nothing.
+        case .actor(let path): if let place = self.partitions.place(of: path) { reply(place.encoded()) }
+        case .digests: self.digestQuestions.continuation.yield(DigestQuestion(node: node, number: number))
+        case .wish(let wish): self.partitions.meta.grant(wish) { reply($0.encoded()) }
+        case .deadLetters(let query): self.partitions.answer(query) { reply($0.encoded()) }
+        case .logs(let query): reply(self.journal.logs(query).encodedLogs())
+        case .drain: reply(DrainAnswer(actors: self.partitions.hosted.drain()).encoded())
         }
     }
 

@@ -13,8 +13,21 @@ extension Runtime {
     public func drain(_ node: NodeID, _ wish: DrainWish) async throws -> DrainView {
         let wish = MetaWish.drain(node, wish)
         try wish.validate()
-        guard case .progress(let progress) = try await self.grant(wish) else { throw Self.senseless }
-        return DrainView(progress, id: node, name: self.name(of: node))
+        guard case .progress(var progress) = try await self.grant(wish) else { throw Self.senseless }
+        var actors: Int?
+        if case .draining = progress.standing {
+            actors = await self.actorsLeft(onDrained: node)
+            if actors != 0 { progress.isSettled = false }
+        }
+        return DrainView(progress, actors: actors, id: node, name: self.name(of: node))
+    }
+
+    /// Only the member itself knows. Nil if it does not say; one that is down runs none.
+    private func actorsLeft(onDrained node: NodeID) async -> Int? {
+        guard node != self.directory.localID else { return self.partitions.hosted.drain() }
+        guard self.directory.placeable.contains(node) else { return 0 }
+        let body = await self.ask(node, .drain, deadline: MonotonicClock.now + self.configuration.listingTimeout)
+        return body.flatMap { try? DrainAnswer(decoding: $0).actors }
     }
 
     /// Changes what holds for the mesh as a whole, and returns what holds then.

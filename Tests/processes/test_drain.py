@@ -48,7 +48,7 @@ class Drain(DrainCase):
         load.wait_more(5)
         counts = load.stop()
         self.assertIn("no other member could take", self.succeed(other.command("drain", drained.name, "--status")).stdout)
-        warned = lambda: any("is drained (new disk)" in warning for warning in other.status()["node"]["warnings"])
+        warned = lambda: any("is marked for a drain (new disk)" in warning for warning in other.status()["node"]["warnings"])
         other.wait_until("the others say that it is drained", warned)
         # The mark outlives the process: that is what it is for.
         self.mesh.restart([drained])

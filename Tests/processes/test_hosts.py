@@ -146,6 +146,34 @@ spec:
         ran = {json.loads(line)[1] for line in self.notes.read_text().splitlines()}
         self.assertEqual(ran, {"beta", "gamma"}, "nothing ran on alpha")
 
+    def test_a_drain_moves_the_actors_of_a_host_and_waits_for_their_turns(self):
+        alpha, beta, _ = nodes = self.three(beta=("--tag", "gpu=yes"))
+        self.define(nodes)
+        keys = [str(key) for key in range(8)]
+        self.assertEqual({self.count(alpha, key) for key in keys}, {(1, "beta")})
+        # One whose leader has to change in the middle of its turn.
+        led = lambda: next((key for key in range(8, 64) if self.explain(beta, key).get("leader") == "beta"), None)
+        held = beta.wait_until("beta leads an actor", led)
+        self.hold.touch()
+        self.assertEqual(alpha.request("POST", f"/v1/send/gpu/{held}", '"hold"').status, 202)
+        beta.wait_until("the turn has begun", lambda: len(self.notes.read_text().splitlines()) > len(keys))
+        self.succeed(alpha.command("drain", "beta", "--no-wait"))
+
+        def is_at(*expected):
+            view = alpha.request("GET", "/v1/members/beta/drain").json
+            return tuple(map(view.get, ("state", "leads", "actors"))) == expected
+
+        alpha.wait_until("only the turn is left", lambda: is_at("draining", 0, 1))
+        self.hold.unlink()
+        alpha.wait_until("beta is drained", lambda: is_at("drained", 0, 0))
+        self.join("delta", "--tag", "gpu=yes")
+        self.assertEqual({self.count(alpha, key) for key in [*keys, held]}, {(2, "delta")})
+        self.assertEqual(len(self.notes.read_text().splitlines()), 2 * (len(keys) + 1), "each turn was run once")
+        # And back, with nobody looking how far it is.
+        self.succeed(alpha.command("drain", "beta", "--cancel"))
+        self.succeed(alpha.command("drain", "delta", "--no-wait"))
+        alpha.wait_until("beta has them again", lambda: all(self.count(alpha, key)[1] == "beta" for key in keys))
+
     def test_nobody_qualifies_and_the_actor_waits_for_somebody_who_does(self):
         nodes = self.three()
         alpha, beta, _ = nodes

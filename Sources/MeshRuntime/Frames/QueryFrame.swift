@@ -14,6 +14,8 @@ enum QueryFrame: Hashable, Sendable {
     /// For the leader of the meta group.
     case wish(MetaWish)
     case deadLetters(DeadLetterQuery)
+    /// The member is being drained: how many of the actors that were placed there are left?
+    case drain
 
     func encoded() -> [UInt8] {
         var writer = WireWriter()
@@ -35,6 +37,7 @@ enum QueryFrame: Hashable, Sendable {
         case .deadLetters(let query):
             writer.write(7 as UInt8)
             query.write(to: &writer)
+        case .drain: writer.write(8 as UInt8)
         }
         return writer.bytes
     }
@@ -49,8 +52,30 @@ enum QueryFrame: Hashable, Sendable {
         case 5: self = .digests
         case 6: self = .wish(try MetaWish.read(from: &reader))
         case 7: self = .deadLetters(try DeadLetterQuery.read(from: &reader))
+        case 8: self = .drain
         default: throw WireError(.unknownKind, at: 0)
         }
+        try reader.end()
+    }
+}
+
+/// Body of the `answer` frame to `QueryFrame.drain`.
+struct DrainAnswer: Sendable {
+    var actors: Int
+
+    func encoded() -> [UInt8] {
+        var writer = WireWriter()
+        writer.write(8 as UInt8)
+        writer.write(UInt32(clamping: self.actors))
+        return writer.bytes
+    }
+}
+
+extension DrainAnswer {
+    init(decoding bytes: [UInt8]) throws(WireError) {
+        var reader = WireReader(bytes.raw)
+        guard try reader.read(UInt8.self) == 8 else { throw WireError(.unknownKind, at: 0) }
+        self.actors = Int(try reader.read(UInt32.self))
         try reader.end()
     }
 }

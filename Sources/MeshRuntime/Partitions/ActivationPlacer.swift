@@ -106,15 +106,19 @@ public struct ActivationPlacer: Sendable {
         }
         guard question.unstartable == nil || question.refusals.count < Self.startsMax else { return nil }
         let choice = self.choice(for: question.query.path, question.placement, refusals: question.refusals)
-        return self.stays(question.query.holder, choice)?.node ?? choice.chosen?.node
+        return self.stays(question, choice) ?? choice.chosen?.node
     }
 
     /// Who has the actor keeps it for as long as he fulfils what it requires, whatever the others score.
-    private func stays(_ holder: Host?, _ choice: HostChoice) -> Host? {
-        guard let holder, self.living[holder.node] == holder.boot,
-            case .fits? = choice.judgements.first(where: { $0.node == holder.node })?.finding
+    private func stays(_ question: Question, _ choice: HostChoice) -> NodeID? {
+        guard let holder = question.query.holder, self.living[holder.node] == holder.boot,
+            question.refusals[holder.node] == nil
         else { return nil }
-        return holder
+        switch choice.judgements.first(where: { $0.node == holder.node })?.finding {
+        // One that is drained may be at a turn, which would run twice; it refuses the next by itself.
+        case .fits?, .barred(.draining)?: return holder.node
+        default: return nil
+        }
     }
 
     private func refusal(of question: Question) -> PartitionRequest.Placed {

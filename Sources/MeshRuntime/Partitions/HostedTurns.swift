@@ -110,6 +110,13 @@ final class HostedTurns: Sendable {
     /// Begins nothing more for anybody; turns that are under way may end.
     func retire() { self.change { $0.retire(into: &$1) } }
 
+    /// Sends away the actors that were placed here, each after its turn. Returns how many are left.
+    @discardableResult
+    func drain() -> Int {
+        self.change { $0.drain(at: self.clock().now, into: &$1) }
+        return self.state.withLock { $0.residences.mobileCount }
+    }
+
     func close() {
         self.change { $0.close(into: &$1) }
         self.start.finish()

@@ -67,8 +67,8 @@ final class Hosting: Sendable {
         }
         switch frame {
         case .place(let query):
-            let revision = (try? self.kinds.kind(of: query.path))?.revision
-            toHosted(.place(query, revision: revision, from: node), query.path)
+            let kind = try? self.kinds.kind(of: query.path)
+            toHosted(.place(query, revision: kind?.revision, isMobile: kind?.isMobile == true, from: node), query.path)
         case .state(let id, let path, let entries): toHosted(.state(id, entries), path)
         case .run(let order, let keys): toHosted(.run(order, keys: keys, from: node), order.path)
         case .check(let id, let path, let order): toHosted(.check(id, order: order, from: node), path)

@@ -191,6 +191,7 @@ final class MetaService: ShardService {
         guard let driver = self.driver.withLock({ $0 }) else { return }
         if self.state.withLock({ $0.isLeading }), let meta = self.metaState, let voters = driver.inspect(Self.voters) {
             self.keep(reports, meta, voters: voters, driver, at: now)
+            self.remindDrained(meta)
         } else {
             self.forgetMetaOrder(driver)
             self.report(reports, at: now)
@@ -235,6 +236,18 @@ final class MetaService: ShardService {
         let entry = MetaEntry(at: self.clock().wall, duties.commands)
         if case .full = driver.submit(.request(FirstGroups.meta, .command(proposal, entry.encoded()))) {
             self.state.withLock { $0.proposal = nil }
+        }
+    }
+
+    /// They may have no replica of the meta group, or have been started anew. Nobody waits for their answers.
+    private func remindDrained(_ meta: MetaState) {
+        for member in self.state.withLock({ $0.members })
+        where !member.isDead && meta.member(member.id)?.isDraining == true {
+            if member.id == self.local {
+                self.surroundings.hosting?.hosted.drain()
+            } else {
+                _ = self.network.send([PeerFrame(kind: .query, body: QueryFrame.drain.encoded())], to: member.id)
+            }
         }
     }
 

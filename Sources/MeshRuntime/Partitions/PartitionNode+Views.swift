@@ -69,8 +69,8 @@ extension PartitionNode {
         (self.meta.metaState?.members ?? []).compactMap { member in
             guard case .draining(let reason) = member.standing else { return nil }
             return Warning(
-                "\(member.name) is drained" + (reason.isEmpty ? "" : " (\(reason))"),
-                mend: "'meshnode drain --cancel \(member.name)' ends that")
+                "\(member.name) is marked for a drain" + (reason.isEmpty ? "" : " (\(reason))"),
+                mend: "'meshnode drain --status \(member.name)' shows how far it is, --cancel ends it")
         }
     }
 

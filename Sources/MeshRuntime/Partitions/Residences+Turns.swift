@@ -18,7 +18,7 @@ extension Residences {
     }
 
     mutating func run(
-        _ order: TurnOrder, _ keys: Int?, _ key: Key, from lead: NodeID, into effects: inout [Effect]
+        _ order: TurnOrder, _ keys: Int?, _ key: Key, from lead: NodeID, at now: Instant, into effects: inout [Effect]
     ) {
         let id = order.activation
         guard var residence = self.residences[key], residence.isUp,
@@ -43,7 +43,7 @@ extension Residences {
         }
         if self.isKnown(order, key, into: &effects) { return }
         // Only what is under way comes to its end.
-        guard !self.isClosed else {
+        guard !self.isClosed, !(residence.isMobile && self.isDrained(at: now)) else {
             let report = TurnReport(id, number: order.number, .notBegun)
             return effects.append(.tell(.report(report), key.group, to: lead))
         }

@@ -16,8 +16,8 @@ public struct Residences: Sendable {
     }
 
     public enum Input: Sendable {
-        /// `revision`: of the definition that this node knows.
-        case place(PlacementQuery, revision: UInt64?, from: NodeID)
+        /// `revision`: of the definition that this node knows. `isMobile`: it need not run where its leader is.
+        case place(PlacementQuery, revision: UInt64?, isMobile: Bool = false, from: NodeID)
         case state(ActivationID, [StorageEntry])
         case run(TurnOrder, keys: Int?, from: NodeID)
         case check(ActivationID, order: UInt64, from: NodeID)
@@ -53,6 +53,7 @@ public struct Residences: Sendable {
         var lead: NodeID
         /// Of the definition that this node knows; nil if it knows none.
         var revision: UInt64?
+        var isMobile: Bool
     }
 
     /// One program, from the question for a place to its end.
@@ -63,6 +64,7 @@ public struct Residences: Sendable {
         var lead: NodeID
         var term: Term
         let revision: UInt64
+        let isMobile: Bool
         var phase = Phase.starting
         /// Waits for it to run; or for its successor, if it is ending.
         var question: Question?
@@ -105,6 +107,10 @@ public struct Residences: Sendable {
     /// After so many turns, or so long, a program that always has something to do gives its room to one that waits.
     private static let turnsPerRoom = 64
     private static let timePerRoom = Duration.seconds(10)
+    /// That this node is drained is said twice a second for as long as it is so, and nobody says when it is over.
+    private static let drainCountsFor = Duration.seconds(3)
+    /// Partitions move during a drain: the next leader may ask for the turn that has just ended.
+    private static let reportKeptFor = Duration.seconds(2)
 
     private let host: Host
     private let configuration: RuntimeConfiguration
@@ -112,6 +118,7 @@ public struct Residences: Sendable {
     private var failures: [Key: Failure] = [:]
     private var line = RoomLine()
     private(set) var isClosed = false
+    private var drainedUntil = Instant(nanoseconds: 0)
 
     public init(host: Host, configuration: RuntimeConfiguration) {
         self.host = host
@@ -120,15 +127,16 @@ public struct Residences: Sendable {
 
     /// Programs that run, start or end.
     public var count: Int { self.residences.count }
+    var mobileCount: Int { self.residences.values.count(where: \.isMobile) }
     var isBusy: Bool { self.residences.values.contains { $0.phase == .running } }
 
     public mutating func step(_ input: Input, of key: Key, at now: Instant, into effects: inout [Effect]) {
         switch input {
-        case .place(let query, let revision, let lead):
-            let question = Question(query: query, lead: lead, revision: revision)
+        case .place(let query, let revision, let isMobile, let lead):
+            let question = Question(query: query, lead: lead, revision: revision, isMobile: isMobile)
             self.place(question, key, at: now, into: &effects)
         case .state(let id, let entries): self.arrived(entries, of: id, key)
-        case .run(let order, let keys, let lead): self.run(order, keys, key, from: lead, into: &effects)
+        case .run(let order, let keys, let lead): self.run(order, keys, key, from: lead, at: now, into: &effects)
         case .check(let id, let number, let lead): self.check(id, number, key, from: lead, into: &effects)
         case .release(let id):
             guard self.residences[key]?.activation == id else { return }
@@ -150,6 +158,19 @@ public struct Residences: Sendable {
         self.isClosed = true
         for key in self.keysInOrder where self.residences[key]?.phase == .idle { self.end(key, into: &effects) }
     }
+
+    /// This node is being drained: mobile actors get no further turn here. The others follow their leaders.
+    public mutating func drain(at now: Instant, into effects: inout [Effect]) {
+        self.drainedUntil = now + Self.drainCountsFor
+        for key in self.keysInOrder {
+            guard let residence = self.residences[key], residence.isMobile, residence.phase == .idle,
+                residence.idleSince + Self.reportKeptFor <= now
+            else { continue }
+            self.end(key, into: &effects)
+        }
+    }
+
+    func isDrained(at now: Instant) -> Bool { now < self.drainedUntil }
 
     /// All go now. Leaders are told of turns that are broken off: those messages have ended no host.
     public mutating func close(into effects: inout [Effect]) {
@@ -181,6 +202,11 @@ public struct Residences: Sendable {
         guard !self.isClosed || isAtTurn == true else {
             return tell(.placed(id, key.path, .nowhere(missing: "it is shutting down")))
         }
+        // Leaders without a replica of the meta group do not know of a drain, and a successor has to ask what is here.
+        let isInherited = self.residences[key].map { $0.isUp && ($0.term < id.term || $0.activation == nil) } ?? false
+        guard !question.isMobile || !self.isDrained(at: now) || isInherited else {
+            return tell(.placed(id, key.path, .nowhere(missing: "\(Candidate.Obstacle.draining)")))
+        }
         guard question.query.revision == question.revision else {
             let known = question.revision == nil ? "no" : "another"
             return tell(.placed(id, key.path, .nowhere(missing: "\(known) definition of it is known there yet")))
@@ -203,7 +229,8 @@ public struct Residences: Sendable {
 
     private mutating func begin(_ question: Question, _ key: Key, at now: Instant, into effects: inout [Effect]) {
         self.residences[key] = Residence(
-            lead: question.lead, term: question.query.id.term, revision: question.query.revision, question: question,
+            lead: question.lead, term: question.query.id.term, revision: question.query.revision,
+            isMobile: question.isMobile, question: question,
             idleSince: now, upSince: now)
         effects.append(.tell(.starting(question.query.id, key.path), key.group, to: question.lead))
         effects.append(.start(key))

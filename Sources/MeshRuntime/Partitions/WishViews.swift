@@ -16,6 +16,8 @@ public struct DrainView: Codable, Sendable {
     public var replicas: Int
     /// Replicas among them that stay, since no other member could take them.
     public var kept: Int
+    /// Actors that were placed on it and still run there. Only during a drain, and if it answers.
+    public var actors: Int?
 
     public init(id: String, name: String, state: String, reason: String, leads: Int, replicas: Int, kept: Int) {
         self.id = id
@@ -27,7 +29,7 @@ public struct DrainView: Codable, Sendable {
         self.kept = kept
     }
 
-    public init(_ progress: DrainProgress, id: NodeID, name: String) {
+    public init(_ progress: DrainProgress, actors: Int?, id: NodeID, name: String) {
         let (state, reason) =
             switch progress.standing {
             case .active: ("active", "")
@@ -38,6 +40,7 @@ public struct DrainView: Codable, Sendable {
         self.init(
             id: id.description, name: name, state: state, reason: reason, leads: progress.leads,
             replicas: progress.replicas, kept: progress.isSettled ? progress.wanted : 0)
+        self.actors = actors
     }
 }
 

@@ -8,9 +8,10 @@ struct DrainCommand: FolderCommand {
         commandName: "drain",
         abstract: "Make a node give away what it leads and holds, for as long as its machine is worked on.",
         discussion: """
-            Without a name it is the node that is asked. No call fails by it: leadership moves after the turns under way, a \
+            Without a name it is the node that is asked. Leadership moves after the turns under way, a \
             few partitions at a time, and replicas where another member can take them; where none can they stay, and the \
-            node may be stopped all the same. The mark is kept over restarts, until --cancel.
+            node may be stopped all the same. Actors that were placed there move after their turn; those that no other \
+            member qualifies for wait. The mark is kept over restarts, until --cancel.
             """)
 
     private static let interval = Duration.milliseconds(250)
@@ -46,13 +47,15 @@ struct DrainCommand: FolderCommand {
                     guard ContinuousClock.now < deadline else {
                         throw CommandFailure(
                             "\(printable(view.name)) is not drained after \(self.timeout): \(Self.rest(of: view))",
-                            hint: "it goes on by itself; look with --status, or end it with --cancel", status: .timedOut
+                            hint:
+                                "it goes on as far as other members can take over; look with --status, or end it with --cancel",
+                            status: .timedOut
                         )
                     }
                     try await Task.sleep(for: Self.interval)
                     let before = view
                     (view, bytes) = try await node.decoded(DrainView.self, path)
-                    let isNews = (view.leads, view.replicas) != (before.leads, before.replicas)
+                    let isNews = Self.rest(of: view) != Self.rest(of: before)
                     if isNews, view.state == "draining", self.output.isText { warn(raw: Self.rest(of: view)) }
                 }
             }
@@ -66,7 +69,9 @@ struct DrainCommand: FolderCommand {
     }
 
     private static func rest(of view: DrainView) -> String {
-        "\(view.leads) partitions to hand over, \(view.replicas) replicas"
+        let rest = "\(counted(view.leads, "partition")) to hand over, \(counted(view.replicas, "replica"))"
+        guard let actors = view.actors else { return view.state == "draining" ? "\(rest); it does not answer" : rest }
+        return actors == 0 ? rest : "\(rest), \(counted(actors, "actor")) still running"
     }
 
     private static func text(of view: DrainView) -> String {

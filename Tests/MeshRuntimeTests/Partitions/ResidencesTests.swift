@@ -352,6 +352,39 @@ extension [Residences.Effect] {
         #expect(end.leads == [Node.second] && end.ends == 1)
     }
 
+    @Test("a node that is drained sends away mobile actors alone, after their turn", arguments: [true, false])
+    func draining(isMobile: Bool) throws {
+        var node = try Node()
+        node.step(.place(node.query(Self.one), revision: 0, isMobile: isMobile, from: Node.first))
+        node.step(.started)
+        node.step(.run(node.order(Self.one, 1, message: 1), keys: nil, from: Node.first))
+        var effects: [Residences.Effect] = []
+        node.residences.drain(at: node.now, into: &effects)
+        #expect(effects.isEmpty)
+        node.step(.finished(Node.finished(1), ActorState()))
+        // The next leader is told what came of that turn, and gets no other.
+        node.step(.place(node.query(Self.two), revision: 0, isMobile: isMobile, from: Node.second))
+        let again = node.step(.run(node.order(Self.two, 1, message: 1), keys: nil, from: Node.second))
+        #expect(again.frames == [.report(TurnReport(Self.two, number: 1, .finished(TurnResult(reply: [1]))))])
+        let next = node.step(.run(node.order(Self.two, 2, message: 2), keys: nil, from: Node.second))
+        #expect(next.orders.count == (isMobile ? 0 : 1))
+        node.step(.finished(Node.finished(2), ActorState()))
+        node.now = node.now + .seconds(2)
+        node.residences.drain(at: node.now, into: &effects)
+        #expect(effects.ends == (isMobile ? 1 : 0))
+    }
+
+    @Test("a node takes in no mobile actor for as long as it hears that it is drained") func drained() throws {
+        var node = try Node()
+        var effects: [Residences.Effect] = []
+        node.residences.drain(at: node.now, into: &effects)
+        let question = Residences.Input.place(node.query(Self.one), revision: 0, isMobile: true, from: Node.first)
+        #expect(
+            node.step(question).frames == [.placed(Self.one, node.key.path, .nowhere(missing: "it is being drained"))])
+        node.now = node.now + .seconds(3)
+        #expect(node.step(question).starts == 1)
+    }
+
     @Test("a node that closes returns the turns that it breaks off, each to who leads now") func closing() throws {
         var node = try Node()
         node.placed(Self.one)
