@@ -1,6 +1,7 @@
 """Calls that are repeated under their idempotency key after their deadline has passed."""
 import concurrent.futures
 import json
+import re
 import sys
 import unittest
 
@@ -56,6 +57,14 @@ class Deadlines(MeshCase):
             self.gate.touch()
             self.assertEqual([call.result().json for call in patient], [4, 4, 4])
         self.assertEqual(self.call({}, "next").json, 5)
+
+    def test_a_command_that_gives_up_names_the_key_under_which_it_takes_effect_once(self):
+        call = ["call", "/gated/a", "--data", json.dumps({"gate": str(self.gate)})]
+        given_up = self.node.command(*call, "--timeout", "3s")
+        key = re.search(r"--idempotency-key (cli-\w+)", given_up.stderr)
+        self.assertTrue(key, given_up.stderr)
+        self.gate.touch()
+        self.assertEqual(json.loads(self.succeed(self.node.command(*call, "--idempotency-key", key[1])).stdout), 2)
 
     def test_the_key_of_a_call_that_expired_after_a_try_is_spent(self):
         body = {"gate": str(self.gate), "crash": True}
