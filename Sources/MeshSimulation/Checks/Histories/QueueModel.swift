@@ -35,7 +35,7 @@ public enum QueueModel: SequentialModel {
 
     /// A push of unknown outcome whose value was never popped can as well never have happened: all that was popped was
     /// before it. One whose value was popped was over by then. And values that were never popped are all the same: nobody
-    /// can tell which of them is where.
+    /// can tell which of them is where. If all others were seen to leave, a pop of unknown outcome took one of these, or nothing.
     public static func narrowed(_ operations: [TimedOperation<Operation>]) -> [TimedOperation<Operation>] {
         var pops: [ValueID: [Int64]] = [:]
         var pushes: [ValueID: Int] = [:]
@@ -46,9 +46,17 @@ public enum QueueModel: SequentialModel {
             case .pop(nil), .popNothing: break
             }
         }
+        let areSeenToLeave =
+            pushes[Self.null] == nil
+            && pops.allSatisfy { value, ends in
+                ends.count { $0 < .max } >= pushes[value, default: 0]
+            }
         return operations.compactMap { operation in
-            guard case .push(let value, let answer) = operation.operation else { return operation }
             var operation = operation
+            if areSeenToLeave, operation.operation == .pop(nil), operation.end == nil {
+                operation.operation = .pop(Self.neverPopped)
+            }
+            guard case .push(let value, let answer) = operation.operation else { return operation }
             guard let ends = pops[value] else {
                 if answer == nil || answer == value { operation.operation = .push(Self.neverPopped) }
                 return operation.end == nil ? nil : operation
@@ -65,16 +73,16 @@ public enum QueueModel: SequentialModel {
     private static let neverPopped: ValueID = -1
 
     /// What was popped earlier was pushed earlier: a push cannot happen while one is left whose value was popped before
-    /// its own was. One that was never popped comes behind all that were, unless a pop of unknown outcome took it.
+    /// its own was. One that was never popped comes behind all that were before any pop of unknown outcome was called.
     public static func constraints(_ operations: [TimedOperation<Operation>]) -> [OrderConstraint] {
         var pops: [ValueID: [TimedOperation<Operation>]] = [:]
         var pushes: [ValueID: Int] = [:]
-        var isTakenUnseen = false
+        var firstUnseen = Int64.max
         for operation in operations {
             switch operation.operation {
             case .push(let value, _): pushes[value, default: 0] += 1
+            case .pop(nil), .pop(Self.neverPopped?): firstUnseen = min(firstUnseen, operation.call)
             case .pop(let value?): pops[value, default: []].append(operation)
-            case .pop(nil): isTakenUnseen = true
             case .popNothing: break
             }
         }
@@ -82,7 +90,7 @@ public enum QueueModel: SequentialModel {
             guard case .push(let value, _) = operation.operation, value != Self.null else { return .none }
             switch (pops[value] ?? []).count {
             case 1... where pushes[value] != 1: return .none
-            case 0: return OrderConstraint(before: .max, after: isTakenUnseen ? .min : .max)
+            case 0: return OrderConstraint(before: .max, after: firstUnseen)
             case 1: return OrderConstraint(before: pops[value]?[0].end ?? .max, after: pops[value]?[0].call ?? .min)
             default: return .none
             }
