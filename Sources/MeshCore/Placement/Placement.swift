@@ -1,10 +1,12 @@
 /// A slice of the hash space. Their number is fixed when the mesh is created.
-public struct Partition: Hashable, Comparable, Sendable {
+public struct Partition: Hashable, Comparable, Sendable, CustomStringConvertible {
     public static let countDefault = 256
 
     public var index: UInt16
 
     public init(index: UInt16) { self.index = index }
+
+    public var description: String { "partition \(self.index)" }
 
     public static func < (left: Partition, right: Partition) -> Bool { left.index < right.index }
 }
