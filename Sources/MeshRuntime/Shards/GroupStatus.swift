@@ -56,7 +56,11 @@ extension Shard {
         self.sleepers.tell(&raft)
         return raft
     }
-    public func state(of group: GroupID) -> Lead.State? { self.replicas[group]?.state }
+
+    /// Nil also while it is read from the disk: a part of it is no state that the group ever had.
+    public func state(of group: GroupID) -> Lead.State? {
+        self.replicas[group].flatMap { $0.resident == nil ? $0.state : nil }
+    }
 }
 
 extension GroupStatus {

@@ -46,12 +46,17 @@ struct ShardMesh {
     }
 
     mutating func restart(_ index: Int) {
+        self.recover(index)
+        self.step(index, .wake)
+    }
+
+    /// Nothing is read yet of what states want in memory.
+    mutating func recover(_ index: Int) {
         self.nodes[index].life += 1
         self.nodes[index].shard = Self.shard(index, life: self.nodes[index].life, self.settings)
         self.nodes[index].hub = Self.hub(life: self.nodes[index].life)
         self.nodes[index].shard.recover(
             self.nodes[index].disk.recovered(settings: self.settings.raft), at: self.moment)
-        self.step(index, .wake)
     }
 
     mutating func step(_ index: Int, _ inputs: TallyShard.Input...) {

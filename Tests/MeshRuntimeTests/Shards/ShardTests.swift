@@ -236,7 +236,9 @@ struct ShardTests {
     func resident() {
         var mesh = self.founded(1)
         mesh.step(0, self.add(4, id: 10))
-        mesh.restart(0)
+        mesh.recover(0)
+        #expect(mesh.nodes[0].shard.state(of: Self.group)?.commands == nil, "nobody sees a part of it")
+        mesh.step(0, .wake)
         mesh.pass(.seconds(1))
         #expect(mesh.nodes[0].shard.state(of: Self.group)?.commands == 1)
         mesh.step(0, self.add(4, id: 11))
