@@ -8,13 +8,11 @@ extension MetaService {
 
     /// `answer` is called once, unless this node stops.
     func grant(_ wish: MetaWish, answer: @escaping @Sendable (MetaAnswer) -> Void) {
-        guard self.state.withLock({ $0.isLeading }), self.metaState?.isFounded == true,
-            self.driver.withLock({ $0 })?.inspect(Self.voters) != nil
-        else {
-            return answer(.elsewhere(self.state.withLock { $0.leader.flatMap { $0 == self.local ? nil : $0 } }))
+        guard let meta = self.authority?.state, meta.isFounded else {
+            return answer(.elsewhere(self.leader.flatMap { $0 == self.local ? nil : $0 }))
         }
         // What members know and the log does not comes first: the next look brings it there, and versions go on from it.
-        if case .change = wish, let meta = self.metaState, !self.definitions.compare(with: meta.definitions).isEmpty {
+        if case .change = wish, !self.definitions.compare(with: meta.definitions).isEmpty {
             return answer(.elsewhere(self.local))
         }
         let commands = wish.commands
@@ -52,11 +50,12 @@ extension MetaService {
     }
 
     private func progress(of node: NodeID) -> MetaAnswer {
-        guard let meta = self.metaState, let voters = self.driver.withLock({ $0 })?.inspect(Self.voters) else {
-            return .elsewhere(nil)
+        guard let authority = self.authority else { return .elsewhere(nil) }
+        let progress = self.state.withLock {
+            $0.controller.keeper.progress(
+                of: node, authority.state, voters: authority.voters.map(\.node), at: self.clock().now)
         }
-        let now = self.clock().now
-        guard let progress = self.state.withLock({ $0.keeper.progress(of: node, meta, voters: voters, at: now) }) else {
+        guard let progress else {
             return .refused(
                 MeshError(
                     .notFound, "\(node.short) is not admitted to the mesh's partitions",
@@ -67,20 +66,17 @@ extension MetaService {
     }
 
     private func propose(_ commands: [MetaCommand], done: @escaping @Sendable (ProposalEnding) -> Void) {
-        let number = self.state.withLock { state -> UInt64? in
+        let input = self.state.withLock { state -> MetaShard.Input? in
             guard state.wishes.count < Self.wishesMax else { return nil }
-            state.lastNumber += 1
-            state.wishes[state.lastNumber] = done
-            return state.lastNumber
+            let (number, input) = state.controller.request(commands, at: self.clock().wall)
+            state.wishes[number] = done
+            return input
         }
-        guard let number else {
+        guard let input else {
             return done(
                 .applied(.refused(MeshError(.overloaded, "too many wishes at a time", retryAfter: .seconds(1)))))
         }
-        let entry = MetaEntry(at: self.clock().wall, commands)
-        guard let driver = self.driver.withLock({ $0 }),
-            case .taken = driver.submit(.request(FirstGroups.meta, .command(number, entry.encoded())))
-        else { return self.granted(number, .notDone) }
+        self.submit(input)
     }
 
     /// A wish came to its end, if the number is that of one.

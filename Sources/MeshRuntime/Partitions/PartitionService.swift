@@ -177,7 +177,7 @@ final class PartitionService: ShardService {
     func changed(_ roles: [ShardTurn<PartitionRequest, PartitionOutput>.RoleChange]) {
         for change in roles {
             guard let partition = FirstGroups.partition(of: change.group) else { continue }
-            let leader = change.role == .leader ? self.local : change.leader?.node
+            let leader = change.leader(seenFrom: self.local)
             self.surroundings.note(partition, leader: leader, in: change.term)
             self.route(.leader(partition, leader))
         }

@@ -26,6 +26,11 @@ public final class PartitionShard {
         @inline(never) get { self.shard.nextWake }
     }
 
+    /// Of the groups that are led here, in order.
+    public var reports: [GroupReport] {
+        @inline(never) get { self.shard.reports }
+    }
+
     @inline(never)
     public func recover(_ found: [RecoveredGroup], at moment: Moment) { self.shard.recover(found, at: moment) }
 

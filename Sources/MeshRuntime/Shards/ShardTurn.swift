@@ -57,6 +57,11 @@ public struct ShardTurn<Request: Sendable, Output: Sendable>: Sendable {
         public var role: Raft.Role
         public var term: Term
         public var leader: ReplicaID?
+
+        /// The node that leads, if one is known; `local` exactly if the replica there does.
+        public func leader(seenFrom local: NodeID) -> NodeID? {
+            self.role == .leader ? local : self.leader.flatMap { $0.node == local ? nil : $0.node }
+        }
     }
 
     /// In order, for `GroupStorage.perform`.
