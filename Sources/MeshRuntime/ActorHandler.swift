@@ -51,7 +51,7 @@ public struct ActorState: Sendable {
     public init(_ values: [[UInt8]: [UInt8]] = [:]) { self.values = values }
 
     /// As a partition holds it.
-    init(entries: [StorageEntry]) {
+    public init(entries: [StorageEntry]) {
         self.init(Dictionary(entries.map { ($0.key, $0.value) }) { _, last in last })
     }
 

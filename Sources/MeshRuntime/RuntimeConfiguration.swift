@@ -23,6 +23,9 @@ public struct RuntimeConfiguration: Sendable {
         unsafe clock_gettime(CLOCK_REALTIME, &time)
         return UInt64(max(0, time.tv_sec)) * 1000 + UInt64(time.tv_nsec) / 1_000_000
     }
+    /// For tests only.
+    public var flaw: PartitionFlaw?
+    public var buggify = Buggify.off
 
     public init() {}
 

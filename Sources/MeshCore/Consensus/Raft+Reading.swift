@@ -23,10 +23,15 @@ extension Raft {
         return now < end ? end : nil
     }
 
+    /// For who relies on the lease; checks see it also when `Buggify` hides it.
+    public func usableLeaseEnd(at now: Instant) -> Instant? {
+        self.settings.buggify.forces(.leaseLapsed, at: now) ? nil : self.leaseEnd(at: now)
+    }
+
     mutating func read(_ id: RequestID, at now: Instant, into effects: inout Effects) {
         guard let leadership = self.leadership else { return effects.reject(id, .notLeader(self.leader)) }
         guard leadership.reads.count < self.settings.readsMax else { return effects.reject(id, .overloaded) }
-        let hasLease = self.leaseEnd(at: now) != nil
+        let hasLease = self.usableLeaseEnd(at: now) != nil
         // Before the own no-op is applied, the commit index may lag behind what an earlier leader told its clients.
         let index = self.settings.flaw == .servesBeforeNoop ? self.commit : max(self.commit, leadership.noop)
         self.leadership?.reads.append(

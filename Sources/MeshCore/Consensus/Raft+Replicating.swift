@@ -5,7 +5,7 @@ extension Raft {
     mutating func propose(_ proposals: [Proposal], at now: Instant, into effects: inout Effects) {
         var entries: [LogEntry] = []
         for proposal in proposals {
-            if let rejection = self.rejection(of: proposal, waiting: entries.reduce(0) { $0 + $1.byteCount }) {
+            if let rejection = self.rejection(of: proposal, waiting: entries.reduce(0) { $0 + $1.byteCount }, at: now) {
                 effects.reject(proposal.id, rejection)
                 continue
             }
@@ -20,11 +20,12 @@ extension Raft {
         self.append(entries, into: &effects)
     }
 
-    private func rejection(of proposal: Proposal, waiting: Int) -> Rejection? {
+    private func rejection(of proposal: Proposal, waiting: Int, at now: Instant) -> Rejection? {
         guard let leadership = self.leadership else { return .notLeader(self.leader) }
         if proposal.payload.count > self.settings.payloadBytesMax { return .tooLarge }
         // Whoever takes over must not have to wait for ever more entries (§3.10).
         if leadership.transfer != nil { return .transferring }
+        if self.settings.buggify.forces(.proposalRefused, at: now) { return .overloaded }
         let bytes = leadership.uncommittedBytes + waiting + proposal.payload.count
         // A single proposal is always let in, however small the limit.
         if leadership.uncommittedBytes + waiting > 0, bytes > self.settings.uncommittedBytesMax { return .overloaded }

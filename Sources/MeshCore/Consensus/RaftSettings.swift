@@ -58,6 +58,7 @@ public struct RaftSettings: Sendable {
     /// A rule left out on purpose, to prove that the simulator's checks would notice. For tests only; no configuration
     /// and no command line reaches it.
     public var flaw: RaftFlaw?
+    public var buggify = Buggify.off
 
     public init() {}
 }

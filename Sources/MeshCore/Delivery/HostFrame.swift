@@ -22,19 +22,19 @@ public enum HostFrame: Hashable, Sendable {
     case disowned(ActivationID)
 
     /// Of the keys and values in one frame; a single one may be larger.
-    private static let stateBytesMax = 512 << 10
+    public static let stateBytesMax = 512 << 10
     static let stateKeysMax = 4_096
     static let reasonBytesMax = 8 << 10
 
     /// What brings an order to another node: its state first, in pieces.
-    public static func frames(for order: TurnOrder) -> [HostFrame] {
+    public static func frames(for order: TurnOrder, pieceBytesMax: Int = Self.stateBytesMax) -> [HostFrame] {
         guard let state = order.state else { return [.run(order, keys: nil)] }
         var frames: [HostFrame] = []
         var piece: [StorageEntry] = []
         var bytes = 0
         for entry in state {
             let size = entry.key.count + entry.value.count
-            if !piece.isEmpty, bytes + size > Self.stateBytesMax {
+            if !piece.isEmpty, bytes + size > pieceBytesMax {
                 frames.append(.state(order.activation, order.path, piece))
                 (piece, bytes) = ([], 0)
             }

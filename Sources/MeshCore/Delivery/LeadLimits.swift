@@ -83,6 +83,7 @@ public struct LeadLimits: Sendable {
 
     /// For tests only.
     public var flaw: PartitionFlaw?
+    public var buggify = Buggify.off
 
     public init() {}
 }

@@ -306,7 +306,9 @@ extension PartitionLead {
         guard let slot = self.slots[path] else { return }
         guard case .live(let activation) = slot.phase else { return self.disposeIfIdle(path) }
         guard activation.running == nil, slot.unapplied == 0, slot.reads.isEmpty else { return }
-        guard self.placeless.isEmpty else { return self.release(path, into: &effects) }
+        guard self.placeless.isEmpty, !self.limits.buggify.forces(.idleActivationEvicted, at: now) else {
+            return self.release(path, into: &effects)
+        }
         if slot.idleSince == nil { self.slots[path]?.idleSince = now }
         guard !slot.isInIdleQueue else { return }
         self.slots[path]?.isInIdleQueue = true

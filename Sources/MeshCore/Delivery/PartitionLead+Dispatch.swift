@@ -125,7 +125,8 @@ extension PartitionLead {
         guard let slot = self.slots[path], activation.running == nil, !activation.isEnding,
             slot.unapplied + slot.reads.count < self.limits.turnsAheadMax
         else { return }
-        if !self.placeless.isEmpty, activation.orders >= self.limits.turnsPerPlace {
+        let owesPlace = !self.placeless.isEmpty && activation.orders >= self.limits.turnsPerPlace
+        if owesPlace || activation.orders > 0 && self.limits.buggify.forces(.busyActivationEvicted, at: context.now) {
             return self.endAfterTurns(of: path, into: &effects)
         }
         // What its host begins has to mean the same to another leader: it builds on what is committed.

@@ -13,9 +13,12 @@ public struct Host: Hashable, Sendable {
 ///
 /// The fencing token cannot: that of a local activation is known only once its first turn is applied. A term has one
 /// leader, so the pair is unique within the group.
-public struct ActivationID: Hashable, Sendable {
+public struct ActivationID: Hashable, Comparable, Sendable {
     public var term: Term
     public var number: UInt64
+
+    /// In the order in which they began.
+    public static func < (left: Self, right: Self) -> Bool { (left.term, left.number) < (right.term, right.number) }
 
     public init(term: Term, number: UInt64) {
         self.term = term

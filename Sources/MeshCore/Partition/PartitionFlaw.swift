@@ -36,4 +36,8 @@ public enum PartitionFlaw: String, Sendable, CaseIterable {
     case deliveredUnheard
     /// Who repeats a call under its key is told that time is up when that of the first try is.
     case repetitionExpiresWithFirst
+
+    // Of hosts.
+    /// A piece of a state that came twice counts for one that was lost.
+    case piecesCountedTwice
 }

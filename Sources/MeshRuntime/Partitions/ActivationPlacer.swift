@@ -219,3 +219,17 @@ extension MeshMember {
         }
     }
 }
+
+extension MetaState {
+    /// What the meta group says against members as hosts.
+    public func obstacles(of members: [MeshMember]) -> [NodeID: Candidate.Obstacle] {
+        guard self.isFounded else { return [:] }
+        return members.reduce(into: [:]) { obstacles, member in
+            guard let admitted = self.member(member.id), !admitted.isEvicted else {
+                obstacles[member.id] = .notAdmitted
+                return
+            }
+            if admitted.isDraining { obstacles[member.id] = .draining }
+        }
+    }
+}

@@ -7,7 +7,7 @@ internal import Synchronization
 extension HostedTurns {
     /// Between the closing of an idle program's input and its end.
     private static let endGrace = Duration.seconds(1)
-    /// How often a program that has something to do is looked at, in case it has nothing any more.
+    /// How often a program is looked at, in case it has nothing to do any more, or no leader.
     private static let lookInterval = Duration.seconds(10)
 
     /// Until `close`. By then turns have had their time, so what is left after a moment is taken down.
@@ -137,7 +137,7 @@ extension HostedTurns {
     private func giveUpUnused(_ key: Key) async {
         while !Task.isCancelled {
             let now = self.clock().now
-            let due = self.state.withLock { $0.residences.due(key) } ?? now + Self.lookInterval
+            let due = min(self.state.withLock { $0.residences.due(key) } ?? .distantFuture, now + Self.lookInterval)
             guard (try? await Task.sleep(for: max(due - now, .milliseconds(10)))) != nil else { return }
             self.step(.wake, of: key)
         }

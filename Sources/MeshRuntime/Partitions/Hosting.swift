@@ -62,25 +62,10 @@ final class Hosting: Sendable {
 
     func received(_ frame: HostFrame, of group: GroupID, from node: NodeID) {
         guard let partition = FirstGroups.partition(of: group) else { return }
-        func toHosted(_ input: Residences.Input, _ path: ActorPath) {
-            self.hosted.step(input, of: Residences.Key(group: group, path: path))
-        }
-        switch frame {
-        case .place(let query):
-            let kind = try? self.kinds.kind(of: query.path)
-            toHosted(.place(query, revision: kind?.revision, isMobile: kind?.isMobile == true, from: node), query.path)
-        case .state(let id, let path, let entries): toHosted(.state(id, entries), path)
-        case .run(let order, let keys): toHosted(.run(order, keys: keys, from: node), order.path)
-        case .check(let id, let path, let order): toHosted(.check(id, order: order, from: node), path)
-        case .release(let id, let path): toHosted(.release(id), path)
-        case .starting(let id, let path):
-            self.step(.starting(id, Residences.Key(group: group, path: path), from: node))
-        case .placed(let id, let path, let placed):
-            self.step(.placed(id, placed, Residences.Key(group: group, path: path), from: node))
-        case .report(let report): self.submit(.turn(report), partition)
-        case .renewed(let id): self.submit(.renewed(id), partition)
-        case .missing(let id, let order): self.submit(.missing(id, order: order), partition)
-        case .disowned(let id): self.submit(.disowned(id), partition)
+        switch HostingInput(frame, of: group, from: node, kinds: self.kinds) {
+        case .residence(let input, let path): self.hosted.step(input, of: Residences.Key(group: group, path: path))
+        case .placer(let input): self.step(input)
+        case .lead(let request): self.submit(request, partition)
         }
     }
 

@@ -38,8 +38,8 @@ public struct MeshMember: Hashable, Sendable {
         self.isFull = isFull
     }
 
-    var isAlive: Bool { if case .alive = self.health { true } else { false } }
-    var isDead: Bool { if case .dead = self.health { true } else { false } }
+    public var isAlive: Bool { if case .alive = self.health { true } else { false } }
+    public var isDead: Bool { if case .dead = self.health { true } else { false } }
 
     /// - Parameter isLocal: this node is no way from itself, and it does not measure that.
     func facts(isLocal: Bool) -> MemberFacts {

@@ -131,7 +131,7 @@ public final class PartitionNode: Sendable {
     }
 
     /// The meta group has a shard of its own.
-    static func shard(of group: GroupID, count: Int) -> ShardID {
+    public static func shard(of group: GroupID, count: Int) -> ShardID {
         guard let partition = FirstGroups.partition(of: group) else { return ShardID(0) }
         return ShardID(1 + Int(partition.index) % count)
     }
@@ -234,7 +234,7 @@ public final class PartitionNode: Sendable {
 
     public func membersChanged(_ members: [MeshMember]) {
         self.meta.members(members)
-        self.hosting.members(members, obstacles: self.obstacles(of: members))
+        self.hosting.members(members, obstacles: self.meta.metaState?.obstacles(of: members) ?? [:])
         let reachable = members.filter { if case .dead = $0.health { false } else { true } }.map(\.id)
         for lane in self.surroundings.lanes { lane.service.route(.members(reachable)) }
     }
@@ -242,18 +242,6 @@ public final class PartitionNode: Sendable {
     func definitionsChanged() {
         self.hosted.definitionsChanged()
         self.surroundings.submitToAll(.kindsChanged)
-    }
-
-    /// What the meta group says against members as hosts, as far as this node has it.
-    private func obstacles(of members: [MeshMember]) -> [NodeID: Candidate.Obstacle] {
-        guard let meta = self.meta.metaState, meta.isFounded else { return [:] }
-        return members.reduce(into: [:]) { obstacles, member in
-            guard let admitted = meta.member(member.id), !admitted.isEvicted else {
-                obstacles[member.id] = .notAdmitted
-                return
-            }
-            if admitted.isDraining { obstacles[member.id] = .draining }
-        }
     }
 
     /// The stream to that node ended: its leaders may be gone, and answers to what was asked there will not come.

@@ -5,7 +5,7 @@ extension Residences {
     private static let stateBytesMax = 32 << 20
 
     mutating func arrived(_ entries: [StorageEntry], of id: ActivationID, _ key: Key) {
-        guard var residence = self.residences[key], residence.isUp else { return }
+        guard var residence = self.residences[key], residence.isUp, residence.placedFor == id else { return }
         var arriving = residence.arriving.take() ?? (id, [], 0)
         if arriving.of != id { arriving = (id, [], 0) }
         arriving.bytes += entries.reduce(0) { $0 + $1.key.count + $1.value.count }
@@ -21,21 +21,23 @@ extension Residences {
         _ order: TurnOrder, _ keys: Int?, _ key: Key, from lead: NodeID, at now: Instant, into effects: inout [Effect]
     ) {
         let id = order.activation
-        guard var residence = self.residences[key], residence.isUp,
-            residence.activation == nil || residence.activation == id
+        // Without a state of its own it builds on the order before it.
+        guard var residence = self.residences[key], residence.isUp, residence.placedFor == id,
+            order.state != nil || keys != nil || order.number <= residence.lastOrder &+ 1
         else {
             let report = TurnReport(id, number: order.number, .notBegun)
             return effects.append(.tell(.report(report), key.group, to: lead))
         }
-        guard id.term >= residence.term else { return }
-        residence.lead = lead
-        residence.term = id.term
+        guard order.number >= residence.lastOrder else { return }
+        residence.lastOrder = order.number
         residence.activation = id
         var order = order
         if let keys, order.state == nil {
             let arrived = residence.arriving.take()
             let entries = arrived?.of == id ? arrived?.entries ?? [] : []
-            if entries.count == keys { order.state = entries }
+            // What came of an earlier try is among them, and must not stand in for a piece that was lost.
+            let count = self.configuration.flaw == .piecesCountedTwice ? entries.count : Set(entries.map(\.key)).count
+            if count == keys { order.state = entries }
         }
         self.residences[key] = residence
         guard order.state != nil || residence.stateOf == id else {
@@ -100,7 +102,7 @@ extension Residences {
     ) {
         func tell(_ frame: HostFrame) { effects.append(.tell(frame, key.group, to: lead)) }
         guard let residence = self.residences[key], residence.isUp,
-            residence.activation == id || residence.activation == nil
+            residence.placedFor == id
         else { return tell(.disowned(id)) }
         if let (order, report) = residence.reported, order.activation == id, order.number == number {
             return tell(.report(report))

@@ -60,9 +60,12 @@ public struct Residences: Sendable {
     struct Residence: Sendable {
         enum Phase: Sendable { case starting, idle, running, ending }
 
-        /// Who asked last, and in which term: reports go there.
+        /// Who asked last: reports go there.
         var lead: NodeID
-        var term: Term
+        /// The latest activation that asked for this place, and the latest of its orders. Anything older would take the state here
+        /// back, and the next turn would commit that. Streams keep the order of frames, but safety shall not rest on them.
+        var placedFor: ActivationID
+        var lastOrder: UInt64 = 0
         let revision: UInt64
         let isMobile: Bool
         var phase = Phase.starting
@@ -113,7 +116,7 @@ public struct Residences: Sendable {
     private static let reportKeptFor = Duration.seconds(2)
 
     private let host: Host
-    private let configuration: RuntimeConfiguration
+    let configuration: RuntimeConfiguration
     var residences: [Key: Residence] = [:]
     private var failures: [Key: Failure] = [:]
     private var line = RoomLine()
@@ -203,7 +206,8 @@ public struct Residences: Sendable {
             return tell(.placed(id, key.path, .nowhere(missing: "it is shutting down")))
         }
         // Leaders without a replica of the meta group do not know of a drain, and a successor has to ask what is here.
-        let isInherited = self.residences[key].map { $0.isUp && ($0.term < id.term || $0.activation == nil) } ?? false
+        let isInherited =
+            self.residences[key].map { $0.isUp && ($0.placedFor.term < id.term || $0.activation == nil) } ?? false
         guard !question.isMobile || !self.isDrained(at: now) || isInherited else {
             return tell(.placed(id, key.path, .nowhere(missing: "\(Candidate.Obstacle.draining)")))
         }
@@ -212,9 +216,9 @@ public struct Residences: Sendable {
             return tell(.placed(id, key.path, .nowhere(missing: "\(known) definition of it is known there yet")))
         }
         if let residence = self.residences[key] {
-            // Of a leader that has been followed by another.
-            guard id.term >= residence.term else { return }
-            return self.take(over: key, for: question, into: &effects)
+            // Of a leader, or an activation, that has been followed by another.
+            guard id >= residence.placedFor else { return }
+            return self.take(over: key, for: question, at: now, into: &effects)
         }
         if let failure = self.failures[key], failure.until > now {
             return tell(.placed(id, key.path, .unstartable(failure.reason)))
@@ -229,24 +233,25 @@ public struct Residences: Sendable {
 
     private mutating func begin(_ question: Question, _ key: Key, at now: Instant, into effects: inout [Effect]) {
         self.residences[key] = Residence(
-            lead: question.lead, term: question.query.id.term, revision: question.query.revision,
+            lead: question.lead, placedFor: question.query.id, revision: question.query.revision,
             isMobile: question.isMobile, question: question,
             idleSince: now, upSince: now)
         effects.append(.tell(.starting(question.query.id, key.path), key.group, to: question.lead))
         effects.append(.start(key))
     }
 
-    private mutating func take(over key: Key, for question: Question, into effects: inout [Effect]) {
+    private mutating func take(over key: Key, for question: Question, at now: Instant, into effects: inout [Effect]) {
         guard var residence = self.residences[key] else { return }
         let id = question.query.id
-        let isSuccessor = id.term > residence.term
+        let isSuccessor = id.term > residence.placedFor.term
         residence.lead = question.lead
-        residence.term = id.term
+        (residence.placedFor, residence.lastOrder) = (id, 0)
         // The same leader asks again because it has ended the activation; only a successor can want it to go on.
         let isFree = residence.activation == nil || isSuccessor
         if residence.isUp, isFree, residence.revision == question.revision {
             residence.activation = nil
             residence.next = nil
+            residence.idleSince = now
             self.residences[key] = residence
             effects.append(.tell(.placed(id, key.path, .at(self.host)), key.group, to: question.lead))
             return
@@ -268,6 +273,7 @@ public struct Residences: Sendable {
 
     /// Somebody waits for room, and this one has had its own for long enough.
     func owesRoom(_ key: Key, at now: Instant) -> Bool {
+        if self.configuration.buggify.forces(.programEvicted, at: now) { return true }
         guard let residence = self.residences[key], self.line.isWaiting(at: now) else { return false }
         return residence.turns >= Self.turnsPerRoom || residence.upSince + Self.timePerRoom <= now
     }

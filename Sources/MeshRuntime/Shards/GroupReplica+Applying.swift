@@ -37,7 +37,9 @@ extension GroupReplica {
             self.stepLead(.applied(entry.position, outcome, proposal: proposal), at: moment, into: &turn)
         }
         let settings = self.environment.settings
-        if self.unwrittenBytes <= settings.unwrittenBytesMax, self.unwritten.count <= settings.unwrittenBatchesMax {
+        let batchesMax =
+            settings.raft.buggify.forces(.applyWaitsForDisk, at: moment.now) ? 0 : settings.unwrittenBatchesMax
+        if self.unwrittenBytes <= settings.unwrittenBytesMax, self.unwritten.count <= batchesMax {
             self.inputs.append(.applied(through: last.index))
         } else {
             self.owedApplied = last.index

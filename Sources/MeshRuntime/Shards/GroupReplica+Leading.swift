@@ -54,7 +54,9 @@ extension GroupReplica {
 
     /// One that was just elected serves as soon as its no-op is applied: who was sent away would be back later than that.
     func receive(_ request: Lead.Request, at moment: Moment, into turn: inout Turn) {
-        if self.raft.role == .leader, !self.isServing, self.early.count < Self.earlyMax {
+        if self.raft.role == .leader, !self.isServing, self.early.count < Self.earlyMax,
+            !self.environment.settings.raft.buggify.forces(.earlyRequestSentAway, at: moment.now)
+        {
             self.early.append(request)
         } else {
             self.stepLead(.request(request), at: moment, into: &turn)

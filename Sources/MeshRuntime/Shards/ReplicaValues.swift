@@ -26,7 +26,7 @@ struct ReplicaValues<Lead: GroupLead>: ~Copyable {
         LeadContext(
             group: self.raft.group, incarnation: self.raft.incarnation, now: moment.now, wall: moment.wall,
             term: self.raft.term, isLeading: isServing, leader: self.raft.leader,
-            leaseEnd: isServing ? self.raft.leaseEnd(at: moment.now) : nil,
+            leaseEnd: isServing ? self.raft.usableLeaseEnd(at: moment.now) : nil,
             agreedWall: environment?.agreedWall(of: self.raft.replicas, at: moment))
     }
 

@@ -22,6 +22,7 @@ extension Shard {
 
     func receive(_ question: HeartbeatQuestion, at moment: Moment) {
         switch question {
+        case .contribute where self.settings.raft.buggify.forces(.heartbeatMissed, at: moment.now): break
         case .contribute(let node, let stamp): self.contribute(to: node, stamp: stamp)
         case .renew(let node, let stamp, let claims, let wall):
             self.environment.walls[node] = (wall, moment.now)

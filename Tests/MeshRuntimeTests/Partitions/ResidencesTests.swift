@@ -79,6 +79,27 @@ extension [Residences.Effect] {
         #expect(next.orders.map(\.number) == [2])
     }
 
+    @Test("an order that comes late does not take the state back") func lateOrder() throws {
+        var node = try Node()
+        node.placed(Self.one)
+        let first = Residences.Input.run(node.order(Self.one, 1, message: 1), keys: nil, from: Node.first)
+        node.step(first)
+        node.step(.finished(Node.finished(1), ActorState()))
+        node.step(.run(node.order(Self.one, 2, message: 2, version: 6, state: nil), keys: nil, from: Node.first))
+        node.step(.finished(Node.finished(2), ActorState()))
+        #expect(node.step(first).isEmpty)
+    }
+
+    @Test("what comes late of an earlier activation of the same leader takes nothing from the present one")
+    func lateActivation() throws {
+        var node = try Node()
+        let present = ActivationID(term: Self.one.term, number: Self.one.number + 1)
+        node.placed(present)
+        #expect(node.step(.run(node.order(Self.one, 1, message: 1), keys: nil, from: Node.first)).orders.isEmpty)
+        #expect(node.step(.run(node.order(present, 1, message: 2), keys: nil, from: Node.first)).orders.count == 1)
+        #expect(node.step(.place(node.query(Self.one), revision: 0, from: Node.first)).isEmpty)
+    }
+
     @Test("a program that was being started when its definition changed makes room for one of the new")
     func changedEarly() throws {
         var node = try Node()
@@ -204,6 +225,25 @@ extension [Residences.Effect] {
         #expect(node.step(.check(Self.one, order: 1, from: Node.first)).frames == report)
         order.state = entries
         #expect(node.step(.run(order, keys: nil, from: Node.first)).frames == report)
+    }
+
+    @Test("a piece of the state that came twice does not stand in for one that was lost twice") func pieces() throws {
+        var node = try Node()
+        node.placed(Self.one)
+        for _ in 0..<2 { node.step(.state(Self.one, [StorageEntry(key: [1], value: [2])])) }
+        let run = node.step(.run(node.order(Self.one, 1, message: 1, state: nil), keys: 2, from: Node.first))
+        #expect(run.orders.isEmpty && run.frames == [.missing(Self.one, order: 1)])
+    }
+
+    @Test("a program that was idle for long waits for the order of the leader that has just taken it over")
+    func takenOver() throws {
+        var node = try Node()
+        node.placed(Self.one)
+        node.step(.run(node.order(Self.one, 1, message: 1), keys: nil, from: Node.first))
+        node.step(.finished(Node.finished(1), ActorState()))
+        node.now = node.now + .seconds(60)
+        node.step(.place(node.query(Self.two), revision: 0, from: Node.second))
+        #expect(node.step(.wake).isEmpty)
     }
 
     @Test("what is not there is disowned") func disowned() throws {
