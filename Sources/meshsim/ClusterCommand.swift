@@ -8,7 +8,7 @@ struct ClusterCommand: AsyncParsableCommand {
         discussion: """
             Like raft, and beside it: the shards that host the groups on each node, each on a thread of its own, the heartbeats \
             that they share, batching of frames and of jobs for the disk, groups that begin on one node and grow to three, and \
-            an operator that says where replicas shall be. Each group is a partition: clients with idempotency keys, sessions \
+            the meta group that places them. The others are partitions, with programs on their hosts: clients with idempotency keys, sessions \
             or neither write and read registers, queues and counters, and send messages to actors that pass them on, from \
             partition to partition, at once, delayed, or by timers. What clients saw and what actors wrote down is judged at \
             the end.
@@ -19,7 +19,7 @@ struct ClusterCommand: AsyncParsableCommand {
     @Option(help: "Hosts, 3 to \(ConsensusScenario.hostsMax).")
     var nodes = 5
 
-    @Option(help: "Groups, each on three of the hosts.")
+    @Option(help: "Partitions, each a group on three of the hosts; the meta group is one more.")
     var groups = 4
 
     @Option(help: "Shards of each node, 1 to \(ClusterScenario.shardsMax).")
@@ -37,11 +37,8 @@ struct ClusterCommand: AsyncParsableCommand {
     @Option(help: "Virtual minutes, fractions allowed. The last 16 seconds are without faults.")
     var minutes = Minutes(1)
 
-    @Option(help: "Operations per virtual second and group that clients want; fewer are done while they wait.")
-    var operations = 20
-
-    @Option(help: "Clients for each group, with one operation at a time; most of them wait while there are faults.")
-    var clients = 3
+    @Option(help: "Operations that clients begin in a virtual second, whether or not earlier ones are answered.")
+    var operations = 100
 
     @Option(
         help: ArgumentHelp(
@@ -82,9 +79,6 @@ struct ClusterCommand: AsyncParsableCommand {
         guard (1...10_000).contains(self.operations) else {
             throw ValidationError("--operations \(self.operations): 1 to 10000 per second are possible")
         }
-        guard (1...256).contains(self.clients) else {
-            throw ValidationError("--clients \(self.clients): 1 to 256 for each group are possible")
-        }
         guard self.minutes.duration >= .seconds(30) else {
             throw ValidationError("--minutes: at least 0.5, since the last 16 seconds are without faults")
         }
@@ -92,7 +86,7 @@ struct ClusterCommand: AsyncParsableCommand {
 
     func run() async throws {
         var broken: [UInt64] = []
-        var (writes, reads, elections, moved, undecided) = (0, 0, 0, 0, 0)
+        var (asked, writes, reads, elections, moved, undecided) = (0, 0, 0, 0, 0, 0)
         let before = (cpu: Console.processorTime, wall: ContinuousClock.now)
         // What is narrated is said while it happens, so nothing may happen beside it.
         let series = SeedSeries(first: self.seed, count: self.seeds, jobs: self.narrate ? 1 : self.jobs)
@@ -100,6 +94,7 @@ struct ClusterCommand: AsyncParsableCommand {
             self.perform(self.scenario(seed: $0))
         } tell: { report, cpu in
             self.tell(report, cpu: cpu)
+            asked += report.counters.operations
             writes += report.counters.writes
             reads += report.counters.reads
             elections += report.counters.elections
@@ -115,7 +110,9 @@ struct ClusterCommand: AsyncParsableCommand {
             var parts = ["\(self.seeds) runs", "\(broken.count) broken", "elections \(elections)", "writes \(writes)"]
             parts += ["reads \(reads)", "moved \(moved)", "wall \((ContinuousClock.now - before.wall).inSeconds)"]
             parts += ["cpu \(cpu.inSeconds)", "x\(Int(self.minutes.duration * self.seeds / cpu))"]
-            let seconds = self.minutes.duration * self.seeds / .seconds(1)
+            let seconds =
+                (self.scenario(seed: self.seed).quietAt - ClusterScenario.firstArrival) * self.seeds / .seconds(1)
+            parts.append("asked \(Int((Double(asked) / seconds).rounded()))/s")
             parts.append("answered \(Int((Double(writes + reads) / seconds).rounded()))/s")
             if undecided > 0 { parts.append("undecided \(undecided)") }
             if !broken.isEmpty {
@@ -134,7 +131,6 @@ struct ClusterCommand: AsyncParsableCommand {
         scenario.seed = seed
         scenario.duration = self.minutes.duration
         scenario.operations = self.operations
-        scenario.clients = self.clients
         scenario.faults = self.faults.faults
         scenario.kept = self.keep?.places
         return scenario
@@ -181,12 +177,14 @@ extension ClusterReport {
             "frames \(self.counters.frames)",
             "messages \(self.counters.messages)",
             "elections \(self.counters.elections)",
+            "operations \(self.counters.operations)",
             "writes \(self.counters.writes)",
             "reads \(self.counters.reads)",
             "snapshots \(self.counters.snapshots)",
             "begun \(self.counters.begun)",
             "removed \(self.counters.removed)",
             "transfers \(self.counters.transfers)",
+            "programs \(self.counters.programs)",
             "turns of actors \(self.counters.partitionTurns)",
             "deliveries \(self.counters.deliveries)",
             "processed \(self.counters.processed)",
@@ -208,7 +206,7 @@ extension ClusterScenario {
     fileprivate var commandLine: String {
         let size = "--nodes \(self.hosts) --groups \(self.groups) --shards \(self.shards) --seed \(self.seed)"
         let milliseconds = self.duration / .milliseconds(1)
-        let load = "--operations \(self.operations) --clients \(self.clients)"
+        let load = "--operations \(self.operations)"
         let words = ["meshsim cluster", size, "--minutes \(milliseconds / 60_000) \(load)"]
         let kept = self.kept.map { "--keep \(PlaceList(places: $0))" }
         return (words + [self.faults.argument, kept].compactMap(\.self)).joined(separator: " ")

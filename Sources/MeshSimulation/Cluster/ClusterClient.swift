@@ -1,7 +1,7 @@
 internal import MeshCore
 
-/// A client of the mesh: one operation at a time, at whatever node, asked again until its outcome is known or asking again
-/// could do it twice.
+/// A client of the mesh: one operation at a time, at whatever node, asked again until its outcome is known, asking again
+/// could do it twice, or its patience is over.
 struct ClusterClient: Sendable {
     /// What protects its operations from being done twice.
     enum Manner: Int, CaseIterable, Sendable {
@@ -29,18 +29,23 @@ struct ClusterClient: Sendable {
     /// Under which its messages to chains have an order. A new one after a message that nobody knows the fate of: it may still
     /// come, and late.
     var name: UInt32
-    var manner: Manner { Manner.allCases[self.number % Manner.allCases.count] }
-    /// By group.
-    var sessions: [Int: Session] = [:]
+    /// The first two of each manner ask until they are answered. The others come when all before them wait, and give up.
+    var isPatient: Bool { self.number < 2 * Manner.allCases.count }
+    var manner: Manner {
+        let manner = Manner.allCases[self.number % Manner.allCases.count]
+        // Who gives up does not know the next number in its session: a router sees to that.
+        return manner == .session && !self.isPatient ? .routed : manner
+    }
+    var sessions: [Partition: Session] = [:]
     /// Of the last message to each chain.
     var sent: [Int: UInt64] = [:]
     /// What it saw last in each register.
     var seen: [Int: ValueID] = [:]
     var operation: ClusterOperation?
 
-    init(number: Int) {
+    init(number: Int, name: UInt32) {
         self.number = number
-        self.name = UInt32(number)
+        self.name = name
     }
 }
 
@@ -67,13 +72,12 @@ struct ClusterOperation: Sendable {
     static let registers = 6
     static let queues = 4
     static let counters = 3
-    static let registerPaths = (0..<registers).map { knownPath("/meshnode/register/r\($0)") }
-    static let queuePaths = (0..<queues).map { knownPath("/meshnode/queue/q\($0)") }
-    static let counterPaths = (0..<counters).map { knownPath("/meshnode/counter/c\($0)") }
-    static let paths = registerPaths + queuePaths + counterPaths + ChainActor.paths
+    /// Registers and queues are followed by others after this, as in Jepsen: each operation of unknown outcome makes the rest of a
+    /// history harder to judge.
+    static let generation = Duration.seconds(20)
 
     let wish: Wish
-    let group: Int
+    let partition: Partition
     let begun: VirtualTime
     /// nil to open a session.
     var letter: Letter?
@@ -88,18 +92,18 @@ struct ClusterOperation: Sendable {
     /// Who is asked next, if somebody was named.
     var target: NodeID?
 
-    init(_ wish: Wish, group: Int, begun: VirtualTime) {
+    init(_ wish: Wish, partition: Partition, begun: VirtualTime) {
         self.wish = wish
-        self.group = group
+        self.partition = partition
         self.begun = begun
     }
 
     static func path(of wish: Wish) -> ActorPath? {
         switch wish {
         case .session: nil
-        case .register(let index, _): Self.registerPaths[index]
-        case .queue(let index, _): Self.queuePaths[index]
-        case .add(let index, _): Self.counterPaths[index]
+        case .register(let index, _): knownPath("/meshnode/register/\(index)")
+        case .queue(let index, _): knownPath("/meshnode/queue/\(index)")
+        case .add(let index, _): knownPath("/meshnode/counter/\(index)")
         case .send(let stops): stops.first.map { ChainActor.paths[Int($0.origin)] }
         }
     }
@@ -122,6 +126,13 @@ struct ClusterOperation: Sendable {
     var kind: Envelope.Kind {
         guard case .send(let stops) = self.wish else { return .ask }
         return stops.count == 1 ? .tell : .batch
+    }
+
+    var surelyWrites: Bool {
+        switch self.wish {
+        case .session, .add, .send, .register(_, .write), .queue(_, .push): true
+        case .register, .queue: false
+        }
     }
 
     /// Messages to chains are told, everything else is asked.

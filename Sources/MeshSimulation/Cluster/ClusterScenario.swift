@@ -7,16 +7,17 @@ public struct ClusterScenario: Sendable {
     public static let shardsMax = 8
 
     public var hosts = 5
+    /// Partitions; the meta group is one more.
     public var groups = 4
-    /// Of each node, beside the one that its heartbeats run on.
+    /// Of each node, beside that of the meta group.
     public var shards = 2
     public var seed: UInt64 = 1
     public var duration = Duration.seconds(60)
     public var faults = ConsensusScenario.Faults.only([])
-    /// Operations per virtual second and group.
-    public var operations = 20
-    /// For each group. While there are faults most of them wait, so that a few ask for much less than `operations`.
-    public var clients = 3
+    /// Operations that clients begin in a virtual second, whether or not earlier ones are answered.
+    public var operations = 100
+    /// The points that the fault `buggify` turns on; nil is half of them, by the seed. For tests only.
+    public var points: [Buggify.Point]?
     /// A rule of consensus left out on purpose. For tests only; no command line reaches it.
     public var flaw: RaftFlaw?
     /// The same of partitions.
@@ -31,6 +32,7 @@ public struct ClusterScenario: Sendable {
     /// All faults end here; then every group must serve.
     public var healAt: VirtualTime { .zero + (self.duration - ConsensusScenario.quiet) }
 
+    public static let firstArrival = VirtualTime.zero + .seconds(1)
     /// Clients begin nothing more, and what they have begun comes to its end.
     public var quietAt: VirtualTime { .zero + (self.duration - .seconds(6)) }
 
@@ -46,6 +48,8 @@ public struct ClusterScenario: Sendable {
 
     /// In half of the runs most actors are in memory and have a place, and in half they take turns at both.
     private var isRoomy: Bool { self.seed % 2 == 0 }
+
+    var programsMax: Int { self.isRoomy ? 64 : 4 }
 
     /// Small, so that queues and tables are full now and then.
     var limits: LeadLimits {
@@ -70,6 +74,8 @@ public struct ClusterScenario: Sendable {
         limits.overloadPause = .milliseconds(100)
         limits.fullPause = .milliseconds(200)
         limits.placementPause = .milliseconds(200)
+        limits.placementTimeout = .seconds(1)
+        limits.hostCheckInterval = .milliseconds(300)
         limits.tickInterval = .seconds(5)
         limits.flaw = self.partitionFlaw
         return limits
@@ -109,7 +115,7 @@ public struct ClusterScenario: Sendable {
         settings.raft.chunkBytesMax = 4 << 10
         if plan.kinds.contains(.compaction) { settings.raft.logBytesMax = 64 << 10 }
         if plan.kinds.contains(.lostleader) { settings.raft.appendBytesMax = 1 }
-        settings.groups = self.groups
+        settings.groups = self.groups + 1
         // Small, so that a slow disk fills them.
         settings.unwrittenBytesMax = 32 << 10
         settings.unwrittenBatchesMax = 4
@@ -128,11 +134,14 @@ public struct ClusterCounters: Sendable {
     public var messages = 0
     public var heartbeats = 0
     public var elections = 0
+    public var operations = 0
     public var writes = 0
     public var reads = 0
     public var unanswered = 0
     public var snapshots = 0
     public var transfers = 0
+    public var handovers = 0
+    public var programs = 0
     public var begun = 0
     public var removed = 0
     public var shortReplicas = 0

@@ -23,7 +23,6 @@ public struct ClusterShrinker {
         self.reduce { $0.groups -= 1 }
         self.reduce { $0.shards -= 1 }
         self.reduce { $0.operations /= 2 }
-        self.reduce { $0.clients /= 2 }
         self.reduce { $0.duration -= .seconds(10) }
         self.dropFaults()
     }
@@ -75,6 +74,6 @@ public struct ClusterShrinker {
 extension ClusterScenario {
     fileprivate var isPossible: Bool {
         self.hosts >= 3 && self.groups >= 1 && self.shards >= 1 && self.operations >= 1
-            && self.clients >= 1 && self.duration >= .seconds(30)
+            && self.duration >= .seconds(30)
     }
 }

@@ -1,3 +1,4 @@
+internal import HeapModule
 internal import MeshCore
 internal import MeshRuntime
 
@@ -8,19 +9,31 @@ extension ClusterSimulation {
     /// Past its deadline a router may take so long to say so: a grace of its own, clocks that drift, threads that wait.
     private static var routerSlack: Duration { .milliseconds(500) }
 
-    /// Begins the next operation of a client, unless it is time to let everything come to rest.
-    mutating func think(_ client: Int) {
+    /// After this an impatient client begins no further try: one that was lost is repeated once.
+    private static var patience: Duration { .seconds(4) }
+
+    /// An open loop (Schroeder et al., NSDI 2006): operations arrive at their rate however the mesh fares, each with a client that
+    /// has nothing else to do.
+    mutating func arrive() {
         guard self.now < self.scenario.quietAt else { return }
-        guard let operation = self.draw(for: client) else { return self.rest(client) }
-        self.clients[client].operation = operation
-        self.attempt(client)
+        let gapMax = Duration.nanoseconds(2_000_000_000 / self.scenario.operations)
+        self.queue.schedule(.arrival, at: self.now + self.random.duration(in: .zero...gapMax))
+        let client = self.idleClients.popMin() ?? self.clients.count
+        if client == self.clients.count { self.clients.append(ClusterClient(number: client, name: self.newName())) }
+        // What a resting group does not get the others do, if there are any.
+        for _ in 0..<16 {
+            guard let operation = self.draw(for: client) else { continue }
+            self.clients[client].operation = operation
+            self.counters.operations += 1
+            if operation.surelyWrites { self.askedAt[operation.partition.group] = self.now }
+            return self.attempt(client)
+        }
+        self.idleClients.insert(client)
     }
 
-    /// How long a client waits between two operations follows from how many are wanted.
-    private mutating func rest(_ client: Int) {
-        let rate = max(1, self.scenario.operations * self.scenario.groups)
-        let mean = Duration.nanoseconds(1_000_000_000 * Int64(self.clients.count) / Int64(rate))
-        self.queue.schedule(.client(client), at: self.now + self.random.duration(in: .microseconds(100)...(mean * 2)))
+    private mutating func newName() -> UInt32 {
+        self.lastName += 1
+        return self.lastName
     }
 
     // MARK: Drawing
@@ -29,21 +42,21 @@ extension ClusterSimulation {
     private mutating func draw(for client: Int) -> ClusterOperation? {
         let wish = self.drawWish(for: client)
         guard let path = ClusterOperation.path(of: wish) else { return nil }
-        let group = Int(self.placement.partition(of: path).index)
-        guard !self.isResting(group) else { return nil }
-        if self.clients[client].manner == .session, self.clients[client].sessions[group] == nil {
-            return ClusterOperation(.session, group: group, begun: self.now)
+        let partition = self.placement.partition(of: path)
+        guard !self.isResting(partition) else { return nil }
+        if self.clients[client].manner == .session, self.clients[client].sessions[partition] == nil {
+            return ClusterOperation(.session, partition: partition, begun: self.now)
         }
-        var operation = ClusterOperation(wish, group: group, begun: self.now)
+        var operation = ClusterOperation(wish, partition: partition, begun: self.now)
         if case .send(let stops) = wish, let last = stops.last {
             self.clients[client].sent[Int(last.origin)] = last.number
         }
         var message = Message(id: MessageID(using: &self.random), body: ClusterOperation.body(of: wish))
         switch self.clients[client].manner {
         case .plain, .routed: break
-        case .keyed, .stubborn: message.idempotency = Fingerprint(ofKey: "\(message.id)", path: path)
+        case .keyed, .stubborn: message.idempotency = Fingerprint(ofKey: "\(self.lastValue)", path: path)
         case .session:
-            operation.request = self.clients[client].sessions[group].map {
+            operation.request = self.clients[client].sessions[partition].map {
                 Enqueue.Request(session: $0.id, number: $0.next)
             }
         }
@@ -54,8 +67,9 @@ extension ClusterSimulation {
     private mutating func drawWish(for client: Int) -> ClusterOperation.Wish {
         self.lastValue += 1
         let value = self.lastValue
-        let register = self.drawObject(of: ClusterOperation.registers)
-        let queue = self.drawObject(of: ClusterOperation.queues)
+        let generation = Int(self.now.nanoseconds) / Int(ClusterOperation.generation.nanoseconds)
+        let register = generation * ClusterOperation.registers + self.drawObject(of: ClusterOperation.registers)
+        let queue = generation * ClusterOperation.queues + self.drawObject(of: ClusterOperation.queues)
         switch self.random.below(20) {
         case 0..<5: return .register(register, .read(nil))
         case 5..<7: return .register(register, .write(value))
@@ -89,11 +103,11 @@ extension ClusterSimulation {
     }
 
     /// Groups rest four of every eight seconds, except at the end.
-    private func isResting(_ group: Int) -> Bool {
+    private func isResting(_ partition: Partition) -> Bool {
         guard self.plan.kinds.contains(.idle), self.now < self.scenario.healAt else { return false }
-        let second = Int((self.now - .zero) / .seconds(1))
+        let second = Int(self.now.nanoseconds / 1_000_000_000)
         // Now and then somebody asks anyway.
-        return (second + group) % 8 >= 4 && self.now.nanoseconds % 16 != 0
+        return (second + 2 * Int(partition.index)) % 8 >= 4 && self.now.nanoseconds % 64 != 0
     }
 
     // MARK: Asking
@@ -101,19 +115,18 @@ extension ClusterSimulation {
     /// At any node that runs; it sends the request on to who leads, as far as it knows.
     mutating func attempt(_ client: Int) {
         guard var operation = self.clients[client].operation else { return }
-        let running = self.hosts.indices.filter { self.hosts[$0].process?.pausedUntil == nil }
-            .filter { self.hosts[$0].process != nil }
+        let running = self.hosts.indices.filter { self.isRunning($0) }
         guard !running.isEmpty else { return self.again(client, after: .milliseconds(100)) }
         let host = running[self.random.below(running.count)]
         guard let process = self.hosts[host].process else { return }
         self.lastAttempt += 1
         operation.attempt = self.lastAttempt
         operation.tries += 1
-        let partition = Partition(index: UInt16(operation.group))
+        let partition = operation.partition
         if self.clients[client].manner.isRouted {
             return self.route(client, operation, partition, through: process, on: host)
         }
-        let target = operation.target ?? self.guess(GroupID(UInt32(operation.group)), process)
+        let target = operation.target ?? self.guess(partition, process)
         operation.target = nil
         var isRetry = operation.isUncertain
         if isRetry, self.clients[client].manner == .keyed, self.random.below(2) == 0 {
@@ -130,8 +143,16 @@ extension ClusterSimulation {
             )
             frame = .message(ask, partition)
         }
-        self.tell(.frame(frame, number: self.lastAttempt), to: target, from: host)
+        self.tell(frame, number: self.lastAttempt, to: target, from: host)
         self.queue.schedule(.timeout(client, attempt: self.lastAttempt), at: self.now + Self.attemptTimeout)
+    }
+
+    /// Who leads, as far as a node knows; anybody, if it does not.
+    private mutating func guess(_ partition: Partition, _ process: ClusterProcess) -> NodeID {
+        if self.random.below(64) != 0, let known = process.leader(of: partition), self.places[known] != nil {
+            return known
+        }
+        return process.gossip.members.filter(\.isAlive).randomElement(using: &self.random)?.id ?? process.id
     }
 
     private mutating func route(
@@ -160,7 +181,16 @@ extension ClusterSimulation {
     }
 
     private mutating func again(_ client: Int, after delay: Duration) {
-        self.queue.schedule(.attempt(client, after: self.clients[client].operation?.attempt ?? 0), at: self.now + delay)
+        guard let operation = self.clients[client].operation else { return }
+        // No answer to that try counts any more.
+        self.attempts[operation.attempt] = nil
+        let isPatient = self.clients[client].isPatient
+        // A crowd backs off.
+        let time = self.now + (isPatient ? delay : delay * (1 << min(operation.tries, 5)))
+        guard isPatient || time < min(operation.begun + Self.patience, self.scenario.quietAt) else {
+            return self.end(client, operation.isUncertain ? .unknown : .failed)
+        }
+        self.queue.schedule(.attempt(client, after: operation.attempt), at: time)
     }
 
     mutating func attempt(_ client: Int, after attempt: UInt64) {
@@ -169,16 +199,16 @@ extension ClusterSimulation {
     }
 
     mutating func timeout(_ client: Int, attempt: UInt64) {
-        guard self.clients[client].operation?.attempt == attempt else { return }
-        if self.clients[client].manner.isRouted { return self.routerIsSilent(client, attempt) }
+        // Otherwise it was answered.
+        guard let asked = self.attempts[attempt] else { return }
+        if self.clients[client].manner.isRouted { return self.routerIsSilent(asked, attempt) }
         self.attempts[attempt] = nil
         self.uncertain(client, after: .milliseconds(10))
     }
 
     /// Past the deadline: the node that was asked is gone, or stopped, or has broken its word.
-    private mutating func routerIsSilent(_ client: Int, _ attempt: UInt64) {
-        // It has answered, and the client pauses.
-        guard let asked = self.attempts[attempt] else { return }
+    private mutating func routerIsSilent(_ asked: Attempt, _ attempt: UInt64) {
+        let client = asked.client
         guard let process = self.hosts[asked.host].process,
             process.life == asked.life
         else {
@@ -241,7 +271,7 @@ extension ClusterSimulation {
         case .outcome(_, .reply(let body)): self.end(client, .done(body))
         case .outcome(_, .failed(let error)): self.failed(client, operation, error)
         case .session(let id?):
-            self.clients[client].sessions[operation.group] = ClusterClient.Session(id: id)
+            self.clients[client].sessions[operation.partition] = ClusterClient.Session(id: id)
             self.counters.sessions += 1
             self.end(client, .done([]))
         case .sessionExpired: self.partitions.report("sessions are kept", at: self.now, "\(operation) is expired")
@@ -291,14 +321,14 @@ extension ClusterSimulation {
         guard let operation = self.clients[client].operation else { return }
         self.clients[client].operation = nil
         self.attempts[operation.attempt] = nil
-        if case (.send, .unknown) = (operation.wish, end) { self.clients[client].name += UInt32(self.clients.count) }
-        if operation.request != nil { self.clients[client].sessions[operation.group]?.next += 1 }
+        if case (.send, .unknown) = (operation.wish, end) { self.clients[client].name = self.newName() }
+        if operation.request != nil { self.clients[client].sessions[operation.partition]?.next += 1 }
         self.note(operation, end, of: client)
         self.trace.record(self.now.nanoseconds, UInt64(client), operation.attempt)
         if let text = self.history.record(operation, end, by: client, at: self.now) {
             self.partitions.report("answers make sense", at: self.now, text)
         }
-        self.rest(client)
+        self.idleClients.insert(client)
     }
 
     private mutating func note(_ operation: ClusterOperation, _ end: ClusterOperation.End, of client: Int) {

@@ -38,7 +38,7 @@ extension ClusterSimulation {
 
     mutating func deliver(_ answers: [GroupAnswer], to host: Int, life: UInt32) {
         guard let process = self.hosts[host].process, process.life == life else { return }
-        for executor in 1...process.shards.count {
+        for executor in 0...process.shards.count {
             let own = answers.filter { process.executor(of: $0.group) == executor }
             if !own.isEmpty { self.submit(.answers(own), executor, on: host, here: own.count <= 2) }
         }
@@ -99,8 +99,9 @@ extension ClusterSimulation {
         self.trace.record(self.now.nanoseconds, UInt64(host), position.index, image.machine.hash)
         self.checks.reached(
             position.index, hash: image.machine.hash, group: Int(job.group.number), on: host, at: self.now)
+        guard let partition = FirstGroups.partition(of: job.group) else { return }
         self.partitions.applied(
-            batch, to: image.machine, through: position.index, of: Int(job.group.number), on: host, at: self.now)
+            batch, to: image.machine, through: position.index, of: Int(partition.index), on: host, at: self.now)
     }
 
     private mutating func checkConfigurations(after jobs: [GroupJob], _ process: ClusterProcess, on host: Int) {
@@ -108,7 +109,7 @@ extension ClusterSimulation {
             guard case .write = job.work else { continue }
             let group = job.group
             guard let logged = self.hosts[host].disk.image(of: group)?.history.latest.index else { continue }
-            process.shard(of: group).raft(of: group) {
+            process.raft(of: group) {
                 self.checks.stepped($0, logged: logged, on: host, at: self.now)
             }
         }

@@ -8,32 +8,51 @@ extension ClusterSimulation {
 
     // MARK: Turns
 
-    mutating func submit(_ input: PartitionShard.Input, to group: GroupID, on host: Int) {
+    mutating func submit(_ request: PartitionRequest, to group: GroupID, on host: Int) {
         guard let executor = self.hosts[host].process?.executor(of: group) else { return }
-        self.submit(input, executor, on: host)
+        self.submit(.request(group, request), executor, on: host)
+    }
+
+    /// Nobody waits for its result.
+    mutating func command(_ command: GroupCommand, _ group: GroupID, on host: Int) {
+        guard let executor = self.hosts[host].process?.executor(of: group) else { return }
+        self.submit(.command(0, group, command), executor, on: host)
     }
 
     /// - Parameter here: whoever brings it may take the turn.
     mutating func submit(_ input: PartitionShard.Input, _ executor: Int, on host: Int, here: Bool = false) {
+        guard executor != ClusterProcess.metaExecutor else {
+            return self.submit(meta: input.forMeta, on: host, here: here)
+        }
         guard let process = self.hosts[host].process else { return }
         process.executors[executor].inputs.append(input)
         self.schedule(executor, on: host, process, here: here)
     }
 
+    mutating func submit(meta input: MetaShard.Input, on host: Int, here: Bool = false) {
+        guard let process = self.hosts[host].process else { return }
+        process.metaInputs.append(input)
+        self.schedule(ClusterProcess.metaExecutor, on: host, process, here: here)
+    }
+
     /// To the heartbeats.
     mutating func submit(_ inputs: [HeartbeatHub.Input], on host: Int) {
         guard let process = self.hosts[host].process else { return }
-        process.executors[0].beats += inputs
-        self.schedule(0, on: host, process, here: true)
+        if process.beats.isEmpty { process.beats = inputs } else { process.beats += inputs }
+        self.schedule(process.hubExecutor, on: host, process, here: true)
     }
 
     mutating func submitWake(_ executor: Int, on host: Int) {
-        if executor == 0 { self.submit([.wake], on: host) } else { self.submit(.wake, executor, on: host) }
+        if executor == self.hosts[host].process?.hubExecutor {
+            self.submit([.wake], on: host)
+        } else {
+            self.submit(.wake, executor, on: host)
+        }
     }
 
     mutating func tellShards(_ input: PartitionShard.Input, on host: Int) {
         guard let process = self.hosts[host].process else { return }
-        for place in process.shards.indices { self.submit(input, place + 1, on: host) }
+        for executor in 0...process.shards.count { self.submit(input, executor, on: host) }
     }
 
     private mutating func schedule(_ executor: Int, on host: Int, _ process: ClusterProcess, here: Bool) {
@@ -76,32 +95,43 @@ extension ClusterSimulation {
         process.executors[executor].isBusy = true
         defer { process.executors[executor].isBusy = false }
         let moment = self.moment(on: host)
-        if executor == 0 {
+        switch executor {
+        case process.hubExecutor:
             self.takeTurnOfHeartbeats(process, on: host, at: moment)
             // Most often another turn comes at once, with the answers of the shards.
-            guard !process.executors[0].isScheduled else { return }
+            guard !process.executors[executor].isScheduled else { return }
             self.arm(executor, process, due: process.hub.nextWake, on: host)
-        } else {
-            let shard = process.shards[executor - 1]
-            var inputs: [PartitionShard.Input] = []
-            swap(&inputs, &process.executors[executor].inputs)
+        case ClusterProcess.metaExecutor:
+            self.takeTurnOfMeta(process, at: moment)
+            self.arm(executor, process, due: process.meta.nextWake, on: host)
+        default:
+            self.takeTurnOfPartitions(executor, process, at: moment)
+            self.arm(executor, process, due: process.shards[executor - 1].nextWake, on: host)
+        }
+    }
+
+    private mutating func takeTurnOfPartitions(_ executor: Int, _ process: ClusterProcess, at moment: Moment) {
+        let (shard, host) = (process.shards[executor - 1], process.place)
+        var inputs = exchange(&process.executors[executor].inputs, with: [])
+        for round in 0...Self.inlineRoundsMax {
             for input in inputs {
                 shard.step(input, at: moment)
                 self.check(process, on: host)
             }
-            for _ in 0..<Self.inlineRoundsMax {
-                let outputs = shard.takeOutputs()
-                guard !outputs.isEmpty else { break }
-                for input in self.serve(outputs, process, on: host) {
-                    shard.step(input, at: moment)
-                    self.check(process, on: host)
-                }
-            }
-            let turn = shard.finish(at: moment)
-            self.check(process, on: host)
-            self.perform(turn, of: executor, process, on: host)
-            self.arm(executor, process, due: shard.nextWake, on: host)
+            if round < Self.inlineRoundsMax { inputs = self.serve(shard.takeOutputs(), process, on: host) }
+            if inputs.isEmpty { break }
         }
+        let turn = shard.finish(at: moment)
+        self.perform(turn, of: executor, process)
+        for change in turn.roles {
+            let partition = change.group.partition
+            self.route(.leader(partition, change.leader(seenFrom: process.id)), of: partition, on: host)
+        }
+        for (number, result) in turn.results where number != 0 {
+            self.handedOver(GroupID(UInt32(number)), result, process)
+        }
+        for (group, request) in turn.strays { self.strayed(request, group, process, on: host) }
+        for input in self.serve(turn.outputs, process, on: host) { self.submit(input, executor, on: host) }
     }
 
     func moment(on host: Int) -> Moment {
@@ -121,8 +151,7 @@ extension ClusterSimulation {
     }
 
     private mutating func takeTurnOfHeartbeats(_ process: ClusterProcess, on host: Int, at moment: Moment) {
-        var inputs: [HeartbeatHub.Input] = []
-        swap(&inputs, &process.executors[0].beats)
+        let inputs = exchange(&process.beats, with: [])
         var effects: [HeartbeatHub.Effect] = []
         for input in inputs { process.hub.step(input, at: moment, into: &effects) }
         let turn = HeartbeatTurn(effects)
@@ -133,9 +162,10 @@ extension ClusterSimulation {
         }
     }
 
-    private mutating func perform(
-        _ turn: PartitionShard.Turn, of executor: Int, _ process: ClusterProcess, on host: Int
-    ) {
+    /// What shards of all kinds want.
+    mutating func perform(_ turn: ShardTurn<some Any, some Any>, of executor: Int, _ process: ClusterProcess) {
+        let host = process.place
+        self.check(process, on: host)
         self.perform(turn.jobs, on: host, process)
         for (node, frame) in turn.frames { self.send(frame, to: node, from: host) }
         if !turn.heartbeats.isEmpty {
@@ -146,17 +176,12 @@ extension ClusterSimulation {
                 self.now.nanoseconds, UInt64(host), UInt64(change.group.number), UInt64(change.role.rawValue),
                 change.term)
             self.narrate(host, change.group, "\(change.role) in term \(change.term)")
-            let partition = Partition(index: UInt16(change.group.number))
-            let leader = change.role == .leader ? process.id : change.leader?.node
-            self.route(.leader(partition, leader), of: partition, on: host)
         }
-        for (group, request) in turn.strays { self.strayed(request, group, process, on: host) }
-        for input in self.serve(turn.outputs, process, on: host) { self.submit(input, executor, on: host) }
     }
 
     // MARK: Checks
 
-    private mutating func check(_ process: ClusterProcess, on host: Int) {
+    mutating func check(_ process: ClusterProcess, on host: Int) {
         guard !process.recorder.isEmpty else { return }
         for event in process.recorder.drain() {
             switch event {
@@ -164,8 +189,7 @@ extension ClusterSimulation {
                 self.counters.elections += 1
                 let leases = self.hosts.compactMap { other in
                     let instant = other.clock.reading(at: self.now)
-                    return other.process?.shard(of: raft.group)
-                        .raft(of: raft.group) { ElectionSafety.Lease(of: $0, at: instant) } ?? nil
+                    return other.process?.raft(of: raft.group) { ElectionSafety.Lease(of: $0, at: instant) } ?? nil
                 }
                 self.checks.elected(raft, beside: leases, group: Int(raft.group.number), on: host, at: self.now)
                 guard self.losesLeaders else { break }
@@ -208,8 +232,24 @@ extension ClusterSimulation {
     /// The newest configuration that anybody knows to be committed: whoever acknowledges may have slept while replicas moved.
     func newestReplicas(of group: GroupID) -> ReplicaSet {
         let versions = self.hosts.compactMap { host in
-            host.process?.shard(of: group).raft(of: group) { $0.history.version(at: $0.commit) }
+            host.process?.raft(of: group) { $0.history.version(at: $0.commit) }
         }
         return versions.max { $0.index < $1.index }?.replicas ?? .empty
+    }
+}
+
+extension PartitionShard.Input {
+    /// What the disk, the network and the clock say is the same for shards of all kinds.
+    fileprivate var forMeta: MetaShard.Input {
+        switch self {
+        case .messages(let messages, let node): .messages(messages, from: node)
+        case .answers(let answers): .answers(answers)
+        case .heartbeats(let questions): .heartbeats(questions)
+        case .suspected(let node): .suspected(node)
+        case .command(let number, let group, let command): .command(number, group, command)
+        case .stop: .stop
+        case .wake: .wake
+        case .request, .place, .write, .drain: preconditionFailure("\(self) is for partitions")
+        }
     }
 }

@@ -4,20 +4,22 @@ internal import MeshRuntime
 /// The end of a run: what is left, what was processed, and whether what clients saw can have been.
 extension ClusterSimulation {
     mutating func checkEnd() {
-        // A few dozen paths may all be of other groups.
-        let busy = Set(ClusterOperation.paths.map { Int(self.placement.partition(of: $0).index) })
+        let idle = self.groups.filter { self.askedAt[$0, default: .zero] + .seconds(3) < self.scenario.quietAt }
         self.checks.finish(
-            at: self.now, servedUntil: self.scenario.quietAt,
-            exceptFor: Set(0..<self.scenario.groups).subtracting(busy))
-        guard self.violation == nil else { return }
-        let machines = (0..<self.scenario.groups).map { self.latestMachine(of: GroupID(UInt32($0))) }
-        for (group, machine) in machines.enumerated() {
-            guard let machine else { continue }
-            self.partitions.finish(machine, of: group, at: self.now)
+            at: self.now, servedUntil: self.scenario.quietAt, exceptFor: Set(idle.map { Int($0.number) }))
+        for case (let partition, let machine?) in self.latestMachines.enumerated() {
+            self.partitions.finish(machine, of: partition, at: self.now)
         }
         self.checkClients()
-        self.checkReplicas()
-        guard self.violation == nil else { return }
+        // Reports are repeated after ten seconds, and a member that is back leads nothing for as long.
+        self.expect("replicas are where they are wanted", within: .seconds(30)) { $0.misplacedReplica }
+        self.expect("removed replicas go", within: .seconds(10)) { $0.removedReplica }
+        self.expect("followers catch up", within: .seconds(2)) { $0.lateFollower }
+        if self.violation == nil { self.checkHistories() }
+    }
+
+    private mutating func checkHistories() {
+        let machines = self.latestMachines
         do throws(WireError) {
             for index in 0..<ChainActor.count {
                 let actor = ChainActor(index: index)
@@ -42,31 +44,51 @@ extension ClusterSimulation {
         let (text, undecided) = self.history.check()
         self.counters.undecided = undecided
         if let text { self.partitions.report("histories", at: self.now, text) }
-        self.checkFollowers()
     }
 
-    /// Of the replica that has applied most.
-    private func latestMachine(of group: GroupID) -> KeyValueStore? {
-        let images = self.hosts.compactMap { $0.disk.image(of: group) }
-        return images.max { $0.applied < $1.applied }?.machine
-    }
-
-    /// In peace nobody stays behind, though nothing new is said. What was said last may be on its way.
-    private mutating func checkFollowers() {
-        var late = self.lateFollower
-        for _ in 0..<20 where late != nil {
-            self.run(until: self.now + .milliseconds(100))
-            late = self.lateFollower
+    /// Of each partition, at the replica that has applied most.
+    private var latestMachines: [KeyValueStore?] {
+        self.groups.dropFirst().map { group in
+            self.hosts.compactMap { $0.disk.image(of: group) }.max { $0.applied < $1.applied }?.machine
         }
-        guard let (host, text) = late else { return }
-        self.partitions.report("followers catch up", at: self.now, host: host, text)
     }
 
-    private var lateFollower: (host: Int, text: String)? {
-        for group in (0..<self.scenario.groups).map({ GroupID(UInt32($0)) }) {
+    private typealias Complaint = (host: Int?, text: String)
+
+    /// Lets time go on until there is nothing to complain of.
+    private mutating func expect(_ name: String, within patience: Duration, _ complaint: (Self) -> Complaint?) {
+        let end = self.now + patience
+        while self.violation == nil, let (host, text) = complaint(self) {
+            guard self.now < end else { return self.partitions.report(name, at: self.now, host: host, text) }
+            self.run(until: self.now + .milliseconds(100))
+        }
+    }
+
+    /// Every group has as many voters as there can be, on nodes that exist, and those that the meta group says.
+    private var misplacedReplica: Complaint? {
+        guard let meta = self.metaLeader?.state else { return (nil, "nobody leads the meta group") }
+        guard meta.members.filter({ $0.standing == .active }).map(\.id) == self.places.keys.sorted() else {
+            return (nil, "the meta group has \(meta.members.map { "\($0.name) \($0.standing)" })")
+        }
+        for group in self.groups {
+            let replicas = self.newestReplicas(of: group)
+            let voters = replicas.voters.map(\.node).sorted()
+            let wanted =
+                FirstGroups.partition(of: group).map { meta.placement[Int($0.index)].replicas }
+                ?? voters.filter(self.exists)
+            guard voters == wanted, replicas.learners.isEmpty,
+                voters.count(where: self.exists) >= min(meta.settings.replicas, self.places.count)
+            else { return (nil, "\(group) is on \(replicas.all), and wanted on \(wanted.map(\.short))") }
+        }
+        return nil
+    }
+
+    /// In peace nobody stays behind, though nothing new is said.
+    private var lateFollower: Complaint? {
+        for group in self.groups {
             let newest = self.newestReplicas(of: group)
             let applied = self.hosts.map { host in
-                host.process?.shard(of: group).raft(of: group) { newest.contains($0.id) ? $0.applied : nil } ?? nil
+                host.process?.raft(of: group) { newest.contains($0.id) ? $0.applied : nil } ?? nil
             }
             guard let latest = applied.compactMap({ $0 }).max() else { continue }
             for (host, index) in applied.enumerated() {
@@ -78,18 +100,18 @@ extension ClusterSimulation {
     }
 
     /// Who was removed has gone, if it knows anybody who could tell it.
-    private mutating func checkReplicas() {
-        for group in (0..<self.scenario.groups).map({ GroupID(UInt32($0)) }) {
+    private var removedReplica: Complaint? {
+        for group in self.groups {
             let newest = self.newestReplicas(of: group)
             for host in self.hosts.indices {
-                let own = self.hosts[host].process?.shard(of: group).raft(of: group) { ($0.id, $0.replicas) } ?? nil
+                let own = self.hosts[host].process?.raft(of: group) { ($0.id, $0.replicas) } ?? nil
                 guard let (id, known) = own, !newest.contains(id), known.voters.contains(where: newest.contains) else {
                     continue
                 }
-                self.partitions.report(
-                    "removed replicas go", at: self.now, host: host, "\(group) is on \(newest.all), and here is \(id)")
+                return (host, "\(group) is on \(newest.all), and here is \(id)")
             }
         }
+        return nil
     }
 
     /// Whoever repeats until he is answered was answered.
@@ -99,7 +121,7 @@ extension ClusterSimulation {
             _ = self.history.record(operation, .unknown, by: client, at: self.now)
             self.partitions.report(
                 "liveness of clients", at: self.now,
-                "client \(client) asks group \(operation.group) since \(operation.begun), \(operation.tries) times, for "
+                "client \(client) asks \(operation.partition.group) since \(operation.begun), \(operation.tries) times, for "
                     + "\(operation.wish)")
         }
     }

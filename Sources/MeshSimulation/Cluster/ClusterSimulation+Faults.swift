@@ -11,6 +11,7 @@ extension ClusterSimulation {
         case .cut(let cuts): for cut in cuts { self.network.apply(cut) }
         case .heal(let number): self.network.heal(fault: number)
         case .pause(let host, let length): self.pause(host, for: length)
+        case .terminate(let host): self.terminate(host)
         case .kill(let host): self.stop(host, losesUnsynced: false)
         case .powerOff(let host): self.stop(host, losesUnsynced: true)
         case .start(let host): self.startProcess(on: host)
@@ -41,39 +42,21 @@ extension ClusterSimulation {
         if self.checks.isRolledBack(host), !self.isFork(host) { self.setUpAnew(host) }
         self.hosts[host].lives += 1
         self.hosts[host].disk.bootEpoch += 1
-        let boot = Boot(epoch: self.hosts[host].disk.bootEpoch, nonce: self.random.next())
-        let id = self.hosts[host].disk.id
-        let makers = self.makers(for: ActivationHost(node: id, boot: boot.epoch))
-        let shards = (0..<self.scenario.shards).map { _ in
-            PartitionShard(
-                node: id, life: boot.epoch, settings: self.settings, makers: makers, seed: self.random.next())
-        }
-        let service = PartitionService(random: self.random.split(), fails: self.now < self.scenario.healAt)
-        let routers = shards.indices.map {
-            PartitionRouter(local: id, index: $0, of: shards.count, seed: self.random.next())
-        }
-        let process = ClusterProcess(
-            life: self.hosts[host].lives, boot: boot, id: id, shards: shards, routers: routers, service: service)
-        self.hosts[host].process = process
-        self.places[id] = host
-        self.tellRouters(.members(self.places.keys.sorted()), on: host)
-        self.trace.record(self.now.nanoseconds, UInt64(host), 10, boot.epoch)
-        self.recover(process, on: host)
+        let machine = self.hosts[host]
+        let buggify = Buggify(self.points, until: machine.clock.reading(at: self.scenario.healAt))
+        let setup = NodeSetup(self.scenario, self.plan, self.placement, buggify)
+        let process = ClusterProcess(on: machine, at: host, setup, random: &self.random)
+        process.turns.fails = self.now < self.scenario.healAt
+        machine.process = process
+        self.places[process.id] = host
+        self.trace.record(self.now.nanoseconds, UInt64(host), 10, process.boot.epoch)
+        self.recover(machine.disk.recovered(settings: setup.settings.raft), process, on: host)
+        self.queue.schedule(
+            .look(host, life: process.life),
+            at: self.now + self.random.duration(in: .milliseconds(1)...(.milliseconds(100))))
     }
 
-    private func makers(for host: ActivationHost) -> PartitionShard.Makers {
-        let (placement, kinds, limits, rules) = (self.placement, self.kinds, self.scenario.limits, self.scenario.rules)
-        return PartitionShard.Makers(
-            state: { PartitionState(partition: Partition(index: UInt16($0.number)), rules: rules) },
-            lead: { group, seed in
-                PartitionLead(
-                    partition: Partition(index: UInt16(group.number)), placement: placement, host: host, kinds: kinds,
-                    schedules: SimulatedSchedules(), limits: limits, seed: seed)
-            })
-    }
-
-    private mutating func recover(_ process: ClusterProcess, on host: Int) {
-        let found = self.hosts[host].disk.recovered(settings: self.settings.raft)
+    private mutating func recover(_ found: [RecoveredGroup], _ process: ClusterProcess, on host: Int) {
         for case .replica(let replica) in found {
             self.checks.started(replica, group: Int(replica.group.number), on: host, at: self.now)
             if replica.lost != nil { self.counters.shortReplicas += 1 }
@@ -81,8 +64,39 @@ extension ClusterSimulation {
         for (place, shard) in process.shards.enumerated() {
             let own = found.filter { process.executor(of: $0.group) == place + 1 }
             shard.recover(own, at: self.moment(on: host))
-            self.submit(.wake, place + 1, on: host)
         }
+        process.meta.recover(found.filter { $0.group == FirstGroups.meta }, at: self.moment(on: host))
+        self.tellShards(.wake, on: host)
+    }
+
+    /// What `PartitionNode.shutdown` does one after the other, all at once.
+    private mutating func terminate(_ host: Int) {
+        guard self.isRunning(host), let process = self.hosts[host].process, !process.isStopping else { return }
+        process.isStopping = true
+        let grace = self.random.duration(in: .milliseconds(1)...(.milliseconds(1 << self.random.below(11))))
+        for member in process.gossip.members where member.isAlive && member.id != process.id {
+            self.tell(
+                .placement(PlacementFrame.stopping(boot: process.boot.epoch).encoded()), to: member.id, from: host)
+        }
+        self.submit(meta: .drain, on: host)
+        for report in process.shards.flatMap(\.reports) {
+            self.submit(
+                .drain(by: self.moment(on: host).now + grace, isLast: true), to: report.partition.group, on: host)
+        }
+        self.changeResidences(of: process) { residences, _, effects in residences.retire(into: &effects) }
+        self.queue.schedule(.exit(host, life: process.life), at: self.now + grace)
+    }
+
+    mutating func exit(_ host: Int, life: UInt32) {
+        guard let process = self.hosts[host].process, process.life == life else { return }
+        if process.pausedUntil == nil {
+            self.changeResidences(of: process) { residences, _, effects in residences.close(into: &effects) }
+            self.tellShards(.stop, on: host)
+            for executor in 0...process.shards.count { self.takeTurn(executor, on: host, life: life) }
+        }
+        self.stop(host, losesUnsynced: false)
+        let time = self.now + self.random.duration(in: .milliseconds(1)...(.seconds(1)))
+        self.queue.schedule(.fault(.init(at: time, action: .start(host))), at: time)
     }
 
     private mutating func stop(_ host: Int, losesUnsynced: Bool) {
@@ -91,11 +105,6 @@ extension ClusterSimulation {
         self.hosts[host].process = nil
         let count = self.hosts[host].disk.unsyncedCount
         self.hosts[host].disk.lose(keeping: losesUnsynced ? self.random.below(count + 1) : count)
-        for other in self.hosts.indices where other != host {
-            guard let life = self.hosts[other].process?.life else { continue }
-            let time = self.now + self.random.duration(in: .milliseconds(200)...(.seconds(3)))
-            self.queue.schedule(.hostGone(process.host, on: other, life: life), at: time)
-        }
         // A kernel that lives ends the streams of its dead process.
         guard !losesUnsynced else { return }
         for other in self.hosts.indices where other != host && self.network.passes(.streams, from: host, to: other) {
@@ -111,7 +120,7 @@ extension ClusterSimulation {
             self.hosts[host].isSlow = false
             self.hosts[host].wallError = 0
             if let process = self.hosts[host].process {
-                process.service.fails = false
+                process.turns.fails = false
                 guard process.pausedUntil != nil else { continue }
                 process.pausedUntil = self.now
                 self.resume(host, life: process.life)
@@ -146,7 +155,7 @@ extension ClusterSimulation {
 
     /// Three voters survive the loss of one. A group that has not grown to three, as far as any of its voters knows, does not.
     private func isSpare(_ host: Int) -> Bool {
-        (0..<self.scenario.groups).map { GroupID(UInt32($0)) }.allSatisfy { group in
+        self.groups.allSatisfy { group in
             self.hosts[host].disk.image(of: group) == nil
                 || self.hosts.allSatisfy { $0.disk.votersKnown(of: group).map { $0 >= 3 } ?? true }
         }
@@ -178,7 +187,7 @@ extension ClusterSimulation {
     private mutating func setUpAnew(_ host: Int) {
         self.places[self.hosts[host].disk.id] = nil
         self.hosts[host].disk = HostDisk(
-            id: NodeID(high: self.random.next(), low: self.random.next()), groups: self.scenario.groups)
+            id: NodeID(high: self.random.next(), low: self.random.next()), groups: self.groups.count)
         self.checks.setUpAnew(host)
     }
 
@@ -205,12 +214,13 @@ extension ClusterSimulation {
             return
         }
         process.pausedUntil = nil
+        for event in exchange(&process.held, with: []) { self.queue.schedule(event, at: self.now + .microseconds(1)) }
         for router in process.routers.indices { self.arm(router: router, process, on: host) }
         for executor in process.executors.indices {
             process.executors[executor].isScheduled = false
             process.executors[executor].wakeAt = .distantFuture
             if self.random.below(2) == 0 { process.executors[executor].putRequestsFirst() }
-            if self.random.below(2) == 0 { process.executors[executor].putWakeFirst() }
+            if self.random.below(2) == 0 { process.putWakeFirst(for: executor) }
         }
         for executor in process.executors.indices { self.submitWake(executor, on: host) }
     }

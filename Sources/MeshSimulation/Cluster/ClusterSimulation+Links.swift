@@ -67,7 +67,7 @@ extension ClusterSimulation {
             self.submit(frames.map { .frame($0.body, from: sender) }, on: host)
         case .consensus(let messages, let bytes):
             self.trace.record(bytes)
-            for executor in 1...process.shards.count {
+            for executor in 0...process.shards.count {
                 let own = messages.filter { process.executor(of: $0.group) == executor }
                 if !own.isEmpty { self.submit(.messages(own, from: sender), executor, on: host, here: true) }
             }

@@ -1,62 +1,73 @@
 internal import MeshCore
 internal import MeshRuntime
 
-/// An operator that says where replicas shall be, as the meta group does, moves them, and hands leadership over.
+/// An operator, who says to the meta group what is gone for good, drains nodes, moves replicas, and hands leadership over.
 extension ClusterSimulation {
-    private static var replicas: Int { 3 }
+    /// Short, so that the planner replaces nodes that come back.
+    private static var replaceAfter: Duration { .seconds(2) }
 
-    /// Some nodes that are well, chosen anew; the others as before.
-    mutating func want(_ group: Int, instead replaced: NodeID?) {
-        let well = self.places.keys.sorted().filter { node in
-            self.places[node].map { !self.checks.isRolledBack($0) } ?? false
+    /// Who leads the meta group, with its state; of several who think so, the one that knows most.
+    var metaLeader: (process: ClusterProcess, state: MetaState)? {
+        let leaders = self.hosts.compactMap(\.process).compactMap { process in
+            process.meta.authority.map { (process: process, state: $0.state) }
         }
-        var nodes = self.wanted[group].filter { $0 != replaced && well.contains($0) }
-        var free = well.filter { !nodes.contains($0) && $0 != replaced }
-        while nodes.count < min(Self.replicas, well.count), !free.isEmpty {
-            nodes.append(free.remove(at: self.random.below(free.count)))
-        }
-        self.wanted[group] = nodes
-        let hosts = nodes.map { self.places[$0] ?? -1 }
-        self.narrate(0, GroupID(UInt32(group)), "wanted on \(hosts)")
+        return leaders.filter(\.state.isFounded).max { $0.state.version < $1.state.version }
     }
 
-    /// Tells everybody where replicas shall be, as the meta group does, and replaces nodes that are gone.
+    /// Not wiped, rolled back or gone for good.
+    func exists(_ node: NodeID) -> Bool { self.places[node].map { !self.checks.isRolledBack($0) } ?? false }
+
     mutating func administer() {
-        for group in 0..<self.scenario.groups {
-            let gone = self.wanted[group].first { node in
-                self.places[node].map { self.checks.isRolledBack($0) } ?? true
-            }
-            if gone != nil { self.want(group, instead: nil) }
-            for host in self.hosts.indices where self.hosts[host].process != nil {
-                let id = GroupID(UInt32(group))
-                self.submit(.place(id, self.wanted[group]), to: id, on: host)
+        self.queue.schedule(.administer, at: self.now + .seconds(1))
+        guard let (leader, meta) = self.metaLeader else { return }
+        for member in meta.members where !member.isEvicted {
+            if !self.exists(member.id) {
+                self.wish(.evict(member.id, reason: "its disk is gone"), of: leader)
+            } else if member.isDraining, self.now >= self.scenario.healAt || self.random.below(8) == 0 {
+                self.wish(.cancelDrain(member.id), of: leader)
             }
         }
-        let members = self.places.keys.sorted()
-        for host in self.hosts.indices { self.tellRouters(.members(members), on: host) }
-        self.queue.schedule(.administer, at: self.now + .milliseconds(500))
+        if self.plan.kinds.contains(.reconfigure), meta.settings.replaceAfter != Self.replaceAfter,
+            self.plan.diskLoss == nil
+        {
+            self.wish(.setReplaceAfter(Self.replaceAfter), of: leader)
+        }
     }
 
-    /// One replica of a group moves.
+    /// One replica of a partition moves, whatever the planner thinks of that; now and then all of a node.
     mutating func reconfigure() {
-        // A group that has just given up a replica for another one does not survive the loss of a disk.
-        guard !self.plan.kinds.contains(where: \.destroys) else { return }
-        let group = self.random.below(self.scenario.groups)
-        guard !self.wanted[group].isEmpty else { return }
-        self.want(group, instead: self.wanted[group][self.random.below(self.wanted[group].count)])
+        guard self.mayMoveReplicas, let (leader, meta) = self.metaLeader,
+            let node = meta.members.filter({ !$0.isEvicted }).randomElement(using: &self.random)?.id
+        else { return }
+        guard self.random.below(6) != 0 else { return self.wish(.drain(node, reason: "as simulated"), of: leader) }
+        let others = meta.placement.indices.filter { !meta.placement[$0].replicas.contains(node) }
+        guard let index = others.randomElement(using: &self.random) else { return }
+        var replicas = meta.placement[index].replicas
+        replicas[self.random.below(replicas.count)] = node
+        let change = PlacementChange(partition: Partition(index: UInt16(index)), replicas: replicas, reason: .balance)
+        self.wish(.place([change], expects: meta.version), of: leader)
+    }
+
+    /// A group that has just given up a replica for another does not survive the loss of a disk: not shortly before that, and not
+    /// until it is mended.
+    private var mayMoveReplicas: Bool {
+        guard let loss = self.plan.diskLoss, loss <= self.now + .seconds(60) else { return true }
+        return loss < self.now && self.hosts.allSatisfy { $0.process != nil }
+            && self.groups.allSatisfy { group in
+                self.newestReplicas(of: group).voters.allSatisfy { self.exists($0.node) }
+                    && self.hosts.allSatisfy { $0.disk.image(of: group)?.state.shortfall == nil }
+            }
+    }
+
+    private mutating func wish(_ command: MetaCommand, of leader: ClusterProcess) {
+        self.narrate(leader.place, FirstGroups.meta, "is asked to \(command)")
+        self.submit(meta: leader.controller.request([command], at: self.wall).input, on: leader.place)
     }
 
     mutating func transfer() {
-        for group in 0..<self.scenario.groups {
-            guard let host = self.leaders(of: group).first else { continue }
-            self.lastCommand += 1
-            let id = GroupID(UInt32(group))
-            self.submit(.command(self.lastCommand, id, .transfer(to: nil)), to: id, on: host)
+        for group in self.groups {
+            let leader = self.hosts.firstIndex { $0.process?.raft(of: group) { $0.role } == .leader }
+            if let leader { self.command(.transfer(to: nil), group, on: leader) }
         }
-    }
-
-    private func leaders(of group: Int) -> [Int] {
-        let id = GroupID(UInt32(group))
-        return self.hosts.indices.filter { self.hosts[$0].process?.shard(of: id).raft(of: id) { $0.role } == .leader }
     }
 }

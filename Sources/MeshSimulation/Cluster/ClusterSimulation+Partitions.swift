@@ -1,8 +1,16 @@
 internal import MeshCore
 internal import MeshRuntime
 
-/// What a daemon does for its partitions: brings requests to leaders and answers back, carries outboxes from partition to
-/// partition, has turns run, and finds hosts for activations.
+/// What nodes say to each other beside consensus, as on the wire.
+enum NodeMessage: Sendable {
+    case partition([UInt8], number: UInt64)
+    /// Sent together, and so they come.
+    case hosting([[UInt8]])
+    case placement([UInt8])
+    case drain
+}
+
+/// What a daemon does for the leaders of its partitions, and what it says to others for them.
 extension ClusterSimulation {
     /// Does what the leads of a node want. What can be answered at once is returned, and joins the shard's turn.
     mutating func serve(
@@ -13,64 +21,46 @@ extension ClusterSimulation {
             switch output {
             case .answer(let requester, let answer): self.answer(requester, answer, process, from: host)
             case .run(let order, let target):
-                if let input = self.run(order, of: group, on: target, process, host) { inputs.append(input) }
-            case .release(let id, _, let target):
-                if target.node == process.id {
-                    process.service.release(id, of: group)
+                self.counters.partitionTurns += 1
+                if self.kinds.isInline(order.path) {
+                    inputs.append(.request(group, process.turns.runInline(order, of: group, wall: self.wall)))
                 } else {
-                    self.tell(.release(group, id), to: target.node, from: host)
+                    let frames =
+                        target.node == process.id
+                        ? [.run(order, keys: nil)] : HostFrame.frames(for: order, pieceBytesMax: 1)
+                    self.send(frames, of: group, to: target.node, from: process)
                 }
-            case .check(let id, _, let order, let target):
-                self.tell(.check(group, id, order: order), to: target.node, from: host)
+            case .release(let id, let path, _) where self.kinds.isInline(path): process.turns.release(id, of: group)
+            case .release(let id, let path, let target):
+                self.send([.release(id, path)], of: group, to: target.node, from: process)
+            case .check(let id, let path, let order, let target):
+                self.send([.check(id, path, order: order)], of: group, to: target.node, from: process)
             case .place(let query):
-                let running = self.hosts.indices.compactMap { self.hosts[$0].process }
-                let chosen = running[self.random.below(running.count)]
-                inputs.append(.request(group, .placed(query.id, .at(chosen.host))))
+                self.step(placer: .ask(query, ChainActor(query.path)?.placement ?? ActorPlacement(), group), process)
             case .deliver(let delivery, let destination, let isUnheard):
                 self.route(.deliver(delivery, to: destination, isUnheard: isUnheard), of: destination, on: host)
             case .deliveryAnswer(let answer, let route): self.answer(answer, to: route, process, from: host)
-            case .events, .noted, .drained: break
+            case .drained: self.drained(group, process)
+            case .events, .noted: break
             }
         }
         return inputs
     }
 
-    /// A turn that is inline is over at once; others take a while, and their report may be lost.
-    private mutating func run(
-        _ order: TurnOrder, of group: GroupID, on target: ActivationHost, _ process: ClusterProcess, _ host: Int
-    ) -> PartitionShard.Input? {
-        self.counters.partitionTurns += 1
-        let isInline = (try? self.kinds.kind(of: order.path))?.isInline ?? true
-        guard isInline else {
-            self.tell(.run(group, order, on: target), to: target.node, from: host)
-            return nil
-        }
-        let answer = process.service.run(order, of: group, wall: self.wall)
-        return self.request(answer, order).map { .request(group, $0) }
-    }
-
-    private func request(_ answer: PartitionService.Answer, _ order: TurnOrder) -> PartitionRequest? {
-        switch answer {
-        case .report(let report): .turn(report)
-        case .disowned: .disowned(order.activation)
-        case .repeated: nil
-        }
-    }
-
-    /// Who leads a group, as far as a node knows; anybody who may, if it does not.
-    mutating func guess(_ group: GroupID, _ process: ClusterProcess) -> NodeID {
-        let wanted = self.wanted[Int(group.number)]
-        let known = process.leader(of: Partition(index: UInt16(group.number)))
-        // Of a node that is gone for good membership tells.
-        if self.random.below(64) != 0, let known, self.places[known] != nil { return known }
-        return wanted.isEmpty ? process.id : wanted[self.random.below(wanted.count)]
-    }
-
     // MARK: Between nodes
 
-    /// Over a stream, so nothing comes twice; what is lost is lost with its connection.
     mutating func tell(
-        _ message: PartitionMessage, to node: NodeID, from host: Int, within patience: Duration = .seconds(3_600)
+        _ frame: PartitionFrame, number: UInt64, to node: NodeID, from host: Int,
+        within patience: Duration = .seconds(3_600)
+    ) {
+        self.tell(
+            .partition(frame.encoded(at: self.moment(on: host).wall), number: number), to: node, from: host,
+            within: patience)
+    }
+
+    /// Over a stream, so nothing comes twice; what is lost is lost with its connection. Faults reorder it all the same, as no stream does.
+    mutating func tell(
+        _ message: NodeMessage, to node: NodeID, from host: Int, within patience: Duration = .seconds(3_600)
     ) {
         guard let process = self.hosts[host].process, let target = self.places[node] else { return }
         guard target != host else {
@@ -78,64 +68,46 @@ extension ClusterSimulation {
             return self.queue.schedule(.message(to: target, message, for: node, from: process.id), at: self.now + delay)
         }
         self.counters.partitionMessages += 1
-        guard let time = self.arrival(from: host, to: target), time <= self.now + patience else { return }
-        let carried = self.carry(message, from: host, to: target, arriving: time)
-        self.queue.schedule(.message(to: target, carried, for: node, from: process.id), at: time)
+        // No handshake succeeds with a node that runs on an old copy of its disk.
+        guard !self.checks.isRolledBack(host), !self.checks.isRolledBack(target),
+            let time = self.arrival(from: host, to: target),
+            time <= self.now + patience
+        else { return }
+        self.queue.schedule(.message(to: target, message, for: node, from: process.id), at: time)
     }
 
-    /// Through the codec, in which a deadline is what is left of it: a try that comes late still has its time.
-    private mutating func carry(
-        _ message: PartitionMessage, from host: Int, to target: Int, arriving time: VirtualTime
-    ) -> PartitionMessage {
-        guard case .frame(let frame, let number) = message else { return message }
-        let bytes = frame.encoded(at: self.moment(on: host).wall)
-        let wall = self.moment(on: target).wall + UInt64((time - self.now).nanoseconds / 1_000_000)
-        do { return .frame(try PartitionFrame(decoding: bytes, at: wall), number: number) } catch {
-            self.checks.undecodable(on: host, at: self.now)
-            return message
-        }
-    }
-
-    mutating func receive(_ message: PartitionMessage, for node: NodeID, from sender: NodeID, on host: Int) {
+    mutating func receive(_ message: NodeMessage, for node: NodeID, from sender: NodeID, on host: Int) {
         guard let process = self.hosts[host].process, process.id == node else { return }
-        if let until = process.pausedUntil, !message.isForShard {
-            let time = until + .microseconds(1)
-            return self.queue.schedule(.message(to: host, message, for: node, from: sender), at: time)
-        }
-        switch message {
-        case .frame(let frame, let number): self.receive(frame, number, from: sender, on: host)
-        case .report(let group, let request): self.submit(.request(group, request), to: group, on: host)
-        case .release(let group, let id): process.service.release(id, of: group)
-        case .check(let group, let id, let order):
-            self.tell(.report(group, process.service.check(id, order: order, of: group)), to: sender, from: host)
-        case .run(let group, let order, let target):
-            var request: PartitionRequest? = .disowned(order.activation)
-            // Ordered of an earlier life of this node.
-            if target == process.host {
-                let answer = process.service.run(order, of: group, wall: self.wall)
-                request = self.request(answer, order)
+        do throws(WireError) {
+            // In the codec a deadline is what is left of it: a try that comes late still has its time.
+            let wall = self.moment(on: host).wall
+            if process.pausedUntil != nil, try !message.isForShard(at: wall) {
+                return process.held.append(.message(to: host, message, for: node, from: sender))
             }
-            guard let request else { return }
-            let delay = self.random.duration(in: .microseconds(100)...(.milliseconds(20)))
-            self.queue.schedule(
-                .ran(host, life: process.life, .report(group, request), to: sender), at: self.now + delay)
-        }
+            switch message {
+            case .partition(let bytes, let number):
+                self.receive(try PartitionFrame(decoding: bytes, at: wall), number, from: sender, on: host)
+            case .hosting(let frames):
+                for bytes in frames {
+                    let (partition, frame) = try HostFrame.decode(bytes)
+                    self.receive(frame, of: partition.group, from: sender, process)
+                }
+            case .placement(let bytes):
+                let frame = try PlacementFrame(decoding: bytes)
+                self.step(controller: .frame(frame, from: sender, process.meta.authority), process)
+            case .drain: self.drainPrograms(of: process)
+            }
+        } catch { self.checks.undecodable(on: host, at: self.now) }
     }
+}
 
-    mutating func ran(_ host: Int, life: UInt32, _ message: PartitionMessage, to node: NodeID) {
-        guard let process = self.hosts[host].process, process.life == life else { return }
-        if let until = process.pausedUntil {
-            return self.queue.schedule(.ran(host, life: life, message, to: node), at: until + .microseconds(1))
-        }
-        self.tell(message, to: node, from: host)
-    }
-
-    /// Membership is sure that a life of a node is over.
-    mutating func hostGone(_ gone: ActivationHost, on host: Int, life: UInt32) {
-        guard self.hosts[host].process?.life == life else { return }
-        for group in 0..<self.scenario.groups {
-            let id = GroupID(UInt32(group))
-            self.submit(.request(id, .hostGone(gone)), to: id, on: host)
+extension NodeMessage {
+    /// While a process is stopped it waits in a shard's queue, and may be the first thing that the shard sees.
+    fileprivate func isForShard(at wall: UInt64) throws(WireError) -> Bool {
+        guard case .partition(let bytes, _) = self else { return false }
+        switch try PartitionFrame(decoding: bytes, at: wall) {
+        case .message, .openSession, .delivery: return true
+        case .answer, .relay, .deliveryAnswer: return false
         }
     }
 }

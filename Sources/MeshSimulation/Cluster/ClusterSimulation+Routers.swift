@@ -18,13 +18,11 @@ extension ClusterSimulation {
     }
 
     mutating func route(_ input: PartitionRouter.Input, _ router: Int, _ process: ClusterProcess, on host: Int) {
-        var inputs = [input]
+        var effects: [PartitionRouter.Effect] = []
+        process.routers[router].step(input, at: self.moment(on: host), into: &effects)
         // What could not be sent goes back into the router, which then waits or asks somebody else.
-        while !inputs.isEmpty {
-            var effects: [PartitionRouter.Effect] = []
-            let moment = self.moment(on: host)
-            for input in inputs { process.routers[router].step(input, at: moment, into: &effects) }
-            inputs = effects.compactMap { self.perform($0, process, on: host) }
+        for unsent in effects.compactMap({ self.perform($0, process, on: host) }) {
+            self.route(unsent, router, process, on: host)
         }
         self.arm(router: router, process, on: host)
     }
@@ -50,12 +48,11 @@ extension ClusterSimulation {
     ) -> PartitionRouter.Input? {
         switch effect {
         case .submit(let request, let partition):
-            let group = GroupID(UInt32(partition.index))
-            self.submit(.request(group, request), to: group, on: host)
+            self.submit(request, to: partition.group, on: host)
         case .send(let frame, let number, let node):
             if case .delivery = frame { self.counters.deliveries += 1 }
             guard self.places[node] != nil else { return .unsent(number) }
-            self.tell(.frame(frame, number: number), to: node, from: host, within: Self.streamPatience)
+            self.tell(frame, number: number, to: node, from: host, within: Self.streamPatience)
         case .accepted(let number, _): self.accepted(number, on: host)
         case .ended(let number, let id, let outcome): self.ended(number, id, outcome, on: host)
         }
@@ -71,22 +68,22 @@ extension ClusterSimulation {
             let router = PartitionRouter.index(of: requester.number, count: process.routers.count)
             return self.route(.answer(requester.number, answer, from: process.id), router, process, on: host)
         }
-        self.tell(.frame(.answer(answer), number: requester.number), to: node, from: host)
+        self.tell(.answer(answer), number: requester.number, to: node, from: host)
     }
 
     /// The route of a delivery names the partition that it came from.
     mutating func answer(_ answer: DeliveryAnswer, to route: Requester, _ process: ClusterProcess, from host: Int) {
-        let source = GroupID(UInt32(route.number))
+        let source = Partition(index: UInt16(route.number)).group
         guard let node = route.node else {
-            return self.submit(.request(source, .delivered(answer)), to: source, on: host)
+            return self.submit(.delivered(answer), to: source, on: host)
         }
         let leader = answer.verdict == .later ? process.leader(of: answer.destination) : nil
-        self.tell(.frame(.deliveryAnswer(answer, leader: leader), number: route.number), to: node, from: host)
+        self.tell(.deliveryAnswer(answer, leader: leader), number: route.number, to: node, from: host)
     }
 
     /// The group is not here.
     mutating func strayed(_ request: PartitionRequest, _ group: GroupID, _ process: ClusterProcess, on host: Int) {
-        let partition = Partition(index: UInt16(group.number))
+        let partition = group.partition
         switch request {
         case .message(let request), .refused(let request, _):
             self.refer(request.requester, partition, process, from: host)
@@ -95,7 +92,8 @@ extension ClusterSimulation {
         case .delivery(let delivery, let route):
             let later = DeliveryAnswer(destination: partition, stream: delivery.delivery.stream, verdict: .later)
             self.answer(later, to: route, process, from: host)
-        case .delivered, .turn, .renewed, .missing, .disowned, .hostGone, .placed, .kindsChanged, .drain, .resume:
+        case .drain: self.drained(group, process)
+        case .delivered, .turn, .renewed, .missing, .disowned, .hostGone, .placed, .kindsChanged, .resume:
             break
         }
     }
@@ -112,7 +110,6 @@ extension ClusterSimulation {
 
     mutating func receive(_ frame: PartitionFrame, _ number: UInt64, from node: NodeID, on host: Int) {
         let requester = Requester(node: node, number: number)
-        func group(_ partition: Partition) -> GroupID { GroupID(UInt32(partition.index)) }
         switch frame {
         case .message(let ask, let partition):
             // As late as this the stream that a client's own request came on has ended long ago.
@@ -121,9 +118,9 @@ extension ClusterSimulation {
             let request = MessageRequest(
                 requester: requester, letter: ask.letter, session: ask.session, delivery: ask.delivery,
                 isRetry: ask.isRetry, patience: ask.patience)
-            self.submit(.request(group(partition), .message(request)), to: group(partition), on: host)
+            self.submit(.message(request), to: partition.group, on: host)
         case .openSession(let partition):
-            self.submit(.request(group(partition), .openSession(requester)), to: group(partition), on: host)
+            self.submit(.openSession(requester), to: partition.group, on: host)
         case .relay(let relayed):
             guard let partition = relayed.destination, let process = self.hosts[host].process else { return }
             if process.leader(of: partition) == process.id {
@@ -137,12 +134,11 @@ extension ClusterSimulation {
             let router = PartitionRouter.index(of: number, count: process.routers.count)
             self.route(.answer(number, answer, from: node), router, process, on: host)
         case .delivery(let delivery, let partition):
-            self.submit(
-                .request(group(partition), .delivery(delivery, from: requester)), to: group(partition), on: host)
+            self.submit(.delivery(delivery, from: requester), to: partition.group, on: host)
         case .deliveryAnswer(let answer, let leader):
             self.route(.deliveryAnswer(answer, leader: leader, from: node), of: answer.destination, on: host)
-            let source = GroupID(UInt32(number))
-            self.submit(.request(source, .delivered(answer)), to: source, on: host)
+            let source = Partition(index: UInt16(number)).group
+            self.submit(.delivered(answer), to: source, on: host)
         }
     }
 }

@@ -1,13 +1,14 @@
+internal import HeapModule
 internal import MeshCore
 internal import MeshRuntime
 
-/// Whole nodes on one thread in virtual time: the production shards, partitions, heartbeats and frames, with clocks,
-/// disks, a network
-/// and clients that fail.
+/// Whole nodes on one thread in virtual time: the production shards, partitions, meta group, routers, hosts and frames, with clocks,
+/// disks, a network, programs and clients that fail.
 ///
-/// A run is a function of its scenario, like the other simulations. The files beside this one: `+Driver` gives executors
-/// their turns, `+Disk` does jobs, `+Links` carries frames, `+Partitions` brings requests to leaders and has turns run,
-/// `+Faults` breaks things, `+Operator` moves replicas, `+Clients` wants something, `+Ending` looks at what came of it.
+/// A run is a function of its scenario, like the other simulations. The files beside this one: `+Driver` gives executors their turns,
+/// `+Disk` does jobs, `+Links` carries frames, `+Partitions` does what leaders want, `+Routers` brings requests to them, `+Programs`
+/// hosts actors, `+Meta` places replicas, `+Faults` breaks things, `+Operator` and `+Clients` want something, `+Ending` looks at what
+/// came of it.
 public struct ClusterSimulation {
     /// What is large is kept elsewhere, for the queue moves these about.
     enum Event: Sendable {
@@ -20,10 +21,11 @@ public struct ClusterSimulation {
         case resume(Int, life: UInt32)
         case suspect(Int, life: UInt32, NodeID)
         indirect case fault(ConsensusFaultPlan.Fault)
-        indirect case message(to: Int, PartitionMessage, for: NodeID, from: NodeID)
-        indirect case ran(Int, life: UInt32, PartitionMessage, to: NodeID)
-        case hostGone(ActivationHost, on: Int, life: UInt32)
-        case client(Int)
+        indirect case message(to: Int, NodeMessage, for: NodeID, from: NodeID)
+        indirect case program(Int, life: UInt32, ProgramEvent)
+        case look(Int, life: UInt32)
+        case exit(Int, life: UInt32)
+        case arrival
         case attempt(Int, after: UInt64)
         case timeout(Int, attempt: UInt64)
         case administer
@@ -52,25 +54,29 @@ public struct ClusterSimulation {
     public internal(set) var counters = ClusterCounters()
     public var narrative: Narrative
 
-    let settings: ShardSettings
+    /// The meta group first.
+    let groups: [GroupID]
+    let points: [Buggify.Point]
     let placement: Placement
     let kinds = SimulatedKinds()
-    var hosts: [ClusterHost]
+    let hosts: [ClusterHost]
     /// Where each living identity is.
     var places: [NodeID: Int] = [:]
-    /// Where each group's voters are wanted.
-    var wanted: [[NodeID]]
     var queue = EventQueue<Event>()
     var network: SimulatedNetwork
     /// Streams keep their order: when the latest frame between two hosts arrives.
     var latest: [VirtualTime]
     var random: RandomSource
-    var clients: [ClusterClient]
+    var clients: [ClusterClient] = []
+    /// Those without an operation.
+    var idleClients = Heap<Int>()
     let hasFavourites: Bool
     var history = ClusterHistory()
     var attempts: [UInt64: Attempt] = [:]
     var lastAttempt: UInt64 = 0
-    var lastCommand: UInt64 = 0
+    var lastName: UInt32 = 0
+    /// When clients last wanted each group to write.
+    var askedAt: [GroupID: VirtualTime] = [:]
     var losesLeaders = false
     /// Values are never written twice.
     var lastValue: ValueID = 0
@@ -83,7 +89,9 @@ public struct ClusterSimulation {
         let plan = ConsensusFaultPlan(scenario.consensus, random: random.split())
         self.scenario = scenario
         self.plan = plan
-        self.settings = scenario.settings(of: plan)
+        self.groups = (0...scenario.groups).map { GroupID(UInt32($0)) }
+        let points = Buggify.Point.allCases.filter { _ in random.below(2) == 0 }
+        self.points = plan.kinds.contains(.buggify) ? scenario.points ?? points : []
         self.network = SimulatedNetwork(link: .lan, random: random.split())
         self.latest = Array(repeating: .zero, count: scenario.hosts * scenario.hosts)
         self.hosts = (0..<scenario.hosts).map { index in
@@ -91,15 +99,13 @@ public struct ClusterSimulation {
                 clock: NodeClock(
                     offset: random.duration(in: .seconds(1)...(.seconds(86_400))), drift: plan.drift[index]),
                 disk: HostDisk(
-                    id: NodeID(high: random.next(), low: random.next()), groups: scenario.groups,
+                    id: NodeID(high: random.next(), low: random.next()), groups: scenario.groups + 1,
                     flaw: scenario.diskFlaw))
         }
-        self.wanted = Array(repeating: [], count: scenario.groups)
         self.placement = Placement(
             cluster: ClusterID(high: random.next(), low: random.next()), partitions: scenario.groups)
-        self.clients = (0..<max(6, scenario.clients * scenario.groups)).map { ClusterClient(number: $0) }
         self.hasFavourites = random.below(2) == 0
-        self.checks = ConsensusChecks(groups: scenario.groups)
+        self.checks = ConsensusChecks(groups: scenario.groups + 1)
         self.partitions = PartitionChecks(groups: scenario.groups, areLate: scenario.writesLate)
         self.narrative = Narrative(isOn: narrating)
         self.random = random
@@ -115,8 +121,19 @@ public struct ClusterSimulation {
 
     public var violation: Violation? { self.checks.violation ?? self.partitions.violation }
 
+    /// Without a copy of it, for this is asked before each event.
+    private var holds: Bool {
+        if case .some = self.checks.violation {
+            false
+        } else if case .some = self.partitions.violation {
+            false
+        } else {
+            true
+        }
+    }
+
     public mutating func run(until end: VirtualTime) {
-        while self.violation == nil, let next = self.queue.nextTime, next <= end,
+        while self.holds, let next = self.queue.nextTime, next <= end,
             let (time, event) = self.queue.popFirst()
         {
             self.now = time
@@ -147,31 +164,29 @@ public struct ClusterSimulation {
     }
 
     private mutating func describeGroups() {
-        for host in self.hosts.indices {
-            for group in 0..<self.scenario.groups {
-                let id = GroupID(UInt32(group))
-                guard let shard = self.hosts[host].process?.shard(of: id) else { continue }
-                if let text = shard.raft(of: id, { "\($0)" }) { self.narrate(host, id, text) }
-                if let text = shard.describeLead(of: id) {
-                    let now = self.moment(on: host).now
-                    self.narrate(host, id, "at \(now), \(text)")
+        for process in self.hosts.compactMap(\.process) {
+            let now = self.moment(on: process.place).now
+            for group in self.groups {
+                if let text = process.raft(of: group, { "\($0)" }) { self.narrate(process.place, group, text) }
+                for text in process.shards.compactMap({ $0.describeLead(of: group) }) {
+                    self.narrate(process.place, group, "at \(now), \(text)")
                 }
             }
         }
     }
 
-    /// The first host founds the mesh and creates all groups alone; the others are added to them one by one.
+    /// The first host creates all groups alone; the meta group admits the others and gives them their share.
     private mutating func begin() {
         for host in self.hosts.indices { self.startProcess(on: host) }
-        for group in 0..<self.scenario.groups {
-            let id = GroupID(UInt32(group))
-            let create = GroupCommand.create(GroupIncarnation(counter: 1, id: self.random.next()))
-            self.submit(.command(0, id, create), to: id, on: 0)
-            self.want(Int(id.number), instead: nil)
+        for group in self.groups {
+            self.command(.create(GroupIncarnation(counter: 1, id: self.random.next())), group, on: 0)
         }
-        for client in self.clients.indices { self.queue.schedule(.client(client), at: .zero + .seconds(1)) }
+        self.queue.schedule(.arrival, at: ClusterScenario.firstArrival)
         self.queue.schedule(.administer, at: .zero + .milliseconds(500))
     }
+
+    /// There is a process, and it is not stopped.
+    func isRunning(_ host: Int) -> Bool { self.hosts[host].process.map { $0.pausedUntil == nil } ?? false }
 
     private mutating func handle(_ event: Event) {
         switch event {
@@ -188,9 +203,10 @@ public struct ClusterSimulation {
         case .fault(let fault): self.inflict(fault)
         case .message(let host, let message, let node, let sender):
             self.receive(message, for: node, from: sender, on: host)
-        case .ran(let host, let life, let message, let node): self.ran(host, life: life, message, to: node)
-        case .hostGone(let gone, let host, let life): self.hostGone(gone, on: host, life: life)
-        case .client(let client): self.think(client)
+        case .program(let host, let life, let event): self.happened(event, on: host, life: life)
+        case .look(let host, let life): self.look(host, life: life)
+        case .exit(let host, let life): self.exit(host, life: life)
+        case .arrival: self.arrive()
         case .attempt(let client, let attempt): self.attempt(client, after: attempt)
         case .timeout(let client, let attempt): self.timeout(client, attempt: attempt)
         case .administer: self.administer()

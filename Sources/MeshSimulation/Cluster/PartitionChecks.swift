@@ -55,7 +55,7 @@ public struct PartitionChecks: Sendable {
                 default: break
                 }
             }
-        } catch { self.report("what is written can be read", at: now, host: host, "group \(group): \(error)") }
+        } catch { self.report("what is written can be read", at: now, host: host, "partition \(group): \(error)") }
     }
 
     /// Tokens only rise, and as long as an actor is not forgotten so does its version.
@@ -150,7 +150,7 @@ public struct PartitionChecks: Sendable {
             guard let first = entries.first else { continue }
             self.report(
                 "liveness of delivery", at: now,
-                "group \(group): at the end \(entries.count > 3 ? "many" : "\(entries.count)") \(what), "
+                "partition \(group): at the end \(entries.count > 3 ? "many" : "\(entries.count)") \(what), "
                     + "the first under \(Self.text(first.key)); its outboxes: \(self.outboxes(of: group))")
         }
     }

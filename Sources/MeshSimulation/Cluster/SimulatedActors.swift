@@ -12,7 +12,7 @@ struct ChainActor: Hashable, Sendable {
         case inline
         /// On the leader, after the commit, and it takes a while.
         case local
-        /// On whatever node.
+        /// On whatever node has a GPU.
         case placed
     }
 
@@ -59,6 +59,9 @@ struct ChainActor: Hashable, Sendable {
 
     var path: ActorPath { Self.paths[self.index] }
     var manner: Manner { Manner.allCases[self.index % 3] }
+
+    var placement: ActorPlacement { ActorPlacement(requires: self.manner == .placed ? Self.needsGPU : nil) }
+    private static let needsGPU = try? Requirement(parsing: #"label("gpu") == "yes""#)
 
     /// Who is next; each stop has one successor.
     func next(after stop: Stop) -> ChainActor {
@@ -198,6 +201,8 @@ struct SimulatedKinds: ActorKinds {
             backoff: Backoff(.exponential(thousandths: 2000), first: .milliseconds(200), max: .seconds(3)))
     ])
 
+    func isInline(_ path: ActorPath) -> Bool { path.isReserved || ChainActor(path)?.manner == .inline }
+
     func kind(of path: ActorPath) throws(MeshError) -> ActorKind {
         if path.isReserved, BuiltIn(path) != nil {
             return ActorKind(isInline: true, mailboxLimit: 64, retry: Self.retry)
@@ -205,7 +210,7 @@ struct SimulatedKinds: ActorKinds {
         guard let chain = ChainActor(path) else { throw MeshError(.notFound, "nobody answers at \(path)") }
         return ActorKind(
             isInline: chain.manner == .inline, mailboxLimit: 16, turnLimit: .seconds(2), retry: Self.retry,
-            isPlaced: chain.manner == .placed)
+            isPlaced: chain.manner != .inline, isMobile: chain.manner == .placed)
     }
 }
 

@@ -48,6 +48,10 @@ public enum ConsensusFault: String, CaseIterable, Hashable, Sendable {
     /// Leaders are cut off: in the moment in which they are elected, so that a term has begun of which nobody hears, or later, and
     /// then they stop for a while as well.
     case lostleader
+    /// Whole nodes take rare paths often: half of the points of `Buggify` are on.
+    case buggify
+    /// SIGTERM to a whole node: it hands over what it leads and sends its actors away, for up to a second.
+    case stop
 
     /// At most one of these befalls a run: a quorum of three survives one.
     var destroys: Bool { self == .wipe || self == .restore || self == .losesynced }
@@ -106,6 +110,8 @@ public struct ConsensusFaultPlan: Sendable {
         case cut([Cut])
         case heal(Int)
         case pause(Int, for: Duration)
+        /// It ends in good order, and is started again.
+        case terminate(Int)
         case kill(Int)
         case powerOff(Int)
         case start(Int)
@@ -133,6 +139,8 @@ public struct ConsensusFaultPlan: Sendable {
     public private(set) var kinds: Set<ConsensusFault> = []
     public private(set) var faults: [Fault] = []
     public private(set) var drift: [Int]
+    /// When a disk is destroyed, if one is.
+    private(set) var diskLoss: VirtualTime?
 
     private let hosts: Int
     private let healAt: VirtualTime
@@ -167,7 +175,7 @@ public struct ConsensusFaultPlan: Sendable {
         self.faults.sort { $0.at < $1.at }
     }
 
-    private static let later: [ConsensusFault] = [.clock, .gone, .lostleader]
+    private static let later: [ConsensusFault] = [.clock, .gone, .lostleader, .buggify, .stop]
     private static let first = ConsensusFault.allCases.filter { !Self.later.contains($0) }
 
     private mutating func keepOneDestroyer() {
@@ -217,8 +225,10 @@ public struct ConsensusFaultPlan: Sendable {
                 self.add(.setClock(host, self.random.below(2) == 0 ? 3_600_000 : -3_600_000), at: self.moment())
                 self.add(.setClock(host, 0), at: self.moment())
             }
+        case .stop:
+            for _ in 0..<3 * self.minutes { self.add(.terminate(self.random.below(self.hosts)), at: self.moment()) }
         case .lostleader: self.add(.loseLeaders, at: ConsensusScenario.warm)
-        case .compaction, .idle, .gone: break
+        case .compaction, .idle, .gone, .buggify: break
         }
     }
 
@@ -282,6 +292,7 @@ public struct ConsensusFaultPlan: Sendable {
     private mutating func takeDown(_ host: Int, _ action: Action) {
         let down = self.moment()
         self.add(.powerOff(host), at: down)
+        self.diskLoss = down
         self.add(action, at: down + .microseconds(1))
         self.add(.start(host), at: down + self.random.duration(in: .milliseconds(1)...(.seconds(2))))
     }
@@ -296,6 +307,7 @@ public struct ConsensusFaultPlan: Sendable {
         self.add(.start(host), at: restarted + .milliseconds(10))
         let restored = restarted + third / 4 + self.random.duration(in: .zero...third)
         self.add(.powerOff(host), at: restored)
+        self.diskLoss = restored
         self.add(.restore(host), at: restored + .microseconds(1))
         self.add(.start(host), at: restored + .milliseconds(10))
     }

@@ -23,7 +23,7 @@ extension ConsensusSimulation {
         case .reconfigure: self.reconfigure()
         case .transfer: self.transfer()
         case .hint(let host): self.hint(host)
-        case .setClock: break
+        case .setClock, .terminate: break
         case .loseLeaders: self.losesLeaders = true
         case .healAll: self.healAll()
         }

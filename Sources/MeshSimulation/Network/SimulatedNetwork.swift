@@ -49,6 +49,11 @@ public struct SimulatedNetwork: Sendable {
         return true
     }
 
+    /// Datagrams pass both ways.
+    func joins(_ one: Int, _ other: Int) -> Bool {
+        self.passes(.datagrams, from: one, to: other) && self.passes(.datagrams, from: other, to: one)
+    }
+
     public mutating func arrivals(ofDatagramFrom from: Int, to: Int) -> Arrivals {
         guard self.passes(.datagrams, from: from, to: to), !self.random.chance(self.weather.loss) else {
             return Arrivals()

@@ -12,7 +12,7 @@ struct ClusterMutationTests {
         var flaw: PartitionFlaw
         var from: UInt64
         /// Some need a crowd.
-        var clients = 3
+        var operations = 40
         var faults = ConsensusScenario.Faults.swarm
     }
 
@@ -20,19 +20,20 @@ struct ClusterMutationTests {
         Hunt(flaw: .tokenReused, from: 1),
         Hunt(flaw: .sessionsForgotten, from: 1),
         Hunt(flaw: .keysForgotten, from: 1),
-        Hunt(flaw: .repeatsTaken, from: 2),
+        Hunt(flaw: .repeatsTaken, from: 1),
         Hunt(flaw: .timersStayArmed, from: 1),
         Hunt(flaw: .timeJumps, from: 2),
         Hunt(flaw: .acknowledgedBeforeCommit, from: 1),
         Hunt(flaw: .answeredBeforeCommit, from: 1),
         Hunt(flaw: .deliveredUnheard, from: 1),
-        Hunt(flaw: .failureOvertaken, from: 2),
-        Hunt(flaw: .staleTurnApplied, from: 1, clients: 12),
-        Hunt(flaw: .messageGoesWithTurn, from: 22, clients: 12),
-        Hunt(flaw: .numbersBeforeApply, from: 1, clients: 12),
-        Hunt(flaw: .repetitionExpiresWithFirst, from: 3, clients: 12),
+        Hunt(flaw: .failureOvertaken, from: 1),
+        Hunt(flaw: .staleTurnApplied, from: 8, operations: 100),
+        Hunt(flaw: .messageGoesWithTurn, from: 8, operations: 100),
+        Hunt(flaw: .numbersBeforeApply, from: 24, operations: 100),
+        Hunt(flaw: .repetitionExpiresWithFirst, from: 1, operations: 100),
+        Hunt(flaw: .piecesCountedTwice, from: 7, operations: 20, faults: .only([.loss, .transfer])),
         // Somebody has to read at a leader that was cut off, before it gives up and after another has been written to.
-        Hunt(flaw: .readsUnconfirmed, from: 136, clients: 24, faults: .only([.pause, .lostleader, .partition])),
+        Hunt(flaw: .readsUnconfirmed, from: 1, operations: 100, faults: .only([.pause, .lostleader, .partition])),
     ]
 
     private static func run(_ hunt: Hunt, _ seed: UInt64) -> ClusterReport {
@@ -41,7 +42,7 @@ struct ClusterMutationTests {
         scenario.duration = .seconds(40)
         scenario.faults = hunt.faults
         scenario.partitionFlaw = hunt.flaw
-        scenario.clients = hunt.clients
+        scenario.operations = hunt.operations
         var simulation = ClusterSimulation(scenario)
         return simulation.run()
     }
@@ -68,6 +69,7 @@ struct ClusterMutationTests {
             scenario.seed = seed
             scenario.duration = .seconds(40)
             scenario.faults = .only([.power, .slowdisk])
+            scenario.operations = 40
             scenario.diskFlaw = flaw
             var simulation = ClusterSimulation(scenario)
             guard let violation = simulation.run().violation else { continue }

@@ -8,6 +8,7 @@ struct ClusterSimulationTests {
         var scenario = ClusterScenario()
         scenario.seed = seed
         scenario.duration = .seconds(40)
+        scenario.operations = 60
         change(&scenario)
         var simulation = ClusterSimulation(scenario)
         return simulation.run()
@@ -56,15 +57,37 @@ struct ClusterSimulationTests {
         #expect(counters.contains { $0.snapshots > 0 })
         #expect(counters.contains { $0.removed > 2 })
         #expect(counters.contains { $0.transfers > 0 })
+        #expect(counters.contains { $0.handovers > 0 })
+        #expect(counters.contains { $0.programs > 0 })
         #expect(counters.contains { $0.shortReplicas > 0 })
         #expect(counters.contains { $0.sessions > 0 })
         #expect(counters.contains { $0.retries > 0 })
     }
 
+    @Test("are asked as much while they cannot answer")
+    func openLoop() {
+        let counters = self.run(1) { $0.faults = .only(Set(ConsensusFault.allCases)) }.counters
+        // 60 a second, from the first to the 34th.
+        #expect((1_880...2_080).contains(counters.operations))
+        #expect(counters.unanswered > 200)
+    }
+
+    @Test("come to each point of buggify, and keep their invariants", arguments: Buggify.Point.allCases)
+    func buggify(point: Buggify.Point) {
+        func run(_ points: [Buggify.Point]) -> ClusterReport {
+            self.run(2) { ($0.faults, $0.points) = (.only([.buggify, .transfer, .slowdisk, .idle]), points) }
+        }
+        let forced = run([point])
+        #expect(forced.violation == nil)
+        // To ask changes nothing, so the runs part only where a path was forced.
+        #expect(forced.hash != run([]).hash)
+    }
+
     @Test("that rest cost heartbeats and nothing else")
     func idle() {
-        let busy = self.run(1)
-        let idle = self.run(1) { $0.faults = .only([.idle]) }
+        // With more groups, the others would be asked instead.
+        let busy = self.run(1) { $0.groups = 1 }
+        let idle = self.run(1) { ($0.groups, $0.faults) = (1, .only([.idle])) }
         #expect(idle.violation == nil)
         #expect(idle.counters.messages < busy.counters.messages * 3 / 4)
     }
