@@ -7,15 +7,27 @@ extension ClusterSimulation {
         let idle = self.groups.filter { self.askedAt[$0, default: .zero] + .seconds(3) < self.scenario.quietAt }
         self.checks.finish(
             at: self.now, servedUntil: self.scenario.quietAt, exceptFor: Set(idle.map { Int($0.number) }))
+        self.workOffBacklog()
+        self.checkClients()
         for case (let partition, let machine?) in self.latestMachines.enumerated() {
             self.partitions.finish(machine, of: partition, at: self.now)
         }
-        self.checkClients()
         // Reports are repeated after ten seconds, and a member that is back leads nothing for as long.
         self.expect("replicas are where they are wanted", within: .seconds(30)) { $0.misplacedReplica }
         self.expect("removed replicas go", within: .seconds(10)) { $0.removedReplica }
         self.expect("followers catch up", within: .seconds(2)) { $0.lateFollower }
         if self.violation == nil { self.checkHistories() }
+    }
+
+    /// Minutes of faults leave more than a few seconds can process. Time goes on as long as every second brings progress.
+    private mutating func workOffBacklog() {
+        var before: [Int] = []
+        for _ in 0..<120 where self.violation == nil {
+            let processed = self.partitions.processed.stops.map(\.count)
+            guard processed != before else { return }
+            before = processed
+            self.run(until: self.now + .seconds(1))
+        }
     }
 
     private mutating func checkHistories() {
