@@ -29,6 +29,9 @@ struct Leadership: Sendable {
     /// The order to take over was given: the new leader does not wait for this lease, so there is none in this term.
     var isLeaseForfeited = false
     var uncommittedBytes = 0
+    /// No snapshot of this reign was sent beyond this offset, so nobody can acknowledge more. Not a transfer's own, for a follower
+    /// keeps what it got of one that was given up.
+    var snapshotSent: UInt64 = 0
     var tickAt: Instant
     /// When the reserve gets what waits for it.
     var reserveAt = Instant.distantFuture

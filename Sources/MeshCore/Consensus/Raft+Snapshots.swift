@@ -34,8 +34,6 @@ struct SnapshotTransfer: Sendable {
     var replicas: ReplicaHistory.Version?
     var acknowledged: UInt64 = 0
     var next: UInt64 = 0
-    /// Up to here it has been sent at some time; nobody can have acknowledged more.
-    var sent: UInt64 = 0
     /// Where it ends, once that was read.
     var end: UInt64?
     var isReading = false
@@ -76,11 +74,8 @@ extension Raft {
 
     mutating func beginSnapshot(to place: Int, at now: Instant, into effects: inout Effects) {
         guard let id = self.leadership?.followers[place].id else { return }
-        var transfer = SnapshotTransfer()
-        // Opened again, perhaps at the same position: the follower holds what it was sent before.
-        if case .snapshot(let before) = self.leadership?.followers[place].mode { transfer.sent = before.sent }
         self.leadership?.followers[place].probe(from: 1)
-        self.leadership?.followers[place].mode = .snapshot(transfer)
+        self.leadership?.followers[place].mode = .snapshot(SnapshotTransfer())
         self.leadership?.followers[place].sentAt = now
         self.leadership?.followers[place].asleepSince = nil
         effects.list.append(.snapshot(.open(to: id)))
@@ -111,7 +106,7 @@ extension Raft {
             var transfer = known
             transfer.isReading = false
             transfer.next = offset + UInt64(bytes.count)
-            transfer.sent = max(transfer.sent, transfer.next)
+            if transfer.next > self.leadership?.snapshotSent ?? 0 { self.leadership?.snapshotSent = transfer.next }
             transfer.end = isLast ? transfer.next : transfer.end
             transfer.chunks += 1
             self.leadership?.followers[place].mode = .snapshot(transfer)
@@ -164,13 +159,13 @@ extension Raft {
             self.leadership?.followers[place].probe(from: response.position.index + 1)
             return
         }
-        guard response.next <= transfer.sent else { return effects.refuse(.impossibleIndex) }
+        guard response.next <= self.leadership?.snapshotSent ?? 0 else { return effects.refuse(.impossibleIndex) }
         // The follower restarted, or could not use what it got: it begins anew, and so does the sending.
         guard response.next > 0 else {
             return transfer.acknowledged > 0 ? self.goBack(place, transfer, to: 0, into: &effects) : ()
         }
         guard response.next > transfer.acknowledged else { return }
-        // It holds more than was sent since: an answer that came late said that it had begun anew.
+        // It holds more than was sent since: from an earlier transfer, or a late answer said that it had begun anew.
         guard response.next <= transfer.next else {
             return self.goBack(place, transfer, to: response.next, into: &effects)
         }

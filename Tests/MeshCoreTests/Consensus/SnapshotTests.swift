@@ -404,6 +404,36 @@ struct SnapshotTests {
         #expect(group.rafts[2].applied == group.rafts[0].applied)
     }
 
+    @Test("goes on where its receiver is, after it was given up and opened again at the same position")
+    func resumed() {
+        var settings = Self.compacting()
+        settings.diskPatience = .milliseconds(200)
+        var group = TestGroup(3, settings: settings)
+        group.elect(0)
+        group.cut = [2]
+        group.propose(0, 40)
+        group.run(for: .milliseconds(300))
+        let stream: [UInt8] = Array(1...200)
+        var received: [UInt8] = []
+        func send(until count: Int) {
+            group.cut = []
+            for _ in 0..<400 where received.count < count {
+                let asked = group.log
+                group.clear()
+                for case .snapshot(let effect) in asked[0] { Self.serve(effect, stream, in: &group) }
+                group.run(for: .milliseconds(20))
+                for case .snapshot(.chunk(_, _, let bytes)) in group.log[2] { received += bytes }
+            }
+        }
+        send(until: 100)
+        group.cut = [2]
+        group.run(for: .seconds(15))
+        #expect(group.log[0].contains { if case .snapshot(.close) = $0 { true } else { false } })
+        group.clear()
+        send(until: stream.count)
+        #expect(received == stream)
+    }
+
     /// What the leader's storage does.
     private static func serve(_ effect: SnapshotEffect, _ stream: [UInt8], in group: inout TestGroup) {
         switch effect {
