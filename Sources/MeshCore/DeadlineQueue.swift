@@ -41,6 +41,11 @@ public struct DeadlineQueue<Element: Sendable>: Sendable {
         return self.heap.popMin()?.element
     }
 
+    /// What is due next.
+    @inlinable public var first: Element? { self.heap.min?.element }
+
+    @inlinable public mutating func removeFirst() { _ = self.heap.popMin() }
+
     /// Only what still matters, at its own time and in its order.
     @inlinable public mutating func keep(where matters: (Element) -> Bool) {
         self.heap = Heap(self.heap.unordered.filter { matters($0.element) })

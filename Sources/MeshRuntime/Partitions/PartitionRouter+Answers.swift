@@ -23,9 +23,11 @@ extension PartitionRouter {
         case .session(let partition):
             self.tries[number] = nil
             if isWordOfLeader { self.take(node, forLeaderOf: partition) }
+            if answer.isWordOfLeader { self.endSearch(in: partition, at: moment.now) }
             self.answered(session: answer, of: partition, from: node, at: moment, into: &effects)
         case .message(let pending):
             if isWordOfLeader { self.take(node, forLeaderOf: pending.request.partition) }
+            if answer.isWordOfLeader { self.endSearch(in: pending.request.partition, at: moment.now) }
             if case .accepted(let id) = answer { return self.accepted(pending, id, at: moment, into: &effects) }
             // An older try says nothing new, unless it says how it ended.
             let isCurrent = self.forget(number, of: pending)
@@ -37,6 +39,19 @@ extension PartitionRouter {
     private mutating func take(_ node: NodeID, forLeaderOf partition: Partition) {
         let destination = self.destination(partition)
         if destination.leader == nil { destination.leader = node }
+    }
+
+    /// What one request has found, the others do not wait for.
+    private mutating func endSearch(in partition: Partition, at now: Instant) {
+        let destination = self.destination(partition)
+        defer { destination.search.end() }
+        guard destination.search.isLong(at: now) else { return }
+        for number in destination.requests.sorted() {
+            guard let pending = self.request(number), pending.pausedUntil != nil else { continue }
+            pending.pausedUntil = now
+            self.note(.pause(number), due: now)
+        }
+        self.reopenSessions(with: partition, at: now)
     }
 
     /// Returns whether it was the latest.
@@ -73,7 +88,7 @@ extension PartitionRouter {
         }
     }
 
-    private enum Direction {
+    enum Direction {
         case toLeader
         case through(NodeID)
         case unknown
@@ -81,7 +96,7 @@ extension PartitionRouter {
 
     /// What another node says counts only where nobody here knows better; it may be older than what it replaces, and then
     /// costs one more question. Returns whether there is somebody else to go to.
-    private mutating func believe(
+    mutating func believe(
         _ leader: NodeID?, of partition: Partition, toldBy node: NodeID, at now: Instant
     ) -> Direction {
         // It was elected and is not ready yet. Nobody would say so a second time.
@@ -115,25 +130,29 @@ extension PartitionRouter {
             } else {
                 self.pause(pending, for: Self.pause, at: moment)
             }
-        case .toLeader, .unknown:
+        case .toLeader: self.pause(pending, for: Self.pause, at: moment)
+        case .unknown:
             if self.asksOthers(about: pending.request.partition, after: node, at: moment.now) {
                 self.advance(pending, at: moment, into: &effects)
             } else {
-                self.pause(pending, for: Self.pause, at: moment)
+                let pause = self.destination(pending.request.partition).search.failed(at: moment.now)
+                self.pause(pending, for: Self.pause, atLeast: pause, at: moment)
             }
         }
     }
 
     /// This node was asked in vain, and the next is another; unless there is an election, which is over sooner.
-    private func asksOthers(about partition: Partition, after node: NodeID, at now: Instant) -> Bool {
+    func asksOthers(about partition: Partition, after node: NodeID, at now: Instant) -> Bool {
         guard node == self.local, let destination = self.destinations[partition] else { return false }
         return destination.leader == nil && destination.electsUntil <= now && self.hasOthers
     }
 
-    private mutating func pause(_ pending: Pending, for pause: Duration, at moment: Moment) {
+    private mutating func pause(
+        _ pending: Pending, for pause: Duration, atLeast least: Duration = .zero, at moment: Moment
+    ) {
         let doublings = min(max(0, pending.pauses - Self.shortPauses), Self.doublingsMax)
         pending.pauses += 1
-        let until = moment.now + pause * (1 << doublings)
+        let until = moment.now + max(pause * (1 << doublings), least)
         pending.pausedUntil = until
         self.note(.pause(pending.number), due: until)
     }
@@ -239,49 +258,11 @@ extension PartitionRouter {
         self.forget(pending)
     }
 
-    private mutating func serveLine(
+    mutating func serveLine(
         of destination: Destination, at moment: Moment, into effects: inout [Effect]
     ) {
         while let next = destination.slots.nextInLine() {
             if let pending = self.request(next) { self.advance(pending, at: moment, into: &effects) }
-        }
-    }
-
-    // MARK: Sessions
-
-    private mutating func answered(
-        session answer: PartitionAnswer, of partition: Partition, from node: NodeID, at moment: Moment,
-        into effects: inout [Effect]
-    ) {
-        let destination = self.destination(partition)
-        switch answer {
-        case .session(let session?):
-            destination.slots.opened(session)
-            self.serveLine(of: destination, at: moment, into: &effects)
-        case .elsewhere(let leader):
-            destination.slots.notOpened(by: node)
-            let direction = self.believe(leader, of: partition, toldBy: node, at: moment.now)
-            // Two that name each other must not be asked in turn without a pause.
-            let mayHop = destination.slots.wentElsewhere() <= Self.hopsMax
-            switch direction {
-            case .through(let relay) where mayHop:
-                self.openSessions(with: partition, through: relay, at: moment, into: &effects)
-            case .toLeader where mayHop: self.openSessions(with: partition, at: moment, into: &effects)
-            case .unknown where self.asksOthers(about: partition, after: node, at: moment.now):
-                self.openSessions(with: partition, at: moment, into: &effects)
-            default: self.note(.session(partition), due: moment.now + Self.pause)
-            }
-        case .session(nil) where destination.slots.isEmpty:
-            destination.slots.notOpened(by: node)
-            // None of those that are open is ours: better one try than none.
-            for number in destination.slots.nobodyElse() {
-                guard let pending = self.request(number) else { continue }
-                pending.goesWithout = true
-                self.advance(pending, at: moment, into: &effects)
-            }
-        default:
-            destination.slots.notOpened(by: node)
-            self.note(.session(partition), due: moment.now + Self.pause)
         }
     }
 
@@ -311,7 +292,7 @@ extension PartitionRouter {
         case .session(let partition):
             self.tries[number] = nil
             self.destination(partition).slots.notOpened(by: attempt.node)
-            self.note(.session(partition), due: moment.now + Self.pause)
+            self.reopenSessions(with: partition, at: moment.now + Self.pause)
         case .message(let pending):
             pending.isUnknown = true
             guard self.forget(number, of: pending) else { return }
@@ -336,10 +317,17 @@ extension PartitionRouter {
                 }
                 self.advance(pending, at: moment, into: &effects)
             case .timeout(let attempt): self.timedOut(attempt, at: moment, into: &effects)
-            case .session(let partition): self.openSessions(with: partition, at: moment, into: &effects)
+            case .session(let partition):
+                let destination = self.destination(partition)
+                guard let due = destination.reopensAt, due <= moment.now else { continue }
+                destination.reopensAt = nil
+                destination.slots.paused()
+                self.openSessions(with: partition, at: moment, into: &effects)
             case .relay(let attempt): self.endRelay(attempt)
             }
         }
+        // Nobody is woken for what has ended.
+        while let next = self.wakes.first, !self.matters(next) { self.wakes.removeFirst() }
     }
 
     private mutating func expire(_ number: UInt64, at moment: Moment, into effects: inout [Effect]) {

@@ -130,7 +130,10 @@ public struct PartitionRouter {
         var leader: NodeID?
         /// The replica here has just lost its leader: most likely it hears of the next one before anybody else could be asked.
         var electsUntil = Instant(nanoseconds: 0)
+        var search = LeaderSearch()
         var slots = SessionSlots()
+        /// When sessions that could not be opened are tried again.
+        var reopensAt: Instant?
         /// In no order, and with some that have ended.
         fileprivate(set) var requests: [UInt64] = []
         fileprivate(set) var open = 0
@@ -245,6 +248,8 @@ public struct PartitionRouter {
     }
 
     private func add(_ number: UInt64, to destination: Destination) {
+        // What earlier requests did not find may be there since long.
+        if destination.open == 0 { destination.search.end() }
         destination.requests.append(number)
         destination.open += 1
         guard destination.requests.count > 64 + 2 * destination.open else { return }
@@ -313,14 +318,17 @@ public struct PartitionRouter {
         self.wakes.add(wake, due: due)
         // Most requests end long before; now and then only what still matters is kept.
         guard self.wakes.count > 4_096 + 8 * self.pending.count else { return }
-        let (pending, tries, destinations) = (self.pending, self.tries, self.destinations)
-        self.wakes.keep { wake in
-            switch wake {
-            case .deadline(let number): pending[number] != nil
-            case .pause(let number): pending[number]?.pausedUntil != nil
-            case .timeout(let attempt), .relay(let attempt): tries[attempt] != nil
-            case .session(let partition): destinations[partition]?.slots.hasWaiting == true
-            }
+        var wakes = self.wakes
+        wakes.keep { self.matters($0) }
+        self.wakes = wakes
+    }
+
+    func matters(_ wake: Wake) -> Bool {
+        switch wake {
+        case .deadline(let number): self.pending[number] != nil
+        case .pause(let number): self.pending[number]?.pausedUntil != nil
+        case .timeout(let attempt), .relay(let attempt): self.tries[attempt] != nil
+        case .session(let partition): self.destinations[partition]?.reopensAt != nil
         }
     }
 
@@ -330,9 +338,10 @@ public struct PartitionRouter {
     mutating func target(of partition: Partition, after asked: NodeID?, at now: Instant) -> NodeID {
         if let leader = self.leader(of: partition) { return leader }
         guard asked == self.local, self.hasOthers else { return self.local }
-        let others = self.members.filter { $0 != self.local }
-        let heard = others.filter { self.avoidedUntil[$0].map { $0 <= now } ?? true }
-        let able = heard.isEmpty ? others : heard
+        let (local, avoidedUntil) = (self.local, self.avoidedUntil)
+        var able = self.members
+        able.removeAll { $0 == local || avoidedUntil[$0].map { now < $0 } ?? false }
+        if able.isEmpty { able = self.members.filter { $0 != local } }
         return able[Int(self.random.next() % UInt64(able.count))]
     }
 
@@ -378,6 +387,7 @@ public struct PartitionRouter {
         to node: NodeID, in partition: Partition, at moment: Moment, into effects: inout [Effect]
     ) {
         let destination = self.destination(partition)
+        destination.search.end()
         // Whoever says so hears it.
         self.heard(node)
         for number in destination.requests.sorted() {
@@ -433,26 +443,6 @@ public struct PartitionRouter {
         case .later where leader != nil || known == node:
             self.learn(answer.destination, leader, at: moment, into: &effects)
         case .later: break
-        }
-    }
-
-    // MARK: Sessions
-
-    /// - Parameter relay: passes it on to the leader, which is not heard here.
-    mutating func openSessions(
-        with partition: Partition, through relay: NodeID? = nil, at moment: Moment, into effects: inout [Effect]
-    ) {
-        let destination = self.destination(partition)
-        for _ in 0..<destination.slots.missing {
-            destination.slots.beginOpening()
-            let node = relay ?? self.target(of: partition, after: destination.slots.asked, at: moment.now)
-            let id = self.begin(.session(partition), at: node, isRelayed: relay != nil, timeouts: 0, at: moment)
-            if node == self.local {
-                effects.append(.submit(.openSession(Requester(node: nil, number: id)), partition))
-            } else {
-                let frame = PartitionFrame.openSession(partition)
-                effects.append(.send(relay == nil ? frame : .relay(frame), number: id, to: node))
-            }
         }
     }
 }

@@ -22,7 +22,7 @@ struct SessionSlots: Sendable {
     private var waiting: Set<UInt64> = []
     /// Who was asked for one and could not open it.
     private(set) var asked: NodeID?
-    /// Answers "elsewhere" since one was opened.
+    /// How often somebody else was named since one was opened, or since a pause.
     private var hops = 0
 
     mutating func take() -> Slot? {
@@ -61,7 +61,6 @@ struct SessionSlots: Sendable {
 
     // MARK: Opening
 
-    var hasWaiting: Bool { !self.waiting.isEmpty }
     var isEmpty: Bool { self.free.isEmpty && self.inUse == 0 }
 
     /// How many more are to be opened for those that wait.
@@ -81,8 +80,11 @@ struct SessionSlots: Sendable {
         self.asked = node
     }
 
-    mutating func wentElsewhere() -> Int {
+    /// Whether who was named is asked at once: two that name each other must not be asked in turn without a pause.
+    mutating func hop() -> Bool {
         self.hops += 1
-        return self.hops
+        return self.hops <= PartitionRouter.hopsMax
     }
+
+    mutating func paused() { self.hops = 0 }
 }
