@@ -36,8 +36,9 @@ extension Duration {
 
     /// Whole nanoseconds, clamped to what 64 bits hold (292 years).
     public var nanoseconds: Int64 {
-        // Up to nine seconds, as most are, without dividing 128 bits.
-        if let short = Int64(exactly: self.attoseconds) { return short / 1_000_000_000 }
+        // Up to two hours, as most are, without dividing 128 bits: 10^9 is 2^9 × 5^9.
+        if let short = UInt64(exactly: self.attoseconds >> 9) { return Int64(short / 1_953_125) }
+        if let short = UInt64(exactly: self.attoseconds.magnitude >> 9) { return -Int64(short / 1_953_125) }
         let (seconds, attoseconds) = self.components
         let (scaled, overflow) = seconds.multipliedReportingOverflow(by: 1_000_000_000)
         if overflow { return seconds < 0 ? .min : .max }

@@ -102,13 +102,9 @@ private func appendCanonical(_ segment: ArraySlice<UInt8>, to canonical: inout [
 }
 
 private func isUnreserved(_ byte: UInt8) -> Bool {
-    switch byte {
-    case UInt8(ascii: "A")...UInt8(ascii: "Z"), UInt8(ascii: "a")...UInt8(ascii: "z"),
-        UInt8(ascii: "0")...UInt8(ascii: "9"), UInt8(ascii: "."), UInt8(ascii: "_"), UInt8(ascii: "~"),
-        UInt8(ascii: "-"):
-        true
-    default: false
-    }
+    // One bit for each of `-.0-9`, and of `A-Z_a-z~`.
+    let bits: UInt64 = byte < 64 ? 0x03FF_6000_0000_0000 : 0x47FF_FFFE_87FF_FFFE
+    return byte < 128 && bits &>> UInt64(byte) & 1 == 1
 }
 
 private func nibble(_ byte: UInt8) -> UInt8? {

@@ -1,7 +1,7 @@
 /// How a message ended: the reply of its actor, or the error that took the reply's place.
 public enum Outcome: Hashable, Sendable {
     case reply([UInt8])
-    case failed(MeshError)
+    indirect case failed(MeshError)
 }
 
 // On the wire and on disk: kind, then the reply, or code, message, hint, accepted, retry-after in milliseconds.

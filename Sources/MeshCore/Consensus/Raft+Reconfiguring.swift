@@ -74,8 +74,7 @@ extension Raft {
     /// that it is committed. One that was away asks by itself.
     mutating func forgetDeparted(at now: Instant) {
         let change = self.history.latest
-        guard let leadership = self.leadership, change.index <= self.commit,
-            leadership.followers.count >= change.replicas.all.count
+        guard let count = self.leadership?.followers.count, change.index <= self.commit, count >= change.replicas.count
         else { return }
         self.leadership?.followers.removeAll {
             !change.replicas.contains($0.id) && ($0.applied >= change.index || !$0.isHeard(at: now, self.settings))

@@ -15,11 +15,14 @@ public struct ReplicaSet: Hashable, Sendable {
     public static let empty = ReplicaSet(voters: [])
 
     public var all: [ReplicaID] { self.voters + self.learners }
+    var count: Int { self.voters.count + self.learners.count }
     public var quorum: Int { self.voters.count / 2 + 1 }
 
     public func isVoter(_ id: ReplicaID) -> Bool { self.voters.contains(id) }
     public func contains(_ id: ReplicaID) -> Bool { self.voters.contains(id) || self.learners.contains(id) }
-    public func replica(on node: NodeID) -> ReplicaID? { self.all.first { $0.node == node } }
+    public func replica(on node: NodeID) -> ReplicaID? {
+        self.voters.first { $0.node == node } ?? self.learners.first { $0.node == node }
+    }
 
     /// The highest value that a quorum of voters has reached; nil without voters.
     func reachedByQuorum<Value: Comparable>(_ value: (ReplicaID) -> Value) -> Value? {
@@ -49,7 +52,7 @@ extension ReplicaSet {
     public func applying(_ change: ReplicaChange, at index: LogIndex) -> ReplicaSet? {
         switch change {
         case .addLearner(let node):
-            guard self.replica(on: node) == nil, self.all.count < Self.replicasMax else { return nil }
+            guard self.replica(on: node) == nil, self.count < Self.replicasMax else { return nil }
             return ReplicaSet(
                 voters: self.voters, learners: self.learners + [ReplicaID(node: node, addedAt: index)])
         case .promote(let id):

@@ -87,7 +87,7 @@ extension TurnResult {
 // The partition, the kind, and what belongs to it.
 extension HostFrame {
     public func encoded(of partition: Partition) -> [UInt8] {
-        var writer = WireWriter()
+        var writer = WireWriter(capacity: 192)
         writer.write(partition.index)
         switch self {
         case .place(let query):

@@ -48,7 +48,7 @@ extension PartitionFrame {
 extension PartitionFrame {
     /// - Parameter wall: this node's clock in milliseconds since 1970.
     public func encoded(at wall: UInt64) -> [UInt8] {
-        var writer = WireWriter()
+        var writer = WireWriter(capacity: 192)
         switch self {
         case .message(let ask, let partition):
             writer.bytes.reserveCapacity(ask.letter.envelope.message.byteCount + 256)

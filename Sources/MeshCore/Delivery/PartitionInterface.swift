@@ -15,11 +15,11 @@ public enum PartitionRequest: Sendable {
     /// This boot of a node is gone, and every one before it.
     case hostGone(Host)
     /// Where an activation may run; nobody, and what was missing.
-    case placed(ActivationID, Placed)
+    indirect case placed(ActivationID, Placed)
     /// Definitions changed, or members that activations may be placed on.
     case kindsChanged
     /// Of another partition's outbox, and whether actors here take more.
-    case delivery(OutboxDelivery, from: Requester)
+    indirect case delivery(OutboxDelivery, from: Requester)
     case delivered(DeliveryAnswer)
     case deadLetters(DeadLetterCommand, Requester)
     /// Finish the turns in flight, until then at most, and begin no other. If it is the last time, the node ends then, and with
@@ -41,13 +41,13 @@ public enum PartitionOutput: Sendable {
     case answer(Requester, PartitionAnswer)
     case run(TurnOrder, on: Host)
     /// How is this order getting on? Asked of other nodes only: between two nodes orders and reports get lost.
-    case check(ActivationID, ActorPath, order: UInt64, on: Host)
+    indirect case check(ActivationID, ActorPath, order: UInt64, on: Host)
     /// The activation is over; what it still does comes to nothing.
     case release(ActivationID, ActorPath, on: Host)
-    case place(PlacementQuery)
+    indirect case place(PlacementQuery)
     /// Answered by `PartitionRequest.delivered`, or not at all. `isUnheard`: to the latest one there was no answer in time.
-    case deliver(OutboxDelivery, to: Partition, isUnheard: Bool)
-    case deliveryAnswer(DeliveryAnswer, to: Requester)
+    indirect case deliver(OutboxDelivery, to: Partition, isUnheard: Bool)
+    indirect case deliveryAnswer(DeliveryAnswer, to: Requester)
     /// What applied turns said to whoever listens.
     case events(ActorPath, [[UInt8]])
     case noted(LeadNote)
@@ -69,7 +69,7 @@ public enum PartitionAnswer: Hashable, Sendable {
     case deadLetters([UInt64])
     /// Nothing was done: another replica leads, if anybody does.
     case elsewhere(NodeID?)
-    case refused(MeshError)
+    indirect case refused(MeshError)
 }
 
 /// A message from a client, as it reaches the leader.

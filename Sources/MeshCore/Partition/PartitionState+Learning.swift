@@ -132,6 +132,11 @@ private struct Needs {
     }
 
     mutating func add(_ key: [UInt8]) {
+        if self.keys.count < Self.few {
+            if !self.keys.contains(key) { self.keys.append(key) }
+            return
+        }
+        if self.seenKeys.isEmpty { self.seenKeys = Set(self.keys.lazy.map(ByteKey.init)) }
         if self.seenKeys.insert(ByteKey(key)).inserted { self.keys.append(key) }
     }
 

@@ -14,6 +14,7 @@ public struct WireWriter: Sendable {
 
     /// Inlinable, so that other targets get it compiled for the integer at hand.
     @inlinable public mutating func write<T: FixedWidthInteger & BitwiseCopyable>(_ value: T) {
+        guard T.bitWidth > 8 else { return self.bytes.append(UInt8(truncatingIfNeeded: value)) }
         unsafe withUnsafeBytes(of: value.bigEndian) { unsafe self.bytes.append(contentsOf: $0) }
     }
 

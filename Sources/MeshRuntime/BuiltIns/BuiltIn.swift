@@ -8,9 +8,11 @@ public enum BuiltIn: String, Hashable, Sendable, CaseIterable {
     /// Nil for what others define, whatever they call it.
     public init?(_ path: ActorPath) {
         guard path.isReserved else { return nil }
-        let segments = path.segments
-        guard segments.count == 3 else { return nil }
-        self.init(rawValue: String(segments[1]))
+        // By bytes, since each message asks.
+        let rest = path.description.utf8.dropFirst("/meshnode/".utf8.count)
+        let slash = UInt8(ascii: "/")
+        guard let end = rest.firstIndex(of: slash), rest.lastIndex(of: slash) == end else { return nil }
+        self.init(rawValue: String(Substring(rest[..<end])))
     }
 
     var name: String { "meshnode/\(self.rawValue)" }

@@ -39,7 +39,7 @@ struct FrameGatherer: Sendable {
     private struct Open: Sendable {
         var node: NodeID
         var kind: PeerFrame.Kind
-        var writer = WireWriter()
+        var writer = WireWriter(capacity: 256)
         var count = 0
     }
 
@@ -83,7 +83,7 @@ struct FrameGatherer: Sendable {
         self.open[place].writer.patch(UInt16(self.open[place].count), at: 0)
         let frame = PeerFrame(kind: self.open[place].kind, body: self.open[place].writer.bytes)
         self.closed.append((self.open[place].node, frame))
-        self.open[place].writer = WireWriter()
+        self.open[place].writer = WireWriter([])
         self.open[place].count = 0
     }
 

@@ -21,7 +21,9 @@ extension GroupReplica {
     /// What the lead wants of the disk and of others; what it wants of Raft waits for the end of the turn.
     func takeOutputs(into turn: inout Turn) {
         guard !self.leadEffects.isEmpty else { return }
-        for output in self.leadEffects.outputs { turn.outputs.append((self.group, output)) }
+        // Moved, not copied.
+        self.leadEffects.outputs.reverse()
+        while let output = self.leadEffects.outputs.popLast() { turn.outputs.append((self.group, output)) }
         for read in self.leadEffects.reads { self.read(read.reads, for: .lead(read.id), into: &turn) }
         for proposal in self.leadEffects.proposals {
             self.proposals.append(.init(id: Self.number(proposal.id, .proposal), payload: proposal.payload))

@@ -166,7 +166,7 @@ final class GroupReplica<Lead: GroupLead> {
     // MARK: Stepping
 
     /// Steps Raft with an input, and with all that comes of it here.
-    func step(_ input: Raft.Input, at moment: Moment, into turn: inout Turn) {
+    func step(_ input: consuming Raft.Input, at moment: Moment, into turn: inout Turn) {
         self.inputs.append(input)
         self.drain(at: moment, into: &turn)
     }

@@ -1,10 +1,12 @@
 public import MeshCore
 
 /// One of the shards of a node.
-public struct ShardID: Hashable, Comparable, Sendable {
+public struct ShardID: WordHashable, Comparable, Sendable {
     public var number: Int
 
     public init(_ number: Int) { self.number = number }
+
+    public var hashWord: UInt64 { UInt64(truncatingIfNeeded: self.number) }
 
     public static func < (left: ShardID, right: ShardID) -> Bool { left.number < right.number }
 }

@@ -79,7 +79,7 @@ public struct ShardTurn<Request: Sendable, Output: Sendable>: Sendable {
 
     var gatherer = FrameGatherer()
 
-    public init() {}
+    @inline(__always) public init() {}
 
     public var isEmpty: Bool {
         self.jobs.isEmpty && self.followers.isEmpty && self.frames.isEmpty && self.outputs.isEmpty

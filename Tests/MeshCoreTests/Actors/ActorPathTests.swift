@@ -3,6 +3,14 @@ import Testing
 
 @Suite("Actor paths")
 struct ActorPathTests {
+    @Test("exactly the unreserved characters of RFC 3986 stand for themselves")
+    func unreserved() throws {
+        let plain = try (0...255 as ClosedRange<UInt8>).filter {
+            try ActorPath("/a%\(String($0 >> 4, radix: 16))\(String($0 & 15, radix: 16))").description.count == 3
+        }
+        #expect(plain == Array("-.0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZ_abcdefghijklmnopqrstuvwxyz~".utf8))
+    }
+
     @Test(
         "equal paths have one spelling",
         arguments: [

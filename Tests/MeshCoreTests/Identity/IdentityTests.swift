@@ -63,6 +63,15 @@ struct IdentityTests {
 
 @Suite("Instant")
 struct InstantTests {
+    @Test("whole nanoseconds are exact at every size, and rounded towards zero")
+    func nanosecondsOfDurations() {
+        for count in (0...62).flatMap({ [Int64(1) << $0, Int64(1) << $0 - 1] }) {
+            let duration = Duration.nanoseconds(count) + Duration(attoseconds: 999_999_999)
+            #expect(duration.nanoseconds == count)
+            #expect((Duration.zero - duration).nanoseconds == -count)
+        }
+    }
+
     @Test("adding saturates at both ends")
     func saturation() {
         #expect(Instant.distantFuture + .seconds(1) == .distantFuture)

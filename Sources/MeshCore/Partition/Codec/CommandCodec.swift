@@ -82,7 +82,7 @@ struct CommandBatchEncoder: ~Copyable {
 
 extension PartitionCommand {
     public func encoded() -> [UInt8] {
-        var writer = WireWriter()
+        var writer = WireWriter(capacity: 192)
         self.write(to: &writer)
         return writer.bytes
     }
