@@ -23,6 +23,11 @@ let settings: [SwiftSetting] =
         .enableExperimentalFeature("Lifetimes"),
     ]
 
+/// A third of a simulation is spent in Swift's runtime, and calls into a shared library cost more (docs/decisions/0044).
+let staticRuntime: [LinkerSetting] =
+    [.unsafeFlags(["-static-stdlib", "-use-ld=lld"])]
+    + ["_FoundationCShims", "_FoundationCollections", "swiftSynchronization"].map { .linkedLibrary($0) }
+
 let collections: [Target.Dependency] = [
     .product(name: "DequeModule", package: "swift-collections"),
     .product(name: "HeapModule", package: "swift-collections"),
@@ -51,10 +56,11 @@ func module(_ name: String, _ dependencies: [Target.Dependency] = []) -> Target 
         name: name, dependencies: dependencies,
         swiftSettings: settings + [.unsafeFlags(["-cross-module-optimization"], .when(configuration: .release))])
 }
-func program(_ name: String, _ dependencies: [Target.Dependency]) -> Target {
+func program(_ name: String, _ dependencies: [Target.Dependency], linking: [LinkerSetting] = []) -> Target {
     // A program exports nothing, so its tests look inside with `@testable`, which release builds must be told to allow.
     .executableTarget(
-        name: name, dependencies: dependencies, swiftSettings: settings + [.unsafeFlags(["-enable-testing"])])
+        name: name, dependencies: dependencies, swiftSettings: settings + [.unsafeFlags(["-enable-testing"])],
+        linkerSettings: linking)
 }
 func tests(_ name: String, _ dependencies: [Target.Dependency]) -> Target {
     // What is tested is optimized, as users get it; to optimize the tests as well would only take long.
@@ -70,7 +76,7 @@ let programs: [Target] = [
             "MeshCore", "MeshTransport", "MeshStorage", "MeshRuntime", "MeshWorkers", "MeshGateway",
             "CNVML", "CYAML", arguments, signals, httpClient, logging, metrics,
         ] + nio),
-    program("meshsim", ["MeshCore", "MeshSimulation", arguments]),
+    program("meshsim", ["MeshCore", "MeshSimulation", arguments], linking: staticRuntime),
     program(
         "meshbench",
         [

@@ -2,7 +2,7 @@ internal import MeshCore
 
 /// A client of the mesh: one operation at a time, at whatever node, asked again until its outcome is known, asking again
 /// could do it twice, or its patience is over.
-struct ClusterClient: Sendable {
+final class ClusterClient {
     /// What protects its operations from being done twice.
     enum Manner: Int, CaseIterable, Sendable {
         /// Nothing: what may have been done is never asked again.
@@ -50,7 +50,7 @@ struct ClusterClient: Sendable {
 }
 
 /// Something a client wants of one partition.
-struct ClusterOperation: Sendable {
+final class ClusterOperation {
     enum Wish: Sendable {
         case session
         case register(Int, RegisterModel.Operation)
@@ -58,6 +58,32 @@ struct ClusterOperation: Sendable {
         case add(counter: Int, Int64)
         /// Several in one batch; their numbers follow each other.
         case send([ChainActor.Stop])
+
+        var object: Object? {
+            switch self {
+            case .session: nil
+            case .register(let index, _): .register(index)
+            case .queue(let index, _): .queue(index)
+            case .add(let index, _): .counter(index)
+            case .send(let stops): stops.first.map { .chain(Int($0.origin)) }
+            }
+        }
+    }
+
+    enum Object: Hashable {
+        case register(Int)
+        case queue(Int)
+        case counter(Int)
+        case chain(Int)
+
+        var path: ActorPath {
+            switch self {
+            case .register(let index): knownPath("/meshnode/register/\(index)")
+            case .queue(let index): knownPath("/meshnode/queue/\(index)")
+            case .counter(let index): knownPath("/meshnode/counter/\(index)")
+            case .chain(let index): ChainActor.paths[index]
+            }
+        }
     }
 
     enum End: Sendable {
@@ -96,16 +122,6 @@ struct ClusterOperation: Sendable {
         self.wish = wish
         self.partition = partition
         self.begun = begun
-    }
-
-    static func path(of wish: Wish) -> ActorPath? {
-        switch wish {
-        case .session: nil
-        case .register(let index, _): knownPath("/meshnode/register/\(index)")
-        case .queue(let index, _): knownPath("/meshnode/queue/\(index)")
-        case .add(let index, _): knownPath("/meshnode/counter/\(index)")
-        case .send(let stops): stops.first.map { ChainActor.paths[Int($0.origin)] }
-        }
     }
 
     /// As the actor reads it.

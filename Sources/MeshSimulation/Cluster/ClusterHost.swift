@@ -73,6 +73,9 @@ final class ClusterProcess {
     var routersWakeAt: [VirtualTime]
     var hub: HeartbeatHub
     var beats: [HeartbeatHub.Input] = []
+    /// Empty, and kept for their room.
+    var routerEffects: [PartitionRouter.Effect] = []
+    var hubEffects: [HeartbeatHub.Effect] = []
 
     // Their placement.
     let meta: MetaShard
@@ -80,6 +83,7 @@ final class ClusterProcess {
     /// Of the state of the meta group that the placer was told of.
     var metaVersion: LogIndex?
     var gossip = GossipView()
+    var alive: [NodeID] = []
     var controller: PlacementController
     var heirs: [GroupID: ReplicaID] = [:]
 

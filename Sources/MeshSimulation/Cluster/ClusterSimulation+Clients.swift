@@ -41,13 +41,13 @@ extension ClusterSimulation {
     /// Nil: the group rests.
     private mutating func draw(for client: Int) -> ClusterOperation? {
         let wish = self.drawWish(for: client)
-        guard let path = ClusterOperation.path(of: wish) else { return nil }
-        let partition = self.placement.partition(of: path)
+        guard let object = wish.object else { return nil }
+        let (path, partition) = self.address(of: object)
         guard !self.isResting(partition) else { return nil }
         if self.clients[client].manner == .session, self.clients[client].sessions[partition] == nil {
             return ClusterOperation(.session, partition: partition, begun: self.now)
         }
-        var operation = ClusterOperation(wish, partition: partition, begun: self.now)
+        let operation = ClusterOperation(wish, partition: partition, begun: self.now)
         if case .send(let stops) = wish, let last = stops.last {
             self.clients[client].sent[Int(last.origin)] = last.number
         }
@@ -62,6 +62,13 @@ extension ClusterSimulation {
         }
         operation.letter = Letter(path, Envelope(message, kind: operation.kind))
         return operation
+    }
+
+    private mutating func address(of object: ClusterOperation.Object) -> (ActorPath, Partition) {
+        if let known = self.addresses[object] { return known }
+        let address = (object.path, self.placement.partition(of: object.path))
+        self.addresses[object] = address
+        return address
     }
 
     private mutating func drawWish(for client: Int) -> ClusterOperation.Wish {
@@ -114,10 +121,12 @@ extension ClusterSimulation {
 
     /// At any node that runs; it sends the request on to who leads, as far as it knows.
     mutating func attempt(_ client: Int) {
-        guard var operation = self.clients[client].operation else { return }
-        let running = self.hosts.indices.filter { self.isRunning($0) }
-        guard !running.isEmpty else { return self.again(client, after: .milliseconds(100)) }
-        let host = running[self.random.below(running.count)]
+        guard let operation = self.clients[client].operation else { return }
+        guard self.hosts.indices.contains(where: { self.isRunning($0) }) else {
+            return self.again(client, after: .milliseconds(100))
+        }
+        var host: Int
+        repeat { host = self.random.below(self.hosts.count) } while !self.isRunning(host)
         guard let process = self.hosts[host].process else { return }
         self.lastAttempt += 1
         operation.attempt = self.lastAttempt
@@ -134,7 +143,6 @@ extension ClusterSimulation {
             operation.letter?.envelope.message.id = MessageID(using: &self.random)
             isRetry = false
         }
-        self.clients[client].operation = operation
         self.attempts[self.lastAttempt] = Attempt(client: client, host: host, life: process.life)
         var frame = PartitionFrame.openSession(partition)
         if let letter = operation.letter {
@@ -152,7 +160,7 @@ extension ClusterSimulation {
         if self.random.below(64) != 0, let known = process.leader(of: partition), self.places[known] != nil {
             return known
         }
-        return process.gossip.members.filter(\.isAlive).randomElement(using: &self.random)?.id ?? process.id
+        return process.alive.randomElement(using: &self.random) ?? process.id
     }
 
     private mutating func route(
@@ -165,11 +173,9 @@ extension ClusterSimulation {
         let limit = isHasty ? .milliseconds(1 << self.random.below(11)) : Self.attemptTimeout
         let moment = self.moment(on: host)
         letter.envelope.message.id = MessageID(using: &self.random)
-        if operation.isAsk { letter.envelope.message.deadline = moment.wall + UInt64(limit / .milliseconds(1)) }
-        var operation = operation
+        if operation.isAsk { letter.envelope.message.deadline = moment.wall + UInt64(limit.nanoseconds / 1_000_000) }
         operation.letter = letter
-        operation.hasTimeUntil = self.now + limit / 2
-        self.clients[client].operation = operation
+        operation.hasTimeUntil = self.now + .nanoseconds(limit.nanoseconds / 2)
         self.attempts[operation.attempt] = Attempt(client: client, host: host, life: process.life)
         let isRead = if case .register(_, .read) = operation.wish { true } else { false }
         let request = PartitionRouter.Request(
@@ -274,13 +280,14 @@ extension ClusterSimulation {
             self.clients[client].sessions[operation.partition] = ClusterClient.Session(id: id)
             self.counters.sessions += 1
             self.end(client, .done([]))
-        case .sessionExpired: self.partitions.report("sessions are kept", at: self.now, "\(operation) is expired")
+        case .sessionExpired:
+            self.partitions.report("sessions are kept", at: self.now, "the session for \(operation.wish) is expired")
         case .outOfOrder(_, let expected):
             self.partitions.report(
                 "sessions know what was acknowledged", at: self.now,
                 "client \(client) is at \(operation.request?.number ?? 0), the partition expects \(expected)")
         case .elsewhere(let node):
-            self.clients[client].operation?.target = node
+            operation.target = node
             // Whoever was named may not be ready.
             let isLost = node == nil || operation.tries % 4 == 3
             self.again(client, after: isLost ? .milliseconds(50) : .microseconds(300))
@@ -309,7 +316,7 @@ extension ClusterSimulation {
     /// It may have been done. Who has nothing that tells a repetition apart does not repeat.
     private mutating func uncertain(_ client: Int, after pause: Duration) {
         guard let operation = self.clients[client].operation else { return }
-        self.clients[client].operation?.isUncertain = true
+        operation.isUncertain = true
         if [.plain, .routed].contains(self.clients[client].manner), operation.letter != nil {
             return self.end(client, .unknown)
         }

@@ -21,10 +21,11 @@ extension ClusterSimulation {
         // What needs no fsync is answered soon, not all of it together.
         while !answers.isEmpty {
             let count = 1 + self.random.below(answers.count)
+            let rest = Array(answers[count...])
+            answers.removeLast(rest.count)
             self.answer(
-                Array(answers.prefix(count)), to: host, process,
+                exchange(&answers, with: rest), to: host, process,
                 after: self.random.duration(in: .microseconds(20)...(.milliseconds(2))))
-            answers.removeFirst(count)
         }
         self.sync(host)
     }
@@ -39,7 +40,7 @@ extension ClusterSimulation {
     mutating func deliver(_ answers: [GroupAnswer], to host: Int, life: UInt32) {
         guard let process = self.hosts[host].process, process.life == life else { return }
         for executor in 0...process.shards.count {
-            let own = answers.filter { process.executor(of: $0.group) == executor }
+            let own = answers.part { process.executor(of: $0.group) == executor }
             if !own.isEmpty { self.submit(.answers(own), executor, on: host, here: own.count <= 2) }
         }
     }
@@ -60,11 +61,10 @@ extension ClusterSimulation {
         guard let process = self.hosts[host].process, process.life == life else { return }
         process.isSyncing = false
         let answers =
-            process.written
+            exchange(&process.written, with: [])
             + self.hosts[host].disk.synced(
                 count, at: self.now, keepsHistory: self.plan.kinds.contains(.losesynced))
         if self.random.below(64) == 0 { self.hosts[host].disk.flush() }
-        process.written = []
         if process.answeredAt < self.now {
             process.answeredAt = self.now
             self.deliver(answers, to: host, life: life)

@@ -8,7 +8,7 @@ extension ClusterSimulation {
 
     // MARK: Turns
 
-    mutating func submit(_ request: PartitionRequest, to group: GroupID, on host: Int) {
+    mutating func submit(_ request: consuming PartitionRequest, to group: GroupID, on host: Int) {
         guard let executor = self.hosts[host].process?.executor(of: group) else { return }
         self.submit(.request(group, request), executor, on: host)
     }
@@ -20,7 +20,7 @@ extension ClusterSimulation {
     }
 
     /// - Parameter here: whoever brings it may take the turn.
-    mutating func submit(_ input: PartitionShard.Input, _ executor: Int, on host: Int, here: Bool = false) {
+    mutating func submit(_ input: consuming PartitionShard.Input, _ executor: Int, on host: Int, here: Bool = false) {
         guard executor != ClusterProcess.metaExecutor else {
             return self.submit(meta: input.forMeta, on: host, here: here)
         }
@@ -36,15 +36,15 @@ extension ClusterSimulation {
     }
 
     /// To the heartbeats.
-    mutating func submit(_ inputs: [HeartbeatHub.Input], on host: Int) {
+    mutating func submit(_ inputs: some Sequence<HeartbeatHub.Input>, on host: Int) {
         guard let process = self.hosts[host].process else { return }
-        if process.beats.isEmpty { process.beats = inputs } else { process.beats += inputs }
+        for input in inputs { process.beats.append(input) }
         self.schedule(process.hubExecutor, on: host, process, here: true)
     }
 
     mutating func submitWake(_ executor: Int, on host: Int) {
         if executor == self.hosts[host].process?.hubExecutor {
-            self.submit([.wake], on: host)
+            self.submit(CollectionOfOne(.wake), on: host)
         } else {
             self.submit(.wake, executor, on: host)
         }
@@ -118,7 +118,8 @@ extension ClusterSimulation {
                 shard.step(input, at: moment)
                 self.check(process, on: host)
             }
-            if round < Self.inlineRoundsMax { inputs = self.serve(shard.takeOutputs(), process, on: host) }
+            inputs.removeAll(keepingCapacity: true)
+            if round < Self.inlineRoundsMax { self.serve(shard.takeOutputs(), process, on: host, into: &inputs) }
             if inputs.isEmpty { break }
         }
         let turn = shard.finish(at: moment)
@@ -131,7 +132,10 @@ extension ClusterSimulation {
             self.handedOver(GroupID(UInt32(number)), result, process)
         }
         for (group, request) in turn.strays { self.strayed(request, group, process, on: host) }
-        for input in self.serve(turn.outputs, process, on: host) { self.submit(input, executor, on: host) }
+        self.serve(turn.outputs, process, on: host, into: &inputs)
+        for input in inputs { self.submit(input, executor, on: host) }
+        // For its room.
+        if inputs.isEmpty, process.executors[executor].inputs.isEmpty { process.executors[executor].inputs = inputs }
     }
 
     func moment(on host: Int) -> Moment {
@@ -151,10 +155,10 @@ extension ClusterSimulation {
     }
 
     private mutating func takeTurnOfHeartbeats(_ process: ClusterProcess, on host: Int, at moment: Moment) {
-        let inputs = exchange(&process.beats, with: [])
-        var effects: [HeartbeatHub.Effect] = []
-        for input in inputs { process.hub.step(input, at: moment, into: &effects) }
-        let turn = HeartbeatTurn(effects)
+        for input in process.beats { process.hub.step(input, at: moment, into: &process.hubEffects) }
+        let turn = HeartbeatTurn(process.hubEffects)
+        process.beats.removeAll(keepingCapacity: true)
+        process.hubEffects.removeAll(keepingCapacity: true)
         if turn.malformed > 0 { self.checks.undecodable(on: host, at: self.now) }
         for (node, frames) in turn.frames { self.send(heartbeats: frames, to: node, from: host) }
         for (shard, questions) in turn.questions {
@@ -169,7 +173,7 @@ extension ClusterSimulation {
         self.perform(turn.jobs, on: host, process)
         for (node, frame) in turn.frames { self.send(frame, to: node, from: host) }
         if !turn.heartbeats.isEmpty {
-            self.submit(turn.heartbeats.map { .shard(ShardID(executor), $0) }, on: host)
+            self.submit(turn.heartbeats.lazy.map { .shard(ShardID(executor), $0) }, on: host)
         }
         for change in turn.roles {
             self.trace.record(
@@ -250,6 +254,17 @@ extension PartitionShard.Input {
         case .stop: .stop
         case .wake: .wake
         case .request, .place, .write, .drain: preconditionFailure("\(self) is for partitions")
+        }
+    }
+}
+
+extension Array {
+    /// `filter`, without a copy if all belong: most of what comes together is for one shard.
+    func part(where belongs: (Element) -> Bool) -> [Element] {
+        switch self.count(where: belongs) {
+        case 0: []
+        case self.count: self
+        default: self.filter(belongs)
         }
     }
 }

@@ -64,11 +64,11 @@ extension ClusterSimulation {
         switch frame {
         case .heartbeats(let frames):
             for frame in frames { self.trace.record(frame.body) }
-            self.submit(frames.map { .frame($0.body, from: sender) }, on: host)
+            self.submit(frames.lazy.map { .frame($0.body, from: sender) }, on: host)
         case .consensus(let messages, let bytes):
             self.trace.record(bytes)
             for executor in 0...process.shards.count {
-                let own = messages.filter { process.executor(of: $0.group) == executor }
+                let own = messages.part { process.executor(of: $0.group) == executor }
                 if !own.isEmpty { self.submit(.messages(own, from: sender), executor, on: host, here: true) }
             }
         }

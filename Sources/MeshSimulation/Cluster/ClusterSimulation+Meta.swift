@@ -78,6 +78,7 @@ extension ClusterSimulation {
         let isNews = process.gossip.hear(
             heard.compactMap { self.hosts[$0].process?.member }, at: self.moment(on: process.place).now)
         let (members, meta) = (process.gossip.members, process.meta.state(of: FirstGroups.meta))
+        process.alive = members.compactMap { $0.isAlive ? $0.id : nil }
         self.step(controller: .members(members), process)
         guard exchange(&process.metaVersion, with: meta?.version) != meta?.version || isNews else { return }
         self.step(placer: .members(members, obstacles: meta?.obstacles(of: members) ?? [:]), process)

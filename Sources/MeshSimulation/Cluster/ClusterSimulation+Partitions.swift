@@ -12,11 +12,11 @@ enum NodeMessage: Sendable {
 
 /// What a daemon does for the leaders of its partitions, and what it says to others for them.
 extension ClusterSimulation {
-    /// Does what the leads of a node want. What can be answered at once is returned, and joins the shard's turn.
+    /// Does what the leads of a node want. What can be answered at once goes into `inputs`, and joins the shard's turn.
     mutating func serve(
-        _ outputs: [(group: GroupID, output: PartitionOutput)], _ process: ClusterProcess, on host: Int
-    ) -> [PartitionShard.Input] {
-        var inputs: [PartitionShard.Input] = []
+        _ outputs: [(group: GroupID, output: PartitionOutput)], _ process: ClusterProcess, on host: Int,
+        into inputs: inout [PartitionShard.Input]
+    ) {
         for (group, output) in outputs {
             switch output {
             case .answer(let requester, let answer): self.answer(requester, answer, process, from: host)
@@ -44,7 +44,6 @@ extension ClusterSimulation {
             case .events, .noted: break
             }
         }
-        return inputs
     }
 
     // MARK: Between nodes

@@ -18,12 +18,14 @@ extension ClusterSimulation {
     }
 
     mutating func route(_ input: PartitionRouter.Input, _ router: Int, _ process: ClusterProcess, on host: Int) {
-        var effects: [PartitionRouter.Effect] = []
+        var effects = exchange(&process.routerEffects, with: [])
         process.routers[router].step(input, at: self.moment(on: host), into: &effects)
         // What could not be sent goes back into the router, which then waits or asks somebody else.
         for unsent in effects.compactMap({ self.perform($0, process, on: host) }) {
-            self.route(unsent, router, process, on: host)
+            self.route(.unsent(unsent), router, process, on: host)
         }
+        effects.removeAll(keepingCapacity: true)
+        process.routerEffects = effects
         self.arm(router: router, process, on: host)
     }
 
@@ -43,15 +45,16 @@ extension ClusterSimulation {
         self.route(.wake, router, process, on: host)
     }
 
+    /// Returns the number of what could not be sent.
     private mutating func perform(
         _ effect: PartitionRouter.Effect, _ process: ClusterProcess, on host: Int
-    ) -> PartitionRouter.Input? {
+    ) -> UInt64? {
         switch effect {
         case .submit(let request, let partition):
             self.submit(request, to: partition.group, on: host)
         case .send(let frame, let number, let node):
             if case .delivery = frame { self.counters.deliveries += 1 }
-            guard self.places[node] != nil else { return .unsent(number) }
+            guard self.places[node] != nil else { return number }
             self.tell(frame, number: number, to: node, from: host, within: Self.streamPatience)
         case .accepted(let number, _): self.accepted(number, on: host)
         case .ended(let number, let id, let outcome): self.ended(number, id, outcome, on: host)

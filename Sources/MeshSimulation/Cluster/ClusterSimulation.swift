@@ -14,7 +14,7 @@ public struct ClusterSimulation {
     enum Event: Sendable {
         case turn(Int, life: UInt32, executor: Int)
         case wake(Int, life: UInt32, executor: Int)
-        case frame(to: Int, CarriedFrame, from: NodeID, Boot)
+        indirect case frame(to: Int, CarriedFrame, from: NodeID, Boot)
         case answers(Int, life: UInt32, [GroupAnswer])
         case sync(Int, life: UInt32, count: Int)
         case wakeRouter(Int, life: UInt32, router: Int)
@@ -71,6 +71,7 @@ public struct ClusterSimulation {
     /// Those without an operation.
     var idleClients = Heap<Int>()
     let hasFavourites: Bool
+    var addresses: [ClusterOperation.Object: (ActorPath, Partition)] = [:]
     var history = ClusterHistory()
     var attempts: [UInt64: Attempt] = [:]
     var lastAttempt: UInt64 = 0

@@ -32,7 +32,7 @@ struct HostDisk: Sendable {
 
     private enum Change: Sendable {
         case create
-        case write(DiskUndo<KeyValueStore>, end: LogPosition, DiskWatermark)
+        case write(DiskUndo<KeyValueStore>, DiskWatermark)
         case remove(Image?)
     }
 
@@ -92,7 +92,7 @@ struct HostDisk: Sendable {
         for unsynced in self.unsynced.dropFirst(self.hardened).reversed() where unsynced.group == group {
             switch unsynced.change {
             case .create: break
-            case .write(let undo, _, _): image?.revert(undo)
+            case .write(let undo, _): image?.revert(undo)
             case .remove(let removed): image = removed
             }
         }
@@ -133,9 +133,8 @@ struct HostDisk: Sendable {
         _ write: DiskWrite<KeyValueStore>, _ group: GroupID, answer: GroupAnswer.Result? = nil
     ) {
         let place = Int(group.number)
-        let undo = self.groups[place]?.current?.perform(write) ?? .nothing
-        let (end, mark) = self.groups[place]?.current.map { ($0.last, $0.mark) } ?? (.zero, DiskWatermark())
-        self.unsynced.append(Unsynced(group: group, change: .write(undo, end: end, mark), answer: answer))
+        let (undo, mark) = self.groups[place]?.current?.marked(write) ?? (.nothing, DiskWatermark())
+        self.unsynced.append(Unsynced(group: group, change: .write(undo, mark), answer: answer))
     }
 
     private mutating func perform(_ effect: SnapshotEffect, _ group: GroupID) -> SnapshotInput? {
@@ -206,8 +205,8 @@ struct HostDisk: Sendable {
         let place = Int(unsynced.group.number)
         switch unsynced.change {
         case .create: self.groups[place]?.isDurable = true
-        case .write(_, let end, let mark):
-            self.groups[place]?.durableEnd = end
+        case .write(_, let mark):
+            self.groups[place]?.durableEnd = mark.last
             self.groups[place]?.durable = mark
         case .remove(let image):
             guard let group = self.groups[place] else { return }
@@ -225,7 +224,7 @@ struct HostDisk: Sendable {
             let place = Int(unsynced.group.number)
             switch unsynced.change {
             case .create: self.groups[place] = nil
-            case .write(let undo, _, _): self.groups[place]?.current?.revert(undo)
+            case .write(let undo, _): self.groups[place]?.current?.revert(undo)
             case .remove(let image): self.groups[place]?.current = image
             }
         }
@@ -278,6 +277,13 @@ struct HostDisk: Sendable {
             }
         }
         return found
+    }
+}
+
+extension ReplicaImage {
+    /// Performs a write, and says how far the log is with it: to ask afterwards would copy the image.
+    fileprivate mutating func marked(_ write: DiskWrite<Machine>) -> (DiskUndo<Machine>, DiskWatermark) {
+        (self.perform(write), self.mark)
     }
 }
 

@@ -2,24 +2,17 @@ internal import MeshCore
 
 /// The state of one group on a simulated disk: ordered bytes under bytes, with a hash over all of them.
 struct KeyValueStore: DiskMachine {
-    fileprivate struct Value: Sendable {
-        var bytes: [UInt8]
-        /// Over it and its key.
-        var hash: UInt64
-    }
-
-    private var keys: [[UInt8]] = []
-    private var values: [ByteKey: Value] = [:]
+    private var pages = SortedPages()
     /// Independent of the order in which keys came to be, so that two replicas agree exactly if their contents do.
     private(set) var hash: UInt64 = 0
 
     init() {}
 
-    subscript(key: [UInt8]) -> [UInt8]? { self.values[ByteKey(key)]?.bytes }
+    subscript(key: [UInt8]) -> [UInt8]? { self.pages[key] }
 
     /// What was under the keys that a batch has changed, in the order of its changes.
     struct Undo: Sendable {
-        fileprivate var before: [(key: [UInt8], value: Value?)] = []
+        fileprivate var before: [(key: [UInt8], value: [UInt8]?)] = []
     }
 
     mutating func perform(_ batch: StateBatch) -> Undo {
@@ -28,12 +21,12 @@ struct KeyValueStore: DiskMachine {
         for change in batch.changes {
             switch change {
             case .put(let key, let value):
-                undo.before.append((key, self.set(key, Value(bytes: value, hash: Self.hash(key, value)))))
+                undo.before.append((key, self.set(key, value)))
             case .delete(let key): undo.before.append((key, self.set(key, nil)))
             case .deletePrefix(let prefix):
-                let start = self.place(of: prefix)
-                let doomed = self.keys[start...].prefix { $0.starts(with: prefix) }
-                for key in Array(doomed) { undo.before.append((key, self.set(key, nil))) }
+                for entry in self.read(.range(prefix: prefix, start: prefix, limit: .max, bytesMax: .max)) {
+                    undo.before.append((entry.key, self.set(entry.key, nil)))
+                }
             }
         }
         return undo
@@ -44,19 +37,10 @@ struct KeyValueStore: DiskMachine {
     }
 
     /// Returns what was there.
-    private mutating func set(_ key: [UInt8], _ value: Value?) -> Value? {
-        let before =
-            if let value {
-                self.values.updateValue(value, forKey: ByteKey(key))
-            } else {
-                self.values.removeValue(forKey: ByteKey(key))
-            }
-        self.hash = self.hash &- (before?.hash ?? 0) &+ (value?.hash ?? 0)
-        switch (before, value) {
-        case (nil, .some): self.keys.insert(key, at: self.place(of: key))
-        case (.some, nil): self.keys.remove(at: self.place(of: key))
-        default: break
-        }
+    private mutating func set(_ key: [UInt8], _ value: [UInt8]?) -> [UInt8]? {
+        let before = self.pages.set(key, value)
+        if let before { self.hash &-= Self.hash(key, before) }
+        if let value { self.hash &+= Self.hash(key, value) }
         return before
     }
 
@@ -67,24 +51,14 @@ struct KeyValueStore: DiskMachine {
             var entries: [StorageEntry] = []
             var bytes = 0
             let first = start.lexicographicallyPrecedes(prefix) ? prefix : start
-            for key in self.keys[self.place(of: first)...] {
-                guard key.starts(with: prefix), entries.count < limit, bytes < bytesMax else { break }
-                let value = self[key] ?? []
+            self.pages.scan(from: first) { key, value in
+                guard key.starts(with: prefix), entries.count < limit, bytes < bytesMax else { return false }
                 bytes += key.count + value.count
-                entries.append(StorageEntry(key: key, value: value))
+                entries.append(StorageEntry(key: Array(key), value: Array(value)))
+                return true
             }
             return entries
         }
-    }
-
-    /// Of a key, or where it would be.
-    private func place(of key: [UInt8]) -> Int {
-        var (low, high) = (0, self.keys.count)
-        while low < high {
-            let middle = (low + high) / 2
-            if self.keys[middle].lexicographicallyPrecedes(key) { low = middle + 1 } else { high = middle }
-        }
-        return low
     }
 
     private static func hash(_ key: [UInt8], _ value: [UInt8]) -> UInt64 {
@@ -96,14 +70,7 @@ struct KeyValueStore: DiskMachine {
 
     // MARK: Snapshots
 
-    var snapshot: [UInt8] {
-        var writer = WireWriter()
-        for key in self.keys {
-            writer.write(bytes: key)
-            writer.write(bytes: self[key] ?? [])
-        }
-        return writer.bytes
-    }
+    var snapshot: [UInt8] { self.pages.bytes }
 
     init?(snapshot: [UInt8]) {
         var reader = WireReader(snapshot.raw)
@@ -111,7 +78,7 @@ struct KeyValueStore: DiskMachine {
             while reader.offset < snapshot.count {
                 let key = try reader.bytes(limit: snapshot.count)
                 let value = try reader.bytes(limit: snapshot.count)
-                _ = self.set(key, Value(bytes: value, hash: Self.hash(key, value)))
+                _ = self.set(key, value)
             }
         } catch { return nil }
     }

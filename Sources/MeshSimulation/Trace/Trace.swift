@@ -18,10 +18,7 @@ public struct Trace: Sendable {
             self.mix(unsafe raw.unsafeLoadUnaligned(fromByteOffset: offset, as: UInt64.self))
             offset += 8
         }
-        while offset < raw.byteCount {
-            self.mix(UInt64(unsafe raw.unsafeLoad(fromByteOffset: offset, as: UInt8.self)))
-            offset += 1
-        }
+        self.mix((offset..<bytes.count).reduce(0) { $0 << 8 | UInt64(bytes[$1]) })
     }
 
     /// One round of a multiply-rotate hash: it needs to be fast and to depend on order, nobody attacks it.
