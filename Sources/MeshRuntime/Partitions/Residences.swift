@@ -223,8 +223,12 @@ public struct Residences: Sendable {
         if let failure = self.failures[key], failure.until > now {
             return tell(.placed(id, key.path, .unstartable(failure.reason)))
         }
-        guard self.line.admits(key, free: self.configuration.workersMax - self.residences.count, at: now) else {
-            let reason = "no room: \(self.configuration.workersMax) programs run there, as many as may"
+        let free = self.configuration.workersMax - self.residences.count
+        guard self.line.admits(key, free: free, at: now) else {
+            let reason =
+                free > 0
+                ? "no room: what is free there is kept for actors that asked earlier"
+                : "no room: \(self.configuration.workersMax) programs run there, as many as may"
             tell(.placed(id, key.path, .nowhere(missing: reason)))
             return self.evictIdle(into: &effects)
         }
@@ -361,31 +365,4 @@ public struct Residences: Sendable {
     mutating func worked(_ key: Key) { self.failures[key] = nil }
 
     func failureCount(of key: Key) -> Int { self.failures[key]?.count ?? 0 }
-}
-
-/// Those that found no room, in the order in which they came. Their leaders ask again every second; who does not ask any more
-/// loses its place.
-struct RoomLine: Sendable {
-    private static let patience = Duration.seconds(5)
-    private static let lengthMax = 4_096
-
-    private var waiting: [(key: Residences.Key, until: Instant)] = []
-
-    /// Whether one that asks may have one of the free rooms: not before those who came first. If not, it waits.
-    mutating func admits(_ key: Residences.Key, free: Int, at now: Instant) -> Bool {
-        self.waiting.removeAll { $0.until <= now }
-        let place = self.waiting.firstIndex { $0.key == key }
-        guard place ?? self.waiting.count >= free else {
-            if let place { self.waiting.remove(at: place) }
-            return true
-        }
-        if let place {
-            self.waiting[place].until = now + Self.patience
-        } else if self.waiting.count < Self.lengthMax {
-            self.waiting.append((key, now + Self.patience))
-        }
-        return false
-    }
-
-    func isWaiting(at now: Instant) -> Bool { self.waiting.contains { $0.until > now } }
 }

@@ -278,6 +278,22 @@ extension [Residences.Effect] {
         #expect(node.step(.place(query, revision: 0, from: Node.second), of: other).starts == 1)
     }
 
+    @Test("a room is kept for the first in line only while it goes on asking", arguments: [true, false])
+    func abandonedPlace(asksAgain: Bool) throws {
+        var node = try Node(workersMax: 1)
+        node.placed(Self.one)
+        func isAdmitted(_ path: String) throws -> Bool {
+            node.now = node.now + .milliseconds(200)
+            let key = Residences.Key(group: GroupID(2), path: try ActorPath(path))
+            let query = PlacementQuery(id: ActivationID(term: 1, number: 1), path: key.path)
+            return node.step(.place(query, revision: 0, from: Node.second), of: key).starts == 1
+        }
+        for path in ["/c", "/d"] + (asksAgain ? ["/c"] : []) { #expect(try !isAdmitted(path)) }
+        node.step(.ended)
+        #expect(try !isAdmitted("/d"))
+        #expect(try isAdmitted("/d") == !asksAgain)
+    }
+
     @Test("a program that is always busy gives its room to one that waits, in the order in which they came") func line()
         throws
     {
