@@ -40,12 +40,21 @@ extension Raft {
         let reserveWaits = self.reserveWaits(at: now)
         for place in 0..<count {
             var hasSent = false
-            let waits = reserveWaits && self.leadership?.followers[place].mayWait == true
+            let waits = (reserveWaits && self.leadership?.followers[place].mayWait == true) || self.awaitsNoop(place)
             // Each turn fills the window by one message, so the window ends it.
             while !waits, self.sendEntries(to: place, at: now, into: &effects) { hasSent = true }
             if needsRound, !hasSent { self.confirm(place, at: now, into: &effects) }
         }
         self.forgetDeparted(at: now)
+    }
+
+    /// A learner gets no entries before the no-op is committed. As the only survivor with an entry of this term it would refuse a
+    /// candidate that holds its promotion and needs its vote, and could not campaign itself (docs/decisions/0045).
+    private func awaitsNoop(_ place: Int) -> Bool {
+        guard self.commit < self.leadership?.noop ?? 0, let id = self.leadership?.followers[place].id else {
+            return false
+        }
+        return self.replicas.learners.contains(id)
     }
 
     /// A follower learns that something is committed with the next append, or at the next tick by one made for it: nobody waits
