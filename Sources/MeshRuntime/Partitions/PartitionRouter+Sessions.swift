@@ -61,6 +61,19 @@ extension PartitionRouter {
         }
     }
 
+    /// A former leader may hang. A session that it has opened all the same expires unused.
+    mutating func abandonOpenings(with partition: Partition, exceptAt leader: NodeID) {
+        let destination = self.destination(partition)
+        guard destination.slots.opening > 0 else { return }
+        let stale = self.tries.filter { _, attempt in
+            if case .session(partition) = attempt.purpose { attempt.node != leader } else { false }
+        }
+        for (number, attempt) in stale.sorted(by: { $0.key < $1.key }) {
+            self.tries[number] = nil
+            destination.slots.notOpened(by: attempt.node)
+        }
+    }
+
     mutating func reopenSessions(with partition: Partition, at due: Instant) {
         let destination = self.destination(partition)
         guard due < destination.reopensAt ?? .distantFuture else { return }

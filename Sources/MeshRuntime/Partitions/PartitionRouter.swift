@@ -404,6 +404,7 @@ public struct PartitionRouter {
             pending.pauses = 0
             if mayGoOn { self.advance(pending, at: moment, into: &effects) }
         }
+        self.abandonOpenings(with: partition, exceptAt: node)
         self.openSessions(with: partition, at: moment, into: &effects)
     }
 

@@ -72,6 +72,14 @@ import Testing
         #expect(asked == 2)
     }
 
+    @Test mutating func sessionsAreOpenedAtTheSuccessorOfALeaderThatHangs() {
+        self.bench.step(.leader(RouterBench.partition, RouterBench.peer))
+        self.request(withKey: false)
+        for _ in 0..<2 { self.bench.step(.leader(RouterBench.partition, RouterBench.other)) }
+        let asked = self.bench.sent().map(\.to)
+        #expect(asked == [RouterBench.peer, RouterBench.other])
+    }
+
     @Test mutating func aSearchEndsWithItsLastRequest() {
         _ = self.search(seconds: 5, withKeys: true)
         for number in 1...self.requests { self.bench.step(.cancel(number)) }
