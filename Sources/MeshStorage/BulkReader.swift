@@ -65,7 +65,8 @@ final class BulkReader {
             guard let sender = self.outgoing[receiver]?.sender, sender.place.position == position else {
                 return .failed(to: id)
             }
-            self.outgoing[receiver]?.usedAt = .now
+            // Afterwards: to resume far into a large state takes long.
+            defer { self.outgoing[receiver]?.usedAt = .now }
             let (bytes, isLast) = try sender.chunk(at: offset, bytesMax: bytesMax)
             return .chunkRead(to: id, position, offset: offset, bytes: bytes, isLast: isLast)
         case .close(let id):
