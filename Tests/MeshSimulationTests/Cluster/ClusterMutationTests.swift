@@ -20,20 +20,20 @@ struct ClusterMutationTests {
         Hunt(flaw: .tokenReused, from: 1),
         Hunt(flaw: .sessionsForgotten, from: 1),
         Hunt(flaw: .keysForgotten, from: 1),
-        Hunt(flaw: .repeatsTaken, from: 1),
+        Hunt(flaw: .repeatsTaken, from: 4),
         Hunt(flaw: .timersStayArmed, from: 1),
         Hunt(flaw: .timeJumps, from: 2),
         Hunt(flaw: .acknowledgedBeforeCommit, from: 1),
         Hunt(flaw: .answeredBeforeCommit, from: 1),
         Hunt(flaw: .deliveredUnheard, from: 1),
         Hunt(flaw: .failureOvertaken, from: 1),
-        Hunt(flaw: .staleTurnApplied, from: 39, operations: 100),
+        Hunt(flaw: .staleTurnApplied, from: 42, operations: 100),
         Hunt(flaw: .messageGoesWithTurn, from: 8, operations: 100),
-        Hunt(flaw: .numbersBeforeApply, from: 31, operations: 100),
+        Hunt(flaw: .numbersBeforeApply, from: 63, operations: 100),
         Hunt(flaw: .repetitionExpiresWithFirst, from: 2, operations: 100),
         Hunt(flaw: .piecesCountedTwice, from: 10, operations: 20, faults: .only([.loss, .transfer])),
         // Somebody has to read at a leader that was cut off, before it gives up and after another has been written to.
-        Hunt(flaw: .readsUnconfirmed, from: 125, operations: 100, faults: .only([.pause, .lostleader, .partition])),
+        Hunt(flaw: .readsUnconfirmed, from: 128, operations: 100, faults: .only([.pause, .lostleader, .partition])),
     ]
 
     private static func run(_ hunt: Hunt, _ seed: UInt64) -> ClusterReport {

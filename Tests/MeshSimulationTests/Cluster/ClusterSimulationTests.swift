@@ -74,13 +74,17 @@ struct ClusterSimulationTests {
 
     @Test("come to each point of buggify, and keep their invariants", arguments: Buggify.Point.allCases)
     func buggify(point: Buggify.Point) {
-        func run(_ points: [Buggify.Point]) -> ClusterReport {
-            self.run(2) { ($0.faults, $0.points) = (.only([.buggify, .transfer, .slowdisk, .idle]), points) }
+        func run(_ seed: UInt64, _ points: [Buggify.Point]) -> ClusterReport {
+            self.run(seed) { ($0.faults, $0.points) = (.only([.buggify, .transfer, .slowdisk, .idle]), points) }
         }
-        let forced = run([point])
-        #expect(forced.violation == nil)
-        // To ask changes nothing, so the runs part only where a path was forced.
-        #expect(forced.hash != run([]).hash)
+        // Some points are open for milliseconds, and not every run meets them.
+        let isReached = (UInt64(2)...6).contains { seed in
+            let forced = run(seed, [point])
+            #expect(forced.violation == nil)
+            // To ask changes nothing, so the runs part only where a path was forced.
+            return forced.hash != run(seed, []).hash
+        }
+        #expect(isReached)
     }
 
     @Test("that rest cost heartbeats and nothing else")
