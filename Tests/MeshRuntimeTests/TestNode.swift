@@ -6,16 +6,6 @@ import MeshStorage
 import Synchronization
 import Testing
 
-/// An executor on the runtime's clock.
-struct RuntimeExecutor: ShardExecutor {
-    let thread = ThreadExecutor()
-
-    func execute(_ work: @escaping @Sendable () -> Void) { self.thread.execute(work) }
-    func execute(at instant: Instant, _ work: @escaping @Sendable () -> Void) {
-        self.thread.execute(at: ThreadExecutor.now + (instant - MonotonicClock.now) + .nanoseconds(1), work)
-    }
-}
-
 /// A runtime on a folder of its own, with production shards on threads, RocksDB, and streams in memory; started again it finds
 /// what it left there.
 final class TestNode: Sendable {
@@ -25,7 +15,7 @@ final class TestNode: Sendable {
     let runtime: Runtime
     let journal = EventJournal(boot: 1)
     private let storage: RocksStorage
-    private let executors: [RuntimeExecutor]
+    private let executors: [ThreadExecutor]
     private let task: Task<Void, Never>
     private let teller: Task<Void, Never>
     private let hub: TestMesh
@@ -41,7 +31,7 @@ final class TestNode: Sendable {
         self.hub = mesh
         try FileManager.default.createDirectory(atPath: folder, withIntermediateDirectories: true)
         self.storage = try RocksStorage(directory: folder + "/\(number)", node: self.id)
-        self.executors = (0...2).map { _ in RuntimeExecutor() }
+        self.executors = (0...2).map { _ in ThreadExecutor() }
         let boot = mesh.nextBoot(of: id)
         var partitions = PartitionNode.Configuration(
             local: self.id, boot: boot, placement: Placement(cluster: mesh.cluster, partitions: Self.partitions),
@@ -87,14 +77,14 @@ final class TestNode: Sendable {
     /// As if the process had ended: nothing is told to anybody.
     func kill() async {
         self.teller.cancel()
-        for executor in self.executors { executor.thread.close() }
+        for executor in self.executors { executor.close() }
         self.hub.remove(self.id)
         self.storage.close()
         self.task.cancel()
     }
 
     private func end() {
-        for executor in self.executors { executor.thread.close() }
+        for executor in self.executors { executor.close() }
         self.storage.close()
     }
 }

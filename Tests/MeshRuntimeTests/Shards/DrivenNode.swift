@@ -18,12 +18,6 @@ final class ThreadExecutor: ShardExecutor, Sendable {
         var isClosed = false
     }
 
-    private static let origin = ContinuousClock.now
-    static var now: Instant {
-        let origin = Self.origin
-        return Instant(nanoseconds: UInt64((ContinuousClock.now - origin).nanoseconds) + 1)
-    }
-
     private let condition = NSCondition()
     private let state = Mutex(State())
 
@@ -60,7 +54,7 @@ final class ThreadExecutor: ShardExecutor, Sendable {
                     guard !state.isClosed, let first = state.waiting.first else {
                         return (nil, .distantFuture, state.isClosed)
                     }
-                    guard first.due <= Self.now else { return (nil, first.due, false) }
+                    guard first.due <= MonotonicClock.now else { return (nil, first.due, false) }
                     return (state.waiting.removeFirst().body, .distantFuture, false)
                 }
                 if isClosed { return nil }
@@ -68,7 +62,7 @@ final class ThreadExecutor: ShardExecutor, Sendable {
                 if due == .distantFuture {
                     self.condition.wait()
                 } else {
-                    let seconds = Double((due - Self.now).nanoseconds) / 1e9
+                    let seconds = Double((due - MonotonicClock.now).nanoseconds) / 1e9
                     _ = self.condition.wait(until: Date(timeIntervalSinceNow: max(seconds, 0)))
                 }
             }
@@ -146,7 +140,7 @@ final class DrivenNode: PeerHandler, Sendable {
         let answers = self.answers
         let executors = (0...Self.shards).map { _ in ThreadExecutor() }
         let clock: @Sendable () -> Moment = {
-            Moment(now: ThreadExecutor.now, wall: UInt64(Date().timeIntervalSince1970 * 1_000))
+            Moment(now: MonotonicClock.now, wall: UInt64(Date().timeIntervalSince1970 * 1_000))
         }
         // The heartbeats know the shards and the shards the heartbeats: one of them is told later.
         let link = HeartbeatLink()
