@@ -1,7 +1,7 @@
 /// What became of the question whether a history is linearizable.
 public enum LinearizabilityVerdict: Hashable, Sendable {
     case ok
-    /// The lines of operations that cannot be put in order, so few that none can be left out.
+    /// The lines of operations that cannot be put in order, so few that none can be left out if the steps were enough to find them.
     case violated(lines: [Int])
     /// The question was too hard for the steps that were allowed. It is not answered.
     case gaveUp(String)
@@ -11,6 +11,17 @@ public enum LinearizabilityVerdict: Hashable, Sendable {
 ///
 /// `steps` bounds time and memory: so many configurations are tried, a few hundred bytes each; what is used is subtracted.
 public func linearizability<Model: SequentialModel>(
+    of operations: [TimedOperation<Model.Operation>], model: Model.Type, steps: inout Int
+) -> LinearizabilityVerdict {
+    let decision = Model.decision(on: operations)
+    guard decision != true else { return .ok }
+    let verdict = searchedLinearizability(of: operations, model: model, steps: &steps)
+    if case .violated = verdict { return verdict }
+    return decision == nil ? verdict : .violated(lines: operations.map(\.line).sorted())
+}
+
+/// The same without `SequentialModel.decision`: for any history, and it says which operations are to blame.
+package func searchedLinearizability<Model: SequentialModel>(
     of operations: [TimedOperation<Model.Operation>], model: Model.Type, steps: inout Int
 ) -> LinearizabilityVerdict {
     if let contradiction = Model.contradiction(in: operations) {

@@ -1,7 +1,6 @@
 // What a queue never answers, found in pairs of values and without a search: the violations of Henzinger, Sezgin and
-// Vafeiadis (*Aspect-Oriented Linearizability Proofs*, CONCUR 2013). If every value is pushed once and every outcome is
-// known, a history without them is linearizable; but for their last one, about pops that find nothing, only the plain case
-// is looked for here, and the rest is left to the search.
+// Vafeiadis (*Aspect-Oriented Linearizability Proofs*, CONCUR 2013). If every value is pushed once and it is known what every
+// pop took, a history without them is linearizable.
 
 extension QueueModel {
     private typealias Timed = TimedOperation<Operation>
@@ -17,6 +16,28 @@ extension QueueModel {
         /// Before then it was not popped for certain.
         var popped: Int64 { self.pops.first?.call ?? .max }
         var all: [Timed] { (self.push.map { [$0] } ?? []) + self.pops }
+    }
+
+    /// Pops of unknown outcome may take effect as late as they like, and it never harms that an element is gone which nobody saw leave.
+    /// So it is best if the first of them took the one that was there first, the second the next, and so on.
+    public static func decision(on operations: [TimedOperation<Operation>]) -> Bool? {
+        var (pushed, popped) = (Set<ValueID>(), Set<ValueID>())
+        for operation in operations {
+            switch (operation.operation, operation.end) {
+            case (.push(let value, let answer), _):
+                guard value != 0, answer ?? value == value, pushed.insert(value).inserted else { return nil }
+            case (.pop(let value?), .some) where value != 0: popped.insert(value)
+            case (.pop(nil), nil), (.popNothing, _): break
+            case (.pop, _): return nil
+            }
+        }
+        let unseen = operations.compactMap { operation -> (end: Int64, value: ValueID)? in
+            guard case .push(let value, _) = operation.operation, !popped.contains(value) else { return nil }
+            return operation.end.map { ($0, value) }
+        }
+        let unknown = operations.filter { $0.operation == .pop(nil) }.map(\.call)
+        let taken = zip(unknown.sorted(), unseen.sorted(by: <)).map { Timed(.pop($1.value), call: $0, end: nil) }
+        return Self.contradiction(in: operations.filter { $0.operation != .pop(nil) } + taken) == nil
     }
 
     public static func contradiction(in operations: [TimedOperation<Operation>]) -> [TimedOperation<Operation>]? {

@@ -21,6 +21,9 @@ public protocol SequentialModel: Sendable {
     /// an end for those whose effect was seen.
     static func narrowed(_ operations: [TimedOperation<Operation>]) -> [TimedOperation<Operation>]
 
+    /// Whether the history is linearizable, where that takes no search: as a rule, if no value comes twice. Nil otherwise.
+    static func decision(on operations: [TimedOperation<Operation>]) -> Bool?
+
     /// Operations that cannot go together whatever the order, where that can be seen without a search. Nothing is said of
     /// histories in which none are found.
     static func contradiction(in operations: [TimedOperation<Operation>]) -> [TimedOperation<Operation>]?

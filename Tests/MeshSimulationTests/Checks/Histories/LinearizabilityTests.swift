@@ -10,7 +10,10 @@ private func verdict<Model: SequentialModel>(
     var steps = steps
     var operations = operations
     for index in operations.indices { operations[index].line = index + 1 }
-    return linearizability(of: operations, model: model, steps: &steps)
+    let verdict = searchedLinearizability(of: operations, model: model, steps: &steps)
+    if case .gaveUp = verdict { return verdict }
+    if let decision = Model.decision(on: operations) { #expect(decision == (verdict == .ok), "\(operations)") }
+    return verdict
 }
 
 private func isLinearizable(_ operations: [Register]) -> Bool { verdict(operations, RegisterModel.self) == .ok }
@@ -87,6 +90,22 @@ private func popNothing(_ call: Int64, _ end: Int64) -> Queue { Queue(.popNothin
         }
         // Each of those that are read was over before the next is.
         #expect(verdict(operations, RegisterModel.self, steps: 20_000) == .ok)
+    }
+
+    @Test("what is too hard for the search is decided without one, unless a value is written twice") func decided() {
+        func verdict(_ operations: [Register]) -> LinearizabilityVerdict {
+            var steps = 100
+            return linearizability(of: operations, model: RegisterModel.self, steps: &steps)
+        }
+        let writes = (1...300).map { write($0, 0, 100) }
+        #expect(verdict(writes + [read(7, 101, 102)]) == .ok)
+        #expect(
+            verdict(writes + [read(7, 101, 102), read(8, 103, 104)])
+                == .violated(lines: .init(repeating: 0, count: 302)))
+        guard case .gaveUp = verdict(writes + [write(7, 0, 100), read(7, 101, 102)]) else {
+            Issue.record("decided")
+            return
+        }
     }
 
     @Test("a question that is too hard is not answered, and says so") func gaveUp() {

@@ -79,7 +79,45 @@ private func verdict<Model: SequentialModel>(
     _ operations: [TimedOperation<Model.Operation>], _ model: Model.Type
 ) -> LinearizabilityVerdict {
     var steps = 1_000_000
-    return linearizability(of: operations, model: model, steps: &steps)
+    let verdict = searchedLinearizability(of: operations, model: model, steps: &steps)
+    #expect(Model.decision(on: operations) == (verdict == .ok))
+    return verdict
+}
+
+/// A model that knows nothing but its steps: the search tries everything.
+private enum Plain<Model: SequentialModel>: SequentialModel {
+    typealias Operation = Model.Operation
+
+    static var initial: Model.State { Model.initial }
+    static func step(_ operation: Operation, from state: Model.State) -> Model.State? {
+        Model.step(operation, from: state)
+    }
+    static func isObserver(_ operation: Operation) -> Bool { false }
+    static func values(of operation: Operation) -> [ValueID] { [] }
+    static func narrowed(_ operations: [TimedOperation<Operation>]) -> [TimedOperation<Operation>] { operations }
+    static func decision(on operations: [TimedOperation<Operation>]) -> Bool? { nil }
+}
+
+/// Short histories in which a few operations are moved in time or gone, and many moments are equal: right or wrong, narrowly.
+private func compareWithSearch<Model: SequentialModel>(
+    _ model: Model.Type, seeds: Range<UInt64> = 0..<2_000, _ history: (UInt64) -> [TimedOperation<Model.Operation>]
+) {
+    var right = 0
+    for seed in seeds {
+        var random = RandomSource(seed: ~seed)
+        var operations = history(seed)
+        if random.below(4) == 0 { operations.remove(at: random.below(operations.count)) }
+        for index in operations.indices {
+            let shift = Int64(random.below(2) == 0 ? random.below(160) : 80)
+            operations[index].call = (operations[index].call + shift) / 12
+            operations[index].end = operations[index].end.map { ($0 + shift) / 12 }
+        }
+        var steps = 1_000_000
+        let verdict = linearizability(of: operations, model: Plain<Model>.self, steps: &steps)
+        #expect(Model.decision(on: operations) == (verdict == .ok), "seed \(seed): \(verdict)")
+        if verdict == .ok { right += 1 }
+    }
+    #expect(seeds.count / 10..<seeds.count * 9 / 10 ~= right)
 }
 
 @Suite("Random histories") struct RandomHistoryTests {
@@ -88,6 +126,11 @@ private func verdict<Model: SequentialModel>(
 
     @Test("those of a linearizable queue pass", arguments: 0..<40 as Range<UInt64>)
     func queues(seed: UInt64) { #expect(verdict(queueHistory(seed), QueueModel.self) == .ok, "seed \(seed)") }
+
+    @Test("what is decided without a search is what one finds that tries everything") func decisions() {
+        compareWithSearch(RegisterModel.self) { registerHistory($0, operations: 10, clients: 3, unknown: 25) }
+        compareWithSearch(QueueModel.self) { queueHistory($0, operations: 10, clients: 3, unknown: 25) }
+    }
 
     /// One answered read tells of a value that was overwritten before it was called, by a write that was over.
     @Test("a stale read is found, always") func staleReads() {
