@@ -36,12 +36,12 @@ struct ClusterMutationTests {
         Hunt(flaw: .readsUnconfirmed, from: 128, operations: 100, faults: .only([.pause, .lostleader, .partition])),
     ]
 
-    private static func run(_ hunt: Hunt, _ seed: UInt64) -> ClusterReport {
+    private static func run(_ hunt: Hunt, _ seed: UInt64, isFlawed: Bool = true) -> ClusterReport {
         var scenario = ClusterScenario()
         scenario.seed = seed
         scenario.duration = .seconds(40)
         scenario.faults = hunt.faults
-        scenario.partitionFlaw = hunt.flaw
+        scenario.partitionFlaw = isFlawed ? hunt.flaw : nil
         scenario.operations = hunt.operations
         var simulation = ClusterSimulation(scenario)
         return simulation.run()
@@ -51,6 +51,7 @@ struct ClusterMutationTests {
     func found(hunt: Hunt) {
         for seed in hunt.from..<hunt.from + 500 {
             guard let violation = Self.run(hunt, seed).violation else { continue }
+            #expect(Self.run(hunt, seed, isFlawed: false).violation == nil, "seed \(seed) breaks without the flaw, too")
             // For the table.
             return print("\(hunt.flaw.rawValue): seed \(seed), \(violation.check)")
         }
