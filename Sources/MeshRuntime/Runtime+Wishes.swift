@@ -135,11 +135,13 @@ extension Runtime {
     public func giveAway(within patience: Duration) async throws {
         let partitions = self.partitions
         let deadline = MonotonicClock.now + patience
-        while partitions.held > 0, self.anybodyElse != nil || partitions.status.contains(where: { $0.leader == nil }) {
+        while self.anybodyElse != nil || partitions.status.contains(where: { $0.leader == nil }) {
+            let left = await self.replicasLeft()
+            guard left > 0 else { return }
             guard MonotonicClock.now < deadline else {
                 throw MeshError(
                     .deadlineExceeded,
-                    "after \(patience) \(partitions.held) groups still have a replica here, and the node stays",
+                    "after \(patience) \(left) groups still have a replica here, and the node stays",
                     hint:
                         "'meshnode partitions' shows what they lack and 'meshnode members' who is down; allow more with "
                         + "--timeout, or leave at once with --force: then the others may have no quorum without this node"
@@ -147,6 +149,16 @@ extension Runtime {
             }
             try await Task.sleep(for: Self.pause)
         }
+    }
+
+    /// A damaged replica does not hear that it was removed: only the leader of the meta group can tell.
+    private func replicasLeft() async -> Int {
+        let (held, damaged) = (self.partitions.held, self.partitions.meta.damages.count)
+        guard held == 0, damaged > 0 else { return held + damaged }
+        guard case .progress(let progress)? = try? await self.grant(.drain(self.directory.localID, .look)) else {
+            return damaged
+        }
+        return progress.replicas + (progress.isVoterOfMeta ? 1 : 0)
     }
 }
 

@@ -201,4 +201,6 @@ public struct RuntimeReading: Sendable {
     public var activations: Int
     /// Of those messages.
     public var mailboxBytes: Int
+    /// On this node, and stopped for that.
+    public var damagedReplicas: Int
 }

@@ -92,3 +92,17 @@ tests:
             exp_annotations:
               summary: "8% of the disk of a are free"
               description: "Below 5 % (at least 32 MiB, at most 512) the node takes no more durable messages."
+
+  - name: damage is told at once
+    interval: 1m
+    input_series:
+      - {series: 'meshnode_replicas_damaged{instance="a"}', values: '0 0 2'}
+    alert_rule_test:
+      - {eval_time: 1m, alertname: MeshnodeReplicaDamaged}
+      - eval_time: 2m
+        alertname: MeshnodeReplicaDamaged
+        exp_alerts:
+          - exp_labels: {severity: critical, instance: a}
+            exp_annotations:
+              summary: "2 replicas on a are damaged and stopped"
+              description: "`meshnode doctor` there names the first, and the mend."

@@ -57,6 +57,13 @@ groups:
           summary: "{{ $labels.instance }} gave up messages: their handler failed again and again"
           description: "The node's log names them and the reason."
 
+      - alert: MeshnodeReplicaDamaged
+        expr: meshnode_replicas_damaged > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $value }} replicas on {{ $labels.instance }} are damaged and stopped"
+          description: "`meshnode doctor` there names the first, and the mend."
+
       - alert: MeshnodeDiskShort
         expr: meshnode_host_disk_free_bytes / meshnode_host_disk_total_bytes < 0.10
         for: 5m

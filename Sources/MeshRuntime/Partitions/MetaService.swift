@@ -15,6 +15,8 @@ final class MetaService: ShardService {
         var isFounded = false
         /// Of operators, by the numbers of their proposals.
         var wishes: [UInt64: @Sendable (ProposalEnding) -> Void] = [:]
+        /// Replicas whose damage is in the log.
+        var toldDamaged: Set<GroupID> = []
         var isStopped = false
 
         var members: [MeshMember] { self.controller.members }
@@ -123,6 +125,14 @@ final class MetaService: ShardService {
 
     var short: [Partition: Int] { self.state.withLock { $0.controller.keeper.short } }
 
+    /// Of this node, in the order of their groups.
+    var damages: [ReplicaDamage] {
+        let own = self.driver.withLock { $0 }?.inspect { $0.damages } ?? []
+        return (own + self.surroundings.lanes.flatMap { $0.driver.inspect { $0.damages } }).sorted {
+            $0.group < $1.group
+        }
+    }
+
     // MARK: Looking after the mesh
 
     /// Now and then, on the executor of the meta group, between its turns.
@@ -131,6 +141,7 @@ final class MetaService: ShardService {
         defer {
             self.executor.execute(at: self.clock().now + PlacementController.interval) { [weak self] in self?.look() }
         }
+        self.logNewDamage()
         guard self.isFounded else { return self.seekFounding() }
         let reports = self.surroundings.lanes.flatMap { $0.driver.inspect { $0.reports } }
         var authority = self.authority
@@ -138,6 +149,14 @@ final class MetaService: ShardService {
             authority?.unlogged = self.definitions.compare(with: meta.definitions)
         }
         self.step(.look(reports, authority))
+    }
+
+    private func logNewDamage() {
+        for damage in self.damages where self.state.withLock({ $0.toldDamaged.insert(damage.group).inserted }) {
+            self.logger.error(
+                "a group's data are damaged: its replica here stays stopped",
+                metadata: ["group": "\(damage.name)", "reason": "\(damage.error)", "hint": "\(ReplicaDamage.mend)"])
+        }
     }
 
     private func step(_ input: PlacementController.Input) {

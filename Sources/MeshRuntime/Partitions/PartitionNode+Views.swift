@@ -6,7 +6,8 @@ extension PartitionNode {
     /// What is in hand at the moment, for metrics.
     var reading: RuntimeReading {
         var reading = RuntimeReading(
-            requests: 0, depth: 0, activations: self.hosted.count, mailboxBytes: 0)
+            requests: 0, depth: 0, activations: self.hosted.count, mailboxBytes: 0,
+            damagedReplicas: self.meta.damages.count)
         for lane in self.surroundings.lanes {
             let load = lane.service.load
             reading.requests += load.requests
@@ -24,7 +25,9 @@ extension PartitionNode {
     }
 
     /// What an operator should know.
-    var warnings: [Warning] {
+    var warnings: [Warning] { [self.meta.damages.warning].compactMap(\.self) + self.meshWarnings }
+
+    private var meshWarnings: [Warning] {
         if let obstacle = self.meta.obstacle {
             let (text, mend) = self.meta.told(obstacle)
             return [Warning(text, mend: mend)]

@@ -208,17 +208,10 @@ public final class PartitionNode: Sendable {
         self.meta.start(self.metaDriver, promise: try await Founding.promise(in: self.storage))
         let isBegun = try await Founding.isBegun(in: self.storage)
         if isBegun { self.meta.noteFounding() }
-        for group in found { if case .damaged(let group, let error) = group { self.logDamage(group, error) } }
         let known = Set(found.map(\.group))
         if isBegun, !known.contains(FirstGroups.meta) {
             try await self.createGroups(known)
         }
-    }
-
-    private func logDamage(_ group: GroupID, _ error: StorageError) {
-        self.logger.error(
-            "a group's data are damaged: its replica here stays stopped",
-            metadata: ["group": "\(group.number)", "reason": "\(error)"])
     }
 
     /// Runs programs until `shutdown`, and begins the mesh if this node is chosen to.

@@ -116,13 +116,18 @@ public final class ShardDriver<Lead: GroupLead>: Sendable {
 
     /// Reads what lies on the disk of a group, with all that it has applied; beside the shard, whose own reads have numbers of
     /// their own.
-    func read(
+    public func read(
         _ reads: [StateRead], of group: GroupID, done: @escaping @Sendable (GroupAnswer.Result) -> Void
     ) {
-        let storage = self.storage
         let read: @Sendable () -> Void = {
             // Of one job there is one answer.
-            storage.perform([GroupJob(group, .read(0, reads))]) { for answer in $0 { done(answer.result) } }
+            self.storage.perform([GroupJob(group, .read(0, reads))]) { answers in
+                for answer in answers {
+                    // Whoever finds damage, the replica stops.
+                    if case .damaged = answer.result { self.submit(.answers([answer])) }
+                    done(answer.result)
+                }
+            }
         }
         // A shard that takes nothing any more writes nothing any more.
         if case .full = self.submit(.write(group, then: read)) { read() }

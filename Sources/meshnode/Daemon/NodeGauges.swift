@@ -80,6 +80,7 @@ final class NodeGauges: Sendable {
         gauge("meshnode_mailbox_depth", Double(runtime.depth))
         gauge("meshnode_activations", Double(runtime.activations))
         gauge("meshnode_mailbox_bytes", Double(runtime.mailboxBytes))
+        gauge("meshnode_replicas_damaged", Double(runtime.damagedReplicas))
     }
 
     /// Under the names that every exporter has for them.

@@ -53,6 +53,24 @@ struct ShardDriverLimitsTests {
         #expect(storage.created == 101)
     }
 
+    @Test("hears of damage that somebody finds who reads beside it")
+    func damageBeside() {
+        let (group, executor) = (GroupID(1), HandExecutor())
+        let driver = Driver(
+            {
+                Shard(
+                    node: ShardMesh.node(0), life: 1, settings: ShardSettings(),
+                    makers: .init(state: { _ in TallyState() }, lead: { _, _ in CommandLead() }), seed: 1)
+            }, executor: executor, storage: RottenStorage(), network: NoNetwork(), service: FloodingService(group),
+            clock: { Moment(now: Instant(nanoseconds: 1_000_000_000), wall: 1) }, heartbeats: { _ in })
+        driver.submit(.command(1, group, .create(GroupIncarnation(counter: 1, id: 1))))
+        executor.run()
+        #expect(driver.inspect { $0.status.map(\.condition) } == [.running])
+        driver.read([.key(RottenStorage.key)], of: group) { _ in }
+        executor.run()
+        #expect(driver.inspect { $0.status.map(\.condition) } == [.damaged("\(RottenStorage.error)")])
+    }
+
     @Test("is refused if it can come again, and taken if it is said only once")
     func onlyOnce() {
         let executor = HandExecutor()
@@ -116,6 +134,20 @@ private final class HandExecutor: ShardExecutor {
 private struct SilentStorage: GroupStorage {
     func recover(done: @escaping @Sendable (Result<[RecoveredGroup], StorageError>) -> Void) {}
     func perform(_ jobs: [GroupJob], done: @escaping @Sendable ([GroupAnswer]) -> Void) {}
+}
+
+/// One key cannot be read; nothing else is answered.
+private struct RottenStorage: GroupStorage {
+    static let key: [UInt8] = [13]
+    static let error = StorageError(.corrupt, operation: "read", detail: "it has rotted")
+
+    func recover(done: @escaping @Sendable (Result<[RecoveredGroup], StorageError>) -> Void) {}
+
+    func perform(_ jobs: [GroupJob], done: @escaping @Sendable ([GroupAnswer]) -> Void) {
+        for job in jobs {
+            if case .read(_, [.key(Self.key)]) = job.work { done([GroupAnswer(job.group, .damaged(Self.error))]) }
+        }
+    }
 }
 
 /// Counts the groups that are begun.
