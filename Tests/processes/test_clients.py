@@ -6,6 +6,7 @@ import pathlib
 import signal
 import sys
 import threading
+import time
 import unittest
 
 from test_partitions import PartitionCase
@@ -27,6 +28,23 @@ class Impatient(http.server.BaseHTTPRequestHandler):
 
     def log_message(self, *arguments):
         pass
+
+
+class Overloaded(Impatient):
+    """Asks for a second, once."""
+
+    def do_POST(self):
+        self.server.times.append(time.monotonic())
+        if len(self.server.times) > 1:
+            return super().do_POST()
+        self.rfile.read(int(self.headers["Content-Length"]))
+        self.server.keys.append(self.headers["Idempotency-Key"])
+        body = json.dumps({"error": {"code": "overloaded", "message": "full", "hint": "", "accepted": "no"}}).encode()
+        self.send_response(429)
+        self.send_header("Retry-After", "1")
+        self.send_header("Content-Length", str(len(body)))
+        self.end_headers()
+        self.wfile.write(body)
 
 
 class Clients(PartitionCase):
@@ -137,17 +155,27 @@ class Clients(PartitionCase):
         value = self.add(alpha, "lost", 0)
         self.assertIn(value, (0,) if lost.returncode == 5 else (0, 1))
 
+    def send_to(self, handler, *arguments):
+        server = http.server.HTTPServer(("127.0.0.1", 0), handler)
+        server.keys, server.times = [], []
+        threading.Thread(target=server.serve_forever).start()
+        environment = {"MESHNODE_NODE": "%s:%d" % server.server_address, "MESHNODE_ADMIN_TOKEN": "t"}
+        try:
+            return self.mesh.command("send", "/a", "--data", "1", *arguments, environment=environment), server
+        finally:
+            server.shutdown()
+            server.server_close()
+
+    def test_a_sender_leaves_an_overloaded_node_alone_for_as_long_as_it_asks(self):
+        sent, server = self.send_to(Overloaded, "--timeout", "60s")
+        self.succeed(sent)
+        first, second = server.times
+        self.assertGreaterEqual(second - first, 1)
+
     def test_a_sender_has_more_patience_than_the_node_unless_the_message_itself_has_none(self):
         def send(*arguments):
-            server = http.server.HTTPServer(("127.0.0.1", 0), Impatient)
-            server.keys = []
-            threading.Thread(target=server.serve_forever).start()
-            environment = {"MESHNODE_NODE": "%s:%d" % server.server_address, "MESHNODE_ADMIN_TOKEN": "t"}
-            try:
-                return self.mesh.command("send", "/a", "--data", "1", *arguments, environment=environment), server.keys
-            finally:
-                server.shutdown()
-                server.server_close()
+            result, server = self.send_to(Impatient, *arguments)
+            return result, server.keys
 
         sent, keys = send("--timeout", "60s")
         self.assertEqual(self.succeed(sent).stdout.strip(), "0" * 32)

@@ -66,7 +66,7 @@ struct MessageCourier {
             // Sooner again towards the end, so that the deadline is used.
             let rest = deadline - ContinuousClock.now
             guard rest > Self.pauses.lowerBound else { throw self.givenUp(failure, fate) }
-            try await Task.sleep(for: min(pause, rest / 2))
+            try await Task.sleep(for: min(max(pause, failure?.retryAfter ?? .zero), rest / 2))
             pause = min(pause * 2, Self.pauses.upperBound)
         }
         throw self.givenUp(failure, fate)

@@ -53,7 +53,14 @@ struct NodeClient: Sendable {
             let response = try await self.client.execute(request, timeout: TimeAmount(timeout))
             let bytes = Array(buffer: try await response.body.collect(upTo: Self.answerBytesMax))
             guard 200..<300 ~= response.status.code else {
-                throw self.failure(response.status, bytes, mayHaveActed: method != "GET")
+                var failure = self.failure(response.status, bytes, mayHaveActed: method != "GET")
+                // Not of a 503: whole seconds are more than most elections take.
+                if response.status == .tooManyRequests {
+                    failure.retryAfter = response.headers.first(name: "Retry-After").flatMap { UInt16($0) }.map {
+                        .seconds($0)
+                    }
+                }
+                throw failure
             }
             return Answer(messageID: response.headers.first(name: "Meshnode-Message-Id") ?? "", body: bytes)
         } catch {

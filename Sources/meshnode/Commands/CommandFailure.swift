@@ -32,6 +32,8 @@ struct CommandFailure: Error, Sendable {
     /// What a node said; nil if none did.
     var code: MeshError.Code?
     var accepted: MeshError.Accepted?
+    /// For how long a node that is overloaded asks to be left alone.
+    var retryAfter: Duration?
     /// The request left, and no answer came.
     var isLost = false
 
