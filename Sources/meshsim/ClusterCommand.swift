@@ -106,10 +106,11 @@ struct ClusterCommand: AsyncParsableCommand {
             if self.shrink, !self.narrate, broken.count == 1 { self.shrink(report) }
         }
         if self.seeds > 1 {
-            let cpu = Console.processorTime - before.cpu
+            let (cpu, wall) = (Console.processorTime - before.cpu, ContinuousClock.now - before.wall)
+            let virtual = self.minutes.duration * self.seeds
             var parts = ["\(self.seeds) runs", "\(broken.count) broken", "elections \(elections)", "writes \(writes)"]
-            parts += ["reads \(reads)", "moved \(moved)", "wall \((ContinuousClock.now - before.wall).inSeconds)"]
-            parts += ["cpu \(cpu.inSeconds)", "x\(Int(self.minutes.duration * self.seeds / cpu))"]
+            parts += ["reads \(reads)", "moved \(moved)", "wall \(wall.inSeconds)", "cpu \(cpu.inSeconds)"]
+            parts.append("x\(Int(virtual / cpu)) a processor, x\(Int(virtual / wall)) together")
             let seconds =
                 (self.scenario(seed: self.seed).quietAt - ClusterScenario.firstArrival) * self.seeds / .seconds(1)
             parts.append("asked \(Int((Double(asked) / seconds).rounded()))/s")
