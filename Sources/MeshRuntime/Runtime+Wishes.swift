@@ -135,7 +135,9 @@ extension Runtime {
     public func giveAway(within patience: Duration) async throws {
         let partitions = self.partitions
         let deadline = MonotonicClock.now + patience
-        while self.anybodyElse != nil || partitions.status.contains(where: { $0.leader == nil }) {
+        while self.anybodyElse != nil || partitions.status.contains(where: { $0.leader == nil })
+            || !partitions.meta.damages.isEmpty
+        {
             let left = await self.replicasLeft()
             guard left > 0 else { return }
             guard MonotonicClock.now < deadline else {

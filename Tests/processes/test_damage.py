@@ -30,6 +30,15 @@ class Damage(MeshCase):
         self.assertIn("damaged and stopped", doctor.stdout)
         self.assertEqual(self.call(gamma, {"push": 2}), {"value": 2})
 
+        # While nobody can take its place it stays.
+        addresses = {node: node.address for node in (alpha, beta)}
+        for node in addresses:
+            node.stop()
+        self.mesh.wait_members(2, "left", nodes=[gamma])
+        self.refuse(gamma.command("leave", "--timeout", "1s"), 5, "the node stays")
+        for node, address in addresses.items():
+            node.start("--bind", address)
+
         self.succeed(gamma.command("leave"))
         gamma.wait_exit()
         self.mesh.wait_replicas([alpha, beta, self.mesh.join("delta")])

@@ -116,7 +116,9 @@ public struct MetaKeeper: Sendable {
             if isWanted { progress.wanted += 1 }
             if isWanted, report == nil || self.waiting.contains(partition) { unfinished += 1 }
             // Of those that nobody reports it is not known who leads them; somebody must, before anything moves.
-            if report?.replicas.replica(on: node) != nil || (report == nil && isWanted) { progress.replicas += 1 }
+            // Nor whether they have let go of one who leaves.
+            let isHeld = report.map { $0.replicas.replica(on: node) != nil } ?? (isWanted || member.isLeaving)
+            if isHeld { progress.replicas += 1 }
             if report?.leader.node == node { progress.leads += 1 }
         }
         progress.isSettled =
