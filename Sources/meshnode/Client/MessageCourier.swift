@@ -49,7 +49,7 @@ struct MessageCourier {
         var failure: CommandFailure?
         var pause = Self.pauses.lowerBound
         for round in 0... {
-            var hasAnswered = false
+            var (hasAnswered, wait) = (false, pause)
             for address in self.addresses {
                 let rest = deadline - ContinuousClock.now
                 guard rest > .zero else { throw self.givenUp(failure, fate) }
@@ -57,6 +57,7 @@ struct MessageCourier {
                     guard let failed = error as? CommandFailure else { throw error }
                     failure = failed
                     fate = fate.after(failed)
+                    wait = max(wait, failed.retryAfter ?? .zero)
                     hasAnswered = hasAnswered || failed.status != .unreachable
                     guard self.mayTryAgain(after: failed) else { throw self.givenUp(failed, fate) }
                 }
@@ -66,7 +67,7 @@ struct MessageCourier {
             // Sooner again towards the end, so that the deadline is used.
             let rest = deadline - ContinuousClock.now
             guard rest > Self.pauses.lowerBound else { throw self.givenUp(failure, fate) }
-            try await Task.sleep(for: min(max(pause, failure?.retryAfter ?? .zero), rest / 2))
+            try await Task.sleep(for: min(wait, rest / 2))
             pause = min(pause * 2, Self.pauses.upperBound)
         }
         throw self.givenUp(failure, fate)
