@@ -151,6 +151,8 @@ public struct HistoryReader {
         .init(client: try fields.text("client"), number: try fields.natural("number"))
     }
 
+    private static let timesHint = "a time lies between \(Int64.min) and \(Int64.max), without these"
+
     private mutating func times(
         _ fields: HistoryFields
     ) throws(HistoryError) -> (call: Int64, end: Int64?, outcome: History.Outcome) {
@@ -159,9 +161,12 @@ public struct HistoryReader {
             throw self.error("outcome is ok, failed or unknown")
         }
         let call = try fields.integer("call")
+        // These two stand for "always" and "never" in the checks.
+        guard call > .min, call < .max else { throw self.error(Self.timesHint) }
         // An outcome that is unknown has no end: it may still come about.
         guard outcome != .unknown else { return (call, nil, outcome) }
         let end = try fields.integer("return")
+        guard end < .max else { throw self.error(Self.timesHint) }
         guard call <= end else { throw self.error("it returns before it is called") }
         return (call, end, outcome)
     }

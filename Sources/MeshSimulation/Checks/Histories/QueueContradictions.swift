@@ -91,14 +91,17 @@ extension QueueModel {
     /// While somebody looked and found nothing, there was always an element: one or several that hand over.
     private static func overlooked(by looks: [Timed], _ lives: [Life]) -> [Timed]? {
         let certain = lives.filter { $0.pushed < $0.popped }.sorted { ($0.pushed, $0.popped) < ($1.pushed, $1.popped) }
+        // Of the first so many, the one that stays longest.
+        var longest: [Life] = []
+        for life in certain { longest.append(longest.last.map { $0.popped >= life.popped ? $0 : life } ?? life) }
         for look in looks {
             guard let end = look.end else { continue }
             var (covered, witnesses) = (look.call, [Timed]())
             while covered <= end {
-                let reaching = certain.prefix { $0.pushed < covered }.max { $0.popped < $1.popped }
-                guard let reaching, reaching.popped > covered else { break }
-                witnesses += reaching.all
-                covered = reaching.popped
+                let count = Self.count(in: certain) { $0.pushed < covered }
+                guard count > 0, longest[count - 1].popped > covered else { break }
+                witnesses += longest[count - 1].all
+                covered = longest[count - 1].popped
             }
             if covered > end { return [look] + witnesses }
         }

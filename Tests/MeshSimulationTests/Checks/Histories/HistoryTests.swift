@@ -93,6 +93,7 @@ private func processed(_ number: Int, client: String = "c", object: String = "a"
             (operation("queue", "{\"peek\":true}", nil, 0, nil), "a queue has no 'peek'"),
             (operation("counter", "{\"add\":1.5}", nil, 0, nil), "add is a whole number"),
             (operation("counter", "{\"add\":1}", "{\"value\":1}", 5, 4), "it returns before it is called"),
+            (operation("queue", "{\"pop\":true}", "{\"value\":null}", 5, .max), "a time lies between"),
             (
                 operation("counter", "{\"add\":1}", nil, 5, nil).replacing("unknown", with: "lost"),
                 "ok, failed or unknown"
