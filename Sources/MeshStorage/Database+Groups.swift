@@ -225,8 +225,6 @@ extension Database {
     func damage(in group: GroupID, _ what: String) -> StorageError {
         StorageError(
             .corrupt, operation: "use \(group) in the database \(self.path)",
-            detail:
-                "\(what); this replica must not go on. If the others of its group run, stop this node, remove its data "
-                + "folder and start it again with --join: it comes back as another member")
+            detail: "\(what); another member has to take this replica's place")
     }
 }

@@ -22,7 +22,7 @@ class Damage(MeshCase):
         shutil.rmtree(gamma.data / "db")
         gamma.start("--bind", address)
 
-        self.assertRegex(gamma.log.read_text(), r"damaged.*partition 7\b")
+        self.assertEqual(gamma.log.read_text().count("damaged and stopped"), 1)
         self.assertRegex(" ".join(gamma.status()["node"]["warnings"]), r"damaged and stopped.*meshnode leave")
         self.assertRegex(gamma.request("GET", "/metrics").body.decode(), r"(?m)^meshnode_replicas_damaged 25[67]")
         doctor = gamma.command("doctor")

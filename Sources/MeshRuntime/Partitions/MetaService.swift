@@ -152,11 +152,9 @@ final class MetaService: ShardService {
     }
 
     private func logNewDamage() {
-        for damage in self.damages where self.state.withLock({ $0.toldDamaged.insert(damage.group).inserted }) {
-            self.logger.error(
-                "a group's data are damaged: its replica here stays stopped",
-                metadata: ["group": "\(damage.name)", "reason": "\(damage.error)", "hint": "\(ReplicaDamage.mend)"])
+        let fresh = self.damages.filter { damage in self.state.withLock { $0.toldDamaged.insert(damage.group).inserted }
         }
+        if let warning = fresh.warning { self.logger.error("\(warning.text)", metadata: ["hint": "\(warning.mend)"]) }
     }
 
     private func step(_ input: PlacementController.Input) {

@@ -6,8 +6,8 @@ struct ReplicaDamage: Sendable {
     var error: StorageError
 
     static let mend =
-        "if their other replicas run: 'meshnode leave' here, move this data folder away, and start with --join; otherwise put "
-        + "back a copy of the folder"
+        "if their other replicas run: run 'meshnode leave --data' with this node's folder, move the folder away, and start "
+        + "with --join and the token; otherwise put back a copy of the folder"
 
     var name: String { FirstGroups.partition(of: self.group).map { "\($0)" } ?? "the meta group" }
 }
