@@ -152,7 +152,8 @@ final class MetaService: ShardService {
     }
 
     private func logNewDamage() {
-        let fresh = self.damages.filter { damage in self.state.withLock { $0.toldDamaged.insert(damage.group).inserted }
+        let fresh = self.damages.filter { damage in
+            self.state.withLock { $0.toldDamaged.insert(damage.group).inserted }
         }
         if let warning = fresh.warning { self.logger.error("\(warning.text)", metadata: ["hint": "\(warning.mend)"]) }
     }
