@@ -100,6 +100,9 @@ let fuzzers: [Target] = [
         linkerSettings: [.unsafeFlags(["-sanitize=fuzzer"])])
 ]
 
+/// `scripts/test AREA` sets this to a module's name, so that only that module's tests are built.
+let area = Context.environment["MESHNODE_AREA"]
+
 let package = Package(
     name: "meshnode",
     products: isFuzzed
@@ -151,3 +154,5 @@ let package = Package(
         tests("MeshSimulation", ["MeshSimulation", "MeshCore"]),
     ] + (isFuzzed ? fuzzers : programs)
 )
+
+if let area { package.targets.removeAll { $0.isTest && $0.name != area + "Tests" } }
