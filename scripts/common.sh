@@ -1,16 +1,18 @@
 # Shared by the scripts beside it; sourced from the repository's root.
 
-# One configuration for everything, so that one build serves the tests, the demo and the benchmarks. Tests reach what
-# they test as other targets do, not by `@testable`, so release needs no second, testable build (docs/decisions/0002).
-# An index for editors takes long to make, and nothing here reads it.
-build_flags=(--configuration release --explicit-target-dependency-import-check error --disable-index-store)
+# Nothing here reads an index for editors or debug information, and both take long to write.
+build_flags=(--explicit-target-dependency-import-check error --disable-index-store)
 
 # SwiftPM writes the flags of package traits in hash order; unless that order is fixed, half of all builds compile
 # Hummingbird, and everything that imports it, again.
-build() { SWIFT_DETERMINISTIC_HASHING=1 swift build "${build_flags[@]}" "$@"; }
+swift_build() { SWIFT_DETERMINISTIC_HASHING=1 swift build "$@"; }
+
+# Tests and the demo use debug, which compiles several times faster. Benchmarks and scripts/stress use release.
+build() { swift_build --configuration debug "${build_flags[@]}" -debug-info-format none "$@"; }
+build_release() { swift_build --configuration release "${build_flags[@]}" "$@"; }
 
 # Outside .build, so that a clean build does not need the network for it again.
-MESHNODE_CACHE="${XDG_CACHE_HOME:-${HOME:-/tmp}/.cache}/meshnode"
+export MESHNODE_CACHE="${XDG_CACHE_HOME:-${HOME:-/tmp}/.cache}/meshnode"
 [[ ! -x "$MESHNODE_CACHE/promtool" ]] || export MESHNODE_TEST_PROMTOOL="$MESHNODE_CACHE/promtool"
 export MESHNODE_TEST_PYTHON="${MESHNODE_TEST_PYTHON:-$MESHNODE_CACHE/venv/bin/python3}"
 
@@ -19,3 +21,23 @@ computations='^(MeshCore|MeshSimulation)Tests\.'
 
 # How many tests run at once. Without it all begin together, and those with deadlines starve on two cores.
 export SWT_EXPERIMENTAL_MAXIMUM_PARALLELIZATION_WIDTH=4
+
+# step NAME COMMAND...: runs one step of a check, and exits if it fails. `set -e` has no effect in a function that `if`
+# calls, so the commands of a step are joined by `&&`.
+step_times=()
+step() {
+    local name="$1" began=$SECONDS
+    shift
+    echo "== $name"
+    if "$@"; then
+        step_times+=("$(printf '%-28s %4d s' "$name" $((SECONDS - began)))")
+    else
+        echo "$0: failed: $name (after $((SECONDS - began)) s)" >&2
+        exit 1
+    fi
+}
+
+report_steps() {
+    printf '%s\n' "" "${step_times[@]}" "$(printf '%-28s %4d s' "all" $SECONDS)"
+    echo "$0: every step passed"
+}

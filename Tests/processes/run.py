@@ -1,6 +1,6 @@
 """Runs the process tests, two files at a time, since most of what they do is wait.
 
-usage: MESHNODE=.build/release/meshnode Tests/processes/run.py [FILE...]
+usage: MESHNODE=.build/debug/meshnode Tests/processes/run.py [FILE...]
 
 What the tests of a file say comes in one piece when they have ended, and at the end how long each file took.
 """

@@ -1,4 +1,4 @@
-"""What the process tests share: the harness of scripts/meshlocal.py and a test case that owns a mesh."""
+"""What the process tests share: the harness of scripts/lib/meshlocal.py and a test case that owns a mesh."""
 import json
 import pathlib
 import subprocess
@@ -6,7 +6,7 @@ import sys
 import unittest
 
 ROOT = pathlib.Path(__file__).resolve().parent.parent.parent
-sys.path.insert(0, str(ROOT / "scripts"))
+sys.path.insert(0, str(ROOT / "scripts" / "lib"))
 
 from meshlocal import PATIENCE, Failure, Mesh, Node, UnixConnection, wait_until  # noqa: E402,F401 (re-exported)
 

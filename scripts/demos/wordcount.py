@@ -14,7 +14,7 @@ import time
 
 from meshlocal import Failure, Mesh, wait_until
 
-ROOT = pathlib.Path(__file__).resolve().parent.parent
+ROOT = pathlib.Path(__file__).resolve().parent.parent.parent
 NODES = ("alpha", "beta", "gamma")
 ACTORS = 24
 SENDERS = 8
