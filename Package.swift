@@ -74,19 +74,23 @@ let programs: [Target] = [
         "meshnode",
         [
             "MeshCore", "MeshTransport", "MeshStorage", "MeshRuntime", "MeshWorkers", "MeshGateway",
-            "CNVML", "CYAML", arguments, signals, httpClient, logging, metrics,
+            "MeshAPI", "MeshDocuments", "CNVML", arguments, signals, httpClient, logging, metrics,
         ] + nio),
     program("meshsim", ["MeshCore", "MeshSimulation", arguments], linking: staticRuntime),
     program(
         "meshbench",
         [
-            "MeshCore", "MeshTransport", "MeshStorage", "MeshRuntime", "CSodium", "CMallocCounter", arguments,
+            "MeshCore", "MeshTransport", "MeshStorage", "MeshRuntime", "MeshAPI", "CSodium", "CMallocCounter",
+            arguments,
             logging,
         ] + nio),
-    tests("MeshGateway", ["MeshGateway", "MeshRuntime", "MeshCore", logging, metrics, httpClient] + http + nio),
+    tests("MeshGateway", ["MeshGateway", "MeshAPI", "MeshCore", logging, metrics, httpClient] + http + nio),
     tests(
         "meshnode",
-        ["meshnode", "MeshCore", "MeshRuntime", "MeshStorage", "MeshTransport", arguments, logging, subprocess]),
+        [
+            "meshnode", "MeshAPI", "MeshDocuments", "MeshCore", "MeshRuntime", "MeshStorage", "MeshTransport",
+            arguments, logging, subprocess,
+        ]),
 ]
 
 /// Links libFuzzer's runtime, and compiles what it needs of the daemon's own folders: a program cannot be imported.
@@ -94,7 +98,8 @@ let fuzzers: [Target] = [
     .executableTarget(
         name: "meshfuzz",
         dependencies: [
-            "MeshCore", "MeshTransport", "MeshStorage", "MeshRuntime", "MeshGateway", "CYAML", logging,
+            "MeshCore", "MeshTransport", "MeshStorage", "MeshRuntime", "MeshGateway", "MeshAPI", "MeshDocuments",
+            logging,
         ] + http + nio,
         path: "Tests/fuzz", exclude: ["corpus"], swiftSettings: settings + [.enableExperimentalFeature("Extern")],
         linkerSettings: [.unsafeFlags(["-sanitize=fuzzer"])])
@@ -141,16 +146,19 @@ let package = Package(
         module("MeshCore", collections),
         module("MeshTransport", ["MeshCore", "CDatagrams", "CSodium", "CLZ4", logging, metrics] + nio),
         module("MeshStorage", ["MeshCore", "CRocksDB", logging, metrics] + collections),
-        module("MeshRuntime", ["MeshCore", logging, metrics] + collections),
-        module("MeshWorkers", ["MeshRuntime", "MeshCore", logging, subprocess, systemPackage] + collections),
-        module("MeshGateway", ["MeshRuntime", "MeshCore", logging, metrics] + http + nio),
-        module("MeshSimulation", ["MeshCore", "MeshRuntime"] + collections),
+        module("MeshAPI", ["MeshCore", logging] + collections),
+        module("MeshDocuments", ["MeshAPI", "MeshCore", "CYAML"]),
+        module("MeshRuntime", ["MeshAPI", "MeshCore", logging, metrics] + collections),
+        module("MeshWorkers", ["MeshAPI", "MeshCore", logging, subprocess, systemPackage] + collections),
+        module("MeshGateway", ["MeshAPI", "MeshCore", logging, metrics] + http + nio),
+        module("MeshSimulation", ["MeshAPI", "MeshCore", "MeshRuntime"] + collections),
 
         tests("MeshCore", ["MeshCore"]),
         tests("MeshTransport", ["MeshTransport", "MeshCore", logging] + nio),
         tests("MeshStorage", ["MeshStorage", "MeshCore"]),
-        tests("MeshRuntime", ["MeshRuntime", "MeshStorage", "MeshCore", logging]),
-        tests("MeshWorkers", ["MeshWorkers", "MeshRuntime", "MeshCore", logging]),
+        tests("MeshDocuments", ["MeshDocuments", "MeshAPI", "MeshCore"]),
+        tests("MeshRuntime", ["MeshRuntime", "MeshAPI", "MeshStorage", "MeshCore", logging]),
+        tests("MeshWorkers", ["MeshWorkers", "MeshAPI", "MeshCore", logging]),
         tests("MeshSimulation", ["MeshSimulation", "MeshCore"]),
     ] + (isFuzzed ? fuzzers : programs)
 )

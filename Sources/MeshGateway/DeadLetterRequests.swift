@@ -1,7 +1,7 @@
 internal import FoundationEssentials
 internal import HummingbirdCore
+internal import MeshAPI
 internal import MeshCore
-internal import MeshRuntime
 
 // What is asked of dead letters over HTTP.
 

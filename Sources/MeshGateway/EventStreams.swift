@@ -1,5 +1,5 @@
+internal import MeshAPI
 internal import MeshCore
-internal import MeshRuntime
 internal import NIOCore
 internal import Synchronization
 

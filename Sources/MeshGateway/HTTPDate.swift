@@ -1,4 +1,4 @@
-internal import MeshRuntime
+internal import MeshAPI
 
 /// `Sun, 06 Nov 1994 08:49:37 GMT` (RFC 9110, 5.6.7), for dates from 1970 on.
 public func httpDate(secondsSince1970 seconds: Int) -> String {

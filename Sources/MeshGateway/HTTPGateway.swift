@@ -1,8 +1,8 @@
 internal import FoundationEssentials
 internal import HummingbirdCore
 public import Logging
+public import MeshAPI
 public import MeshCore
-public import MeshRuntime
 public import NIOCore
 internal import NIOPosix
 internal import Synchronization

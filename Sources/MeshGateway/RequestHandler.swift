@@ -2,8 +2,8 @@ internal import FoundationEssentials
 internal import HTTPTypes
 internal import HummingbirdCore
 internal import Logging
+internal import MeshAPI
 internal import MeshCore
-internal import MeshRuntime
 internal import NIOCore
 
 /// Answers requests that are already routed, authorised and read: asks the node, shapes what it says.

@@ -1,6 +1,6 @@
 internal import HTTPTypes
+internal import MeshAPI
 internal import MeshCore
-internal import MeshRuntime
 
 extension HTTPField.Name {
     static let messageID = Self("Meshnode-Message-Id") ?? .eTag

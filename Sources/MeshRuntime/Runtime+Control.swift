@@ -1,3 +1,4 @@
+public import MeshAPI
 public import MeshCore
 
 // What the doors ask besides sending.

@@ -1,3 +1,4 @@
+public import MeshAPI
 internal import MeshCore
 
 // What operators see of dead letters and do with them, wherever their partitions are led.

@@ -1,4 +1,5 @@
 internal import Glibc
+public import MeshAPI
 internal import MeshCore
 
 extension Runtime {

@@ -1,3 +1,4 @@
+public import MeshAPI
 public import MeshCore
 internal import Synchronization
 

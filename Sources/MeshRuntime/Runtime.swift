@@ -1,4 +1,5 @@
 public import Logging
+public import MeshAPI
 public import MeshCore
 internal import Synchronization
 

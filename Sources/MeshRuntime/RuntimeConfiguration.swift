@@ -1,4 +1,5 @@
 internal import Glibc
+internal import MeshAPI
 public import MeshCore
 
 /// The runtime's limits; those of partitions are in `LeadLimits` and `PartitionRules`.
@@ -18,11 +19,7 @@ public struct RuntimeConfiguration: Sendable {
     /// How often the digests of others' definitions are looked at.
     public var definitionsInterval: Duration = .seconds(5)
     /// Milliseconds since 1970.
-    public var wallClock: @Sendable () -> UInt64 = {
-        var time = timespec()
-        unsafe clock_gettime(CLOCK_REALTIME, &time)
-        return UInt64(max(0, time.tv_sec)) * 1000 + UInt64(time.tv_nsec) / 1_000_000
-    }
+    public var wallClock: @Sendable () -> UInt64 = systemWallClock
     /// For tests only.
     public var flaw: PartitionFlaw?
     public var buggify = Buggify.off

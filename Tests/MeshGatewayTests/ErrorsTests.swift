@@ -1,6 +1,6 @@
+import MeshAPI
 import MeshCore
 import MeshGateway
-import MeshRuntime
 import Testing
 
 @Suite("Errors over real sockets", .timeLimit(.minutes(10)))

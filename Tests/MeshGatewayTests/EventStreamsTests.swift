@@ -1,7 +1,7 @@
 import Logging
+import MeshAPI
 import MeshCore
 import MeshGateway
-import MeshRuntime
 import NIOCore
 import Synchronization
 import Testing

@@ -1,9 +1,9 @@
 import AsyncHTTPClient
 import Foundation
 import Logging
+import MeshAPI
 import MeshCore
 import MeshGateway
-import MeshRuntime
 import NIOCore
 import NIOHTTP1
 import Testing

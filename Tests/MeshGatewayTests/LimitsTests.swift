@@ -1,6 +1,6 @@
+import MeshAPI
 import MeshCore
 import MeshGateway
-import MeshRuntime
 import NIOCore
 import Testing
 

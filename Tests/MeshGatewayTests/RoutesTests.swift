@@ -1,7 +1,7 @@
 import Foundation
+import MeshAPI
 import MeshCore
 import MeshGateway
-import MeshRuntime
 import Testing
 
 @Suite("Routes over real sockets", .timeLimit(.minutes(10)))

@@ -1,6 +1,6 @@
+import MeshAPI
 import MeshCore
 import MeshGateway
-import MeshRuntime
 import Synchronization
 
 /// A node that answers what its test says and keeps what it was asked.

@@ -1,5 +1,6 @@
 import Foundation
 import Logging
+import MeshAPI
 import MeshCore
 import MeshRuntime
 import MeshStorage

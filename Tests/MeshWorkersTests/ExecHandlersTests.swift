@@ -1,8 +1,8 @@
 import Foundation
 import Glibc
 import Logging
+import MeshAPI
 import MeshCore
-import MeshRuntime
 import MeshWorkers
 import Testing
 

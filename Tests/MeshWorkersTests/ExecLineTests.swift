@@ -1,5 +1,5 @@
+import MeshAPI
 import MeshCore
-import MeshRuntime
 import MeshWorkers
 import Testing
 

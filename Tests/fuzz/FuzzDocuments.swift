@@ -1,4 +1,5 @@
 import MeshCore
+import MeshDocuments
 
 /// Text that people and other programs write: definitions, configuration, tokens, paths.
 @Sendable func fuzzDocuments(_ bytes: [UInt8]) {

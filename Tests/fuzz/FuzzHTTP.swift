@@ -1,6 +1,7 @@
 import HTTPTypes
 import HummingbirdCore
 import MeshCore
+import MeshDocuments
 import MeshRuntime
 import NIOCore
 import NIOPosix

@@ -1,3 +1,4 @@
+public import MeshAPI
 public import MeshCore
 
 /// Actors that every node has, at `/meshnode/{kind}/{key}`: for trying the mesh out, and for checking it, since of a

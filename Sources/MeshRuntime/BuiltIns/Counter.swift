@@ -1,3 +1,4 @@
+internal import MeshAPI
 internal import MeshCore
 
 /// `{"add":n}` answers `{"value":n}`, the sum of all that was added here; `{"read":true}` adds nothing.

@@ -1,3 +1,4 @@
+internal import MeshAPI
 internal import MeshCore
 
 /// JSON values, first in, first out: `{"push":x}` and `{"pop":true}` answer `{"value":x}`, and a pop that finds nothing

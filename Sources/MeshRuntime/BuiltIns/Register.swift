@@ -1,3 +1,4 @@
+internal import MeshAPI
 internal import MeshCore
 
 /// One JSON value, null at first: `{"read":true}`, `{"write":x}` and `{"cas":[old,new]}` answer

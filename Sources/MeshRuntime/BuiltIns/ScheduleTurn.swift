@@ -1,3 +1,4 @@
+internal import MeshAPI
 internal import MeshCore
 
 /// Sends a message at a time, or again and again: `{"set":{"to":PATH,"body":ANY,"cron":"0 9 * * MON-FRI"}}`, with `every_ms`,

@@ -1,4 +1,5 @@
 internal import Logging
+internal import MeshAPI
 internal import MeshCore
 
 // How log lines are asked for and answered between members: the bodies of a `query` and of an `answer` of kind 2.

@@ -1,3 +1,4 @@
+internal import MeshAPI
 internal import MeshCore
 
 /// Body of a `query` frame.

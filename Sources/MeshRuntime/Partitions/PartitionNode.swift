@@ -1,4 +1,5 @@
 internal import Logging
+internal import MeshAPI
 public import MeshCore
 internal import Synchronization
 

@@ -1,5 +1,6 @@
 internal import CMallocCounter
 internal import Glibc
+internal import MeshAPI
 internal import MeshCore
 internal import MeshRuntime
 

@@ -1,7 +1,7 @@
 internal import ArgumentParser
 internal import FoundationEssentials
+internal import MeshAPI
 internal import MeshCore
-internal import MeshRuntime
 
 struct CapabilitiesCommand: FolderCommand {
     static let configuration = CommandConfiguration(

@@ -1,5 +1,6 @@
 internal import ArgumentParser
 internal import MeshCore
+internal import MeshDocuments
 internal import MeshTransport
 
 /// How a command ends; `docs/cli.md` promises these numbers to scripts.

@@ -1,6 +1,6 @@
 internal import ArgumentParser
 internal import FoundationEssentials
-internal import MeshRuntime
+internal import MeshAPI
 
 // Words that only the node knows. A shell waits for them, so whatever fails completes to nothing, soon.
 

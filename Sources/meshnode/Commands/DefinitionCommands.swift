@@ -1,7 +1,8 @@
 internal import ArgumentParser
 internal import FoundationEssentials
+internal import MeshAPI
 internal import MeshCore
-internal import MeshRuntime
+internal import MeshDocuments
 
 private struct Definitions: Codable { var definitions: [DefinitionView] }
 

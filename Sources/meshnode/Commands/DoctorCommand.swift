@@ -1,6 +1,7 @@
 internal import ArgumentParser
 internal import FoundationEssentials
-internal import MeshRuntime
+internal import MeshAPI
+internal import MeshDocuments
 
 struct DoctorCommand: FolderCommand {
     static let configuration = CommandConfiguration(

@@ -1,6 +1,6 @@
 internal import ArgumentParser
 internal import FoundationEssentials
-internal import MeshRuntime
+internal import MeshAPI
 
 struct EventCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(

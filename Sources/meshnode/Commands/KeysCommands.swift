@@ -1,5 +1,6 @@
 internal import ArgumentParser
-internal import MeshRuntime
+internal import MeshAPI
+internal import MeshDocuments
 
 struct KeysCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(

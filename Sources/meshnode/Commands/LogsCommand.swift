@@ -1,8 +1,9 @@
 internal import ArgumentParser
 internal import FoundationEssentials
 internal import Logging
+internal import MeshAPI
 internal import MeshCore
-internal import MeshRuntime
+internal import MeshDocuments
 
 struct LogsCommand: FolderCommand {
     static let configuration = CommandConfiguration(

@@ -1,7 +1,8 @@
 public import ArgumentParser
 internal import FoundationEssentials
+public import MeshAPI
 public import MeshCore
-public import MeshRuntime
+internal import MeshDocuments
 
 /// What `send` and `call` have in common: a path, a body and how to deliver it.
 struct MessageOptions: ParsableArguments {
@@ -18,7 +19,7 @@ struct MessageOptions: ParsableArguments {
     var timeout: String?
     @Option(help: ArgumentHelp("The same key and body are processed once.", valueName: "KEY"))
     var idempotencyKey: String?
-    @Option(help: "durable survives crashes; ephemeral is faster and may be lost.") var delivery: MeshRuntime.Delivery =
+    @Option(help: "durable survives crashes; ephemeral is faster and may be lost.") var delivery: MeshAPI.Delivery =
         .durable
     @Option(help: "Which of the actor's waiting messages go first; default normal.") var priority: Envelope.Priority?
 
@@ -114,7 +115,7 @@ struct MessageOptions: ParsableArguments {
     }
 }
 
-extension MeshRuntime.Delivery: ExpressibleByArgument {
+extension MeshAPI.Delivery: ExpressibleByArgument {
     public static var allValueStrings: [String] { [Self.durable.rawValue, Self.ephemeral.rawValue] }
 }
 

@@ -1,5 +1,5 @@
 internal import ArgumentParser
-internal import MeshRuntime
+internal import MeshAPI
 
 struct PartitionsCommand: FolderCommand {
     static let configuration = CommandConfiguration(

@@ -1,6 +1,6 @@
 internal import ArgumentParser
+internal import MeshAPI
 internal import MeshCore
-internal import MeshRuntime
 
 struct SettingsCommand: FolderCommand {
     static let configuration = CommandConfiguration(

@@ -1,6 +1,7 @@
 internal import ArgumentParser
+internal import MeshAPI
 internal import MeshCore
-internal import MeshRuntime
+internal import MeshDocuments
 
 struct StatusCommand: FolderCommand {
     static let configuration = CommandConfiguration(

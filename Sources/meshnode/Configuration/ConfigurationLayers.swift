@@ -1,6 +1,7 @@
 internal import FoundationEssentials
 internal import Glibc
 public import MeshCore
+internal import MeshDocuments
 
 /// Where a value came from.
 public enum Origin: Hashable, Sendable, CustomStringConvertible {

@@ -1,5 +1,6 @@
 public import Logging
 public import MeshCore
+public import MeshDocuments
 internal import MeshStorage
 
 /// Everything `meshnode start` was told, typed and checked; `settings` says where each value came from.
@@ -105,11 +106,4 @@ public struct HostPort: Hashable, Sendable, CustomStringConvertible {
     public var description: String {
         self.host.contains(":") ? "[\(self.host)]:\(self.port)" : "\(self.host):\(self.port)"
     }
-}
-
-/// What is wrong with one value; whoever knows where the value stood adds the place.
-public struct InvalidValue: Error, Sendable, CustomStringConvertible {
-    public var description: String
-
-    public init(_ description: String) { self.description = description }
 }

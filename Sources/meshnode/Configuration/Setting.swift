@@ -1,5 +1,6 @@
 internal import Logging
 internal import MeshCore
+internal import MeshDocuments
 internal import MeshStorage
 
 /// One thing that can be configured. The table of these drives flags, environment, file, defaults and help alike.

@@ -1,5 +1,6 @@
 internal import FoundationEssentials
 internal import Logging
+internal import MeshAPI
 internal import MeshCore
 internal import MeshRuntime
 internal import MeshStorage

@@ -1,7 +1,9 @@
 internal import FoundationEssentials
 internal import Glibc
 internal import Logging
+internal import MeshAPI
 internal import MeshCore
+internal import MeshDocuments
 internal import MeshGateway
 internal import MeshRuntime
 internal import MeshStorage

@@ -1,3 +1,4 @@
+internal import MeshAPI
 internal import MeshCore
 internal import MeshRuntime
 internal import MeshTransport

@@ -1,4 +1,5 @@
 internal import Glibc
+internal import MeshAPI
 internal import MeshCore
 internal import MeshRuntime
 internal import MeshTransport

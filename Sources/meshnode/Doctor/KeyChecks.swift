@@ -1,4 +1,4 @@
-internal import MeshRuntime
+internal import MeshAPI
 
 /// Whether the members have the keys that they need to hear each other.
 enum KeyChecks {

@@ -1,6 +1,6 @@
 internal import Glibc
+internal import MeshAPI
 internal import MeshCore
-internal import MeshRuntime
 internal import MeshTransport
 
 typealias Finding = DoctorView.Finding

@@ -1,5 +1,5 @@
+internal import MeshAPI
 internal import MeshCore
-internal import MeshRuntime
 internal import MeshTransport
 
 /// What the reports of the paths to other members mean: a value, so that every case can be tested without a network.

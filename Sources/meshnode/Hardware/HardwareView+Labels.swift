@@ -1,4 +1,4 @@
-internal import MeshRuntime
+internal import MeshAPI
 
 extension HardwareView {
     /// From what a member advertises; nil if nothing of it is hardware. Values come from other machines: what is no

@@ -1,4 +1,5 @@
 internal import Glibc
+public import MeshDocuments
 
 /// Which driver is asked about GPUs.
 public enum NVMLSetting: Hashable, Sendable, CustomStringConvertible {

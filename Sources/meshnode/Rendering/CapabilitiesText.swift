@@ -1,4 +1,4 @@
-public import MeshRuntime
+public import MeshAPI
 
 /// What `capabilities` prints for people.
 public enum CapabilitiesText {

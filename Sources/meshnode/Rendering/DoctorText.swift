@@ -1,4 +1,4 @@
-public import MeshRuntime
+public import MeshAPI
 
 /// What `doctor` prints for people: the findings, worst first, each with its mend below.
 public enum DoctorText {

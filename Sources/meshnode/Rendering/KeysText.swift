@@ -1,4 +1,4 @@
-public import MeshRuntime
+public import MeshAPI
 
 /// What `keys list` prints for people.
 public enum KeysText {

@@ -1,6 +1,6 @@
 internal import Logging
+public import MeshAPI
 internal import MeshCore
-public import MeshRuntime
 
 /// A record of the log as a line, without its end: what the daemon writes and what `meshnode logs` shows.
 ///

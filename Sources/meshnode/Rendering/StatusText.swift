@@ -1,4 +1,4 @@
-public import MeshRuntime
+public import MeshAPI
 
 /// What `status`, `members` and `status --why` print for people.
 public enum StatusText {

@@ -1,6 +1,6 @@
 import Foundation
+import MeshAPI
 import MeshCore
-import MeshRuntime
 import Testing
 
 @testable import meshnode

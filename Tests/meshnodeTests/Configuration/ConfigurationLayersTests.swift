@@ -1,6 +1,7 @@
 import ArgumentParser
 import Logging
 import MeshCore
+import MeshDocuments
 import Testing
 
 @testable import meshnode

@@ -1,5 +1,5 @@
 import Glibc
-import MeshRuntime
+import MeshAPI
 import Testing
 
 @testable import meshnode

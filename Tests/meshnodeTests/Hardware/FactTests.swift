@@ -1,5 +1,6 @@
+import MeshAPI
 import MeshCore
-import MeshRuntime
+import MeshDocuments
 import Testing
 
 @testable import meshnode

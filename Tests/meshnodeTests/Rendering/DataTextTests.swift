@@ -1,3 +1,4 @@
+import MeshDocuments
 import MeshStorage
 import Testing
 

@@ -1,4 +1,4 @@
-import MeshRuntime
+import MeshAPI
 import Testing
 
 @testable import meshnode

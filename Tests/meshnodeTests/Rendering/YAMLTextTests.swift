@@ -1,3 +1,4 @@
+import MeshDocuments
 import Testing
 
 @testable import meshnode

@@ -1,3 +1,5 @@
+internal import MeshAPI
+
 /// What was acknowledged is processed, once, in the order of its sender; what was refused is not.
 struct DeliveryCheck {
     struct Violation: Hashable {

@@ -1,3 +1,5 @@
+internal import MeshAPI
+
 /// What clients saw of a mesh, from a simulation or from real processes: what each asked and was answered, and when.
 ///
 /// The format, JSON lines, is in docs/simulation.md.

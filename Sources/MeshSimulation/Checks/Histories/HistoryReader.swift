@@ -1,3 +1,4 @@
+internal import MeshAPI
 internal import MeshCore
 
 /// What is wrong in a history, and where.

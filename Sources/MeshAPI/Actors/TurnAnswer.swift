@@ -1,0 +1,121 @@
+public import MeshCore
+
+/// What a turn answered: its reply, and what shall happen when it is committed. All of it does, or nothing.
+public struct TurnAnswer: Hashable, Sendable {
+    /// When something is to happen.
+    public enum When: Hashable, Sendable {
+        /// Milliseconds after the turn.
+        case after(UInt64)
+        /// Milliseconds since 1970.
+        case at(UInt64)
+    }
+
+    /// A message to another actor.
+    public struct Sending: Hashable, Sendable {
+        public var path: ActorPath
+        public var body: [UInt8]
+        /// The answer shall come back as a message.
+        public var asks = false
+        /// Comes back with the answer, and with the news of its failure.
+        public var reference = ""
+        public var priority = Envelope.Priority.normal
+        public var start: When?
+        /// In milliseconds from the turn: it is not run if its turn has not begun by then.
+        public var life: UInt64?
+
+        public init(to path: ActorPath, _ body: [UInt8]) {
+            self.path = path
+            self.body = body
+        }
+    }
+
+    /// A timer of the actor's own.
+    public struct Timer: Hashable, Sendable {
+        public enum Rhythm: Hashable, Sendable {
+            case never
+            case once(When)
+            case every(milliseconds: UInt64)
+            case cron(Cron)
+        }
+
+        public var name: String
+        public var rhythm: Rhythm
+        public var body: [UInt8]
+
+        public init(_ name: String, _ rhythm: Rhythm, _ body: [UInt8] = []) {
+            self.name = name
+            self.rhythm = rhythm
+            self.body = body
+        }
+    }
+
+    /// Who asks and names no time waits so long.
+    static let askLife: UInt64 = 30_000
+    package static let waits: ClosedRange<UInt64> = 0...(366 * 86_400_000)
+
+    public var reply: [UInt8]
+    public var sendings: [Sending]
+    public var timers: [Timer]
+    public var notices: [Notice] = []
+
+    public init(_ reply: [UInt8], sendings: [Sending] = [], timers: [Timer] = []) {
+        self.reply = reply
+        self.sendings = sendings
+        self.timers = timers
+    }
+}
+
+extension TurnAnswer {
+    /// As the leader takes it.
+    ///
+    /// - Parameter wall: of the turn, in milliseconds since 1970.
+    public func result(
+        _ changes: [StateChange], keys: Int, at wall: UInt64, using random: inout some RandomNumberGenerator
+    ) -> TurnResult {
+        TurnResult(
+            reply: self.reply, changes: changes, keys: keys,
+            letters: self.sendings.map { $0.letter(at: wall, using: &random) },
+            timers: self.timers.map { $0.change(at: wall) })
+    }
+}
+
+extension TurnAnswer.When {
+    package func wall(at now: UInt64) -> UInt64 {
+        switch self {
+        case .after(let milliseconds): added(now, milliseconds)
+        case .at(let time): time
+        }
+    }
+}
+
+extension TurnAnswer.Sending {
+    fileprivate func letter(at wall: UInt64, using random: inout some RandomNumberGenerator) -> Letter {
+        let start = self.start?.wall(at: wall)
+        let deadline = self.life.map { added(wall, $0) } ?? (self.asks ? added(start ?? wall, TurnAnswer.askLife) : nil)
+        let message = Message(id: MessageID(using: &random), body: self.body, deadline: deadline)
+        let envelope = Envelope(
+            message, kind: self.asks ? .ask : .tell, priority: self.priority, reference: self.reference)
+        return Letter(self.path, envelope, notBefore: start)
+    }
+}
+
+extension TurnAnswer.Timer {
+    package func change(at wall: UInt64) -> TimerChange {
+        let schedule: Schedule
+        switch self.rhythm {
+        case .never: return .cancel(name: self.name)
+        case .once(let when):
+            return .set(name: self.name, due: when.wall(at: wall), schedule: "", body: self.body)
+        case .every(let interval): schedule = .every(milliseconds: interval, anchor: added(wall, interval))
+        case .cron(let cron): schedule = .cron(cron, .utc)
+        }
+        // None comes for a date that no year has, which is not a schedule.
+        guard let due = schedule.next(after: wall) else { return .cancel(name: self.name) }
+        return .set(name: self.name, due: due, schedule: schedule.text, body: self.body)
+    }
+}
+
+private func added(_ time: UInt64, _ milliseconds: UInt64) -> UInt64 {
+    let (sum, overflow) = time.addingReportingOverflow(milliseconds)
+    return overflow ? .max : sum
+}

@@ -1,0 +1,42 @@
+/// Why a step or a run failed. It is stored in journals and shown to callers, so it never contains a secret.
+public struct AgentError: Error, Hashable, Sendable, Codable, CustomStringConvertible {
+    /// Stable, for programs: `model_timeout`, `max_iterations`.
+    public var code: String
+    public var message: String
+    /// What the caller can do about it; empty if nothing is known.
+    public var hint: String
+
+    public init(_ code: String, _ message: String, hint: String = "") {
+        self.code = code
+        self.message = message
+        self.hint = hint
+    }
+
+    public var description: String { self.hint.isEmpty ? self.message : "\(self.message); \(self.hint)" }
+}
+
+/// Tokens and cost of a step, or of a run with its children.
+public struct Usage: Hashable, Sendable, Codable {
+    public var tokensIn: Int
+    public var tokensOut: Int
+    public var cost: Double
+
+    public init(tokensIn: Int = 0, tokensOut: Int = 0, cost: Double = 0) {
+        self.tokensIn = tokensIn
+        self.tokensOut = tokensOut
+        self.cost = cost
+    }
+
+    /// The counts come from model servers, so the sum wraps instead of trapping.
+    public static func + (left: Usage, right: Usage) -> Usage {
+        Usage(
+            tokensIn: left.tokensIn &+ right.tokensIn, tokensOut: left.tokensOut &+ right.tokensOut,
+            cost: left.cost + right.cost)
+    }
+
+    private enum CodingKeys: String, CodingKey {
+        case tokensIn = "tokens_in"
+        case tokensOut = "tokens_out"
+        case cost
+    }
+}

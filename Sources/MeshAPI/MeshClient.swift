@@ -1,0 +1,22 @@
+public import MeshCore
+
+/// What a layer above the mesh can ask of the node that it runs on.
+public protocol MeshClient: Sendable {
+    var localNode: NodeID { get }
+    /// A member's name, or the start of its id.
+    func name(of node: NodeID) -> String
+    /// The node is being drained or is stopping, so long turns should end at their next safe point.
+    var isDraining: Bool { get }
+    /// Throws `unavailable`, naming the cause, until every member runs a version that supports extensions.
+    func requireExtensions() async throws(MeshError)
+
+    /// Sends a message and waits for the reply until the message's timeout.
+    func call(_ message: OutgoingMessage) async throws -> MessageReply
+    /// Asks a service on one member, which may be this node. Throws `unavailable` at once if the connection breaks.
+    func request(_ body: [UInt8], of service: String, on node: NodeID, timeout: Duration) async throws -> [UInt8]
+
+    /// The current definition under a key such as `agent/support`. Answers from memory.
+    func definition(named name: String) -> ActorDefinition?
+    /// The current definitions whose handler is `.named` with this kind, sorted by name.
+    func definitions(ofKind kind: String) -> [ActorDefinition]
+}

@@ -1,0 +1,95 @@
+public import MeshAPI
+internal import MeshCore
+
+extension Runtime {
+    /// Of the partitions that this node leads.
+    public var partitionStatus: [PartitionStatus] { self.partitions.status.filter { $0.leader != nil } }
+
+    /// How many partitions nobody leads who answers: of what is in them nothing can be listed.
+    func leaderlessCount() async -> Int {
+        await self.partitionsView().partitions.count { $0.replicas.allSatisfy { $0.role != "leader" } }
+    }
+
+    /// All partitions, as the members that lead them see them.
+    public func partitionsView() async -> PartitionsView {
+        let (known, missing) = await self.partitionStatuses()
+        let (wanted, alive) = (self.partitions.meta.replicasWanted, Set(self.directory.placeable))
+        return PartitionsView(
+            partitions: known.map { self.view(of: $0, wanted: wanted, alive: alive) }, missing: missing.sorted())
+    }
+
+    /// Of each partition what whoever knows best says, and the names of those that did not answer.
+    func partitionStatuses() async -> (known: [PartitionStatus], missing: [String]) {
+        let partitions = self.partitions
+        let local = self.directory.localID
+        let deadline = MonotonicClock.now + self.configuration.listingTimeout
+        return await withTaskGroup(of: (NodeID, [PartitionStatus]?).self) { group in
+            group.addTask { (local, partitions.status) }
+            for peer in self.directory.placeable where peer != local {
+                group.addTask {
+                    let body = await self.ask(peer, .partitions, deadline: deadline)
+                    return (peer, body.flatMap { try? PartitionListing(decoding: $0).partitions })
+                }
+            }
+            var known: [Partition: PartitionStatus] = [:]
+            var missing: [String] = []
+            for await (node, statuses) in group {
+                guard let statuses else {
+                    missing.append(self.name(of: node))
+                    continue
+                }
+                for status in statuses where known[status.partition].map(status.isBetter(than:)) ?? true {
+                    known[status.partition] = status
+                }
+            }
+            let all = (0..<partitions.configuration.placement.partitions).map { index in
+                let partition = Partition(index: UInt16(index))
+                return known[partition] ?? PartitionStatus(wanted: partitions.placed(partition), partition)
+            }
+            return (all, missing)
+        }
+    }
+
+    private func view(of status: PartitionStatus, wanted: Int, alive: Set<NodeID>) -> PartitionView {
+        let isAway = { (replica: PartitionStatus.Replica) in
+            status.leader == nil ? !alive.contains(replica.node) : replica.isSilent
+        }
+        let voters = status.replicas.filter(\.isVoter)
+        let state =
+            if status.leader != nil {
+                status.voters < wanted ? "under_replicated" : "ok"
+            } else {
+                !voters.isEmpty && voters.count(where: isAway) * 2 >= voters.count ? "no_quorum" : "no_leader"
+            }
+        return PartitionView(
+            partition: Int(status.partition.index), state: state,
+            replicas: status.replicas.map { replica in
+                PartitionView.Replica(
+                    node: self.name(of: replica.node),
+                    role: replica.node == status.leader ? "leader" : replica.isVoter ? "voter" : "learner",
+                    lag: replica.lag, silent: isAway(replica))
+            }, messages: status.messages, message_bytes: status.messageBytes, log_bytes: status.logBytes)
+    }
+}
+
+extension PartitionStatus {
+    /// Whoever leads knows best; one that has not heard of its successor yet may claim to lead as well.
+    fileprivate func isBetter(than other: PartitionStatus) -> Bool {
+        (self.leader == nil ? 0 : 1, self.term) >= (other.leader == nil ? 0 : 1, other.term)
+    }
+
+    /// Nobody who answers has a replica: it is known at most where they were to be.
+    fileprivate init(wanted: PlacedPartition?, _ partition: Partition) {
+        self.init(
+            partition: partition, leader: nil, term: 0,
+            replicas: (wanted?.replicas ?? []).map { Replica(node: $0, isVoter: true, lag: 0, isSilent: true) },
+            messages: 0, messageBytes: 0, logBytes: 0)
+    }
+}
+
+extension PartitionNode {
+    func placed(_ partition: Partition) -> PlacedPartition? {
+        guard let state = self.meta.metaState, Int(partition.index) < state.placement.count else { return nil }
+        return state.placement[Int(partition.index)]
+    }
+}

@@ -1,0 +1,164 @@
+internal import FoundationEssentials
+public import MeshAPI
+public import MeshCore
+
+/// The lines of the `exec` protocol, version 1 (`docs/exec.md`).
+public enum ExecLine {
+    private struct Head: Encodable {
+        var v = 1
+        var id: String
+        var kind: String
+        var path: String
+        var sender: String
+        var timer: String?
+        var inReplyTo: String?
+        var reference: String?
+        /// Body as text, where it is no JSON but UTF-8.
+        var body: String?
+        /// Body that is neither.
+        var base64: String?
+
+        enum CodingKeys: String, CodingKey {
+            case v, id, kind, path, sender, timer, body
+            case inReplyTo = "in_reply_to"
+            case reference = "ref"
+            case base64 = "body_base64"
+        }
+
+        init(_ envelope: Envelope, to path: ActorPath) {
+            let message = envelope.message
+            self.id = message.id.description
+            self.kind = envelope.kind.word
+            self.path = path.description
+            // A timer's message is from nobody, and has its name in the place.
+            self.sender = envelope.kind == .timer ? "" : message.sender
+            self.timer = envelope.kind == .timer ? message.sender : nil
+            self.inReplyTo = envelope.inReplyTo?.description
+            self.reference = envelope.reference.isEmpty ? nil : envelope.reference
+        }
+    }
+
+    private struct Failure: Decodable {
+        var code: String
+        var message: String
+    }
+
+    /// What a program answered.
+    public struct Answer: Hashable, Sendable {
+        public var turn: TurnAnswer
+        /// JSON that the actor shall remember, `null` for nothing; nil leaves it as it is.
+        public var state: [UInt8]?
+    }
+
+    /// `{"v":1,"id":…,"kind":…,"path":…,"sender":…,"state":…,"body":…}` and a line break. A body that is JSON stands there as it
+    /// was sent, and so does what the actor remembers, if it does.
+    public static func request(_ envelope: Envelope, path: ActorPath, state: [UInt8]?) -> [UInt8] {
+        var head = Head(envelope, to: path)
+        let body = envelope.message.body
+        let isJSONBody = isJSON(body)
+        if !isJSONBody {
+            head.body = String(validating: body, as: UTF8.self)
+            if head.body == nil { head.base64 = Data(body).base64EncodedString() }
+        }
+        let encoder = JSONEncoder()
+        encoder.outputFormatting = .withoutEscapingSlashes
+        guard var line = try? Array(encoder.encode(head)) else {
+            preconditionFailure("strings and integers are always JSON")
+        }
+        if let state { append(state, as: "state", to: &line) }
+        if isJSONBody { append(body, as: "body", to: &line) }
+        line.append(UInt8(ascii: "\n"))
+        return line
+    }
+
+    private static func append(_ json: [UInt8], as member: String, to line: inout [UInt8]) {
+        line.removeLast()
+        line += Array(",\"\(member)\":".utf8)
+        // In JSON a line break stands only between tokens, where a space does as well.
+        line += json.map { $0 == UInt8(ascii: "\n") || $0 == UInt8(ascii: "\r") ? UInt8(ascii: " ") : $0 }
+        line.append(UInt8(ascii: "}"))
+    }
+
+    /// The bytes of `reply` and `state` in `{"id":…,"reply":…,"state":…,"send":[…],"timers":[…]}`, as the program wrote them, and
+    /// what it wants to be sent and to be woken for.
+    public static func answer(in line: [UInt8], to id: String) throws(TurnFailure) -> Answer {
+        guard let members = jsonMembers(of: line) else { throw .crashed("it wrote a line that is no JSON object") }
+        guard let written = members["id"], trimmed(line[written]) == Array("\"\(id)\"".utf8)[...] else {
+            throw .crashed("it answered another message than it was asked")
+        }
+        switch (members["reply"], members["error"]) {
+        case (let reply?, nil):
+            let state = members["state"].map { Array(trimmed(line[$0])) }
+            if let state, state.count > StateChange.valueBytesMax {
+                throw .crashed("its state has \(state.count) bytes; \(StateChange.valueBytesMax) are the most")
+            }
+            var turn = TurnAnswer(Array(trimmed(line[reply])))
+            guard turn.reply.count <= Message.bodyBytesMax else {
+                throw .refused(
+                    MeshError(
+                        .handlerFailed, "its reply has \(turn.reply.count) bytes; \(Message.bodyBytesMax) are the most",
+                        accepted: .yes),
+                    as: .invalidResult)
+            }
+            do throws(JSONFields.Mistake) {
+                turn.sendings = try elements(members["send"], of: line, "send", max: sendingsMax) {
+                    text, name throws(JSONFields.Mistake) in try TurnAnswer.Sending(text, of: name)
+                }
+                turn.timers = try elements(members["timers"], of: line, "timers", max: Turn.timersMax) {
+                    text, name throws(JSONFields.Mistake) in try TurnAnswer.Timer(text, of: name)
+                }
+            } catch { throw .crashed("\(error)") }
+            return Answer(turn: turn, state: state)
+        case (nil, let failure?):
+            guard members["state"] == nil, members["send"] == nil, members["timers"] == nil else {
+                throw .crashed("its answer has an error and more: a turn that fails changes and sends nothing")
+            }
+            guard let failure = try? JSONDecoder().decode(Failure.self, from: Data(line[failure])) else {
+                throw .crashed("its error is not {\"code\":…,\"message\":…}")
+            }
+            throw .refused(
+                MeshError(
+                    .handlerFailed,
+                    "\(clipped(failure.code, toBytes: 128)): \(clipped(failure.message, toBytes: 4_096))",
+                    accepted: .yes),
+                as: FailureType(failure.code))
+        default: throw .crashed("its answer has neither reply nor error, or both")
+        }
+    }
+
+    /// One less than a turn takes: the last is the reply, if an actor asked.
+    private static let sendingsMax = Turn.outboxMax - 1
+
+    private static func elements<Element>(
+        _ range: Range<Int>?, of line: [UInt8], _ name: String, max: Int,
+        _ read: ([UInt8], String) throws(JSONFields.Mistake) -> Element
+    ) throws(JSONFields.Mistake) -> [Element] {
+        guard let list = range.map({ Array(line[$0]) }) else { return [] }
+        guard let places = jsonElements(of: list), places.count <= max else {
+            throw JSONFields.Mistake("\(name) of its answer is a list of up to \(max)")
+        }
+        var elements: [Element] = []
+        for (index, place) in places.enumerated() {
+            elements.append(try read(Array(list[place]), "\(name)[\(index)] of its answer"))
+        }
+        return elements
+    }
+}
+
+extension Envelope.Kind {
+    /// As programs read it.
+    fileprivate var word: String {
+        switch self {
+        case .tell, .batch: "tell"
+        case .ask: "ask"
+        case .reply: "reply"
+        case .failure: "failure"
+        case .timer: "timer"
+        }
+    }
+}
+
+private func trimmed(_ bytes: ArraySlice<UInt8>) -> ArraySlice<UInt8> {
+    let end = bytes.lastIndex { $0 != 0x20 && $0 != 0x09 && $0 != 0x0D }
+    return end.map { bytes[...$0] } ?? []
+}
