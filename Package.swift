@@ -49,6 +49,7 @@ let httpClient: Target.Dependency = .product(name: "AsyncHTTPClient", package: "
 let subprocess: Target.Dependency = .product(name: "Subprocess", package: "swift-subprocess")
 let systemPackage: Target.Dependency = .product(name: "SystemPackage", package: "swift-system")
 let signals: Target.Dependency = .product(name: "UnixSignals", package: "swift-service-lifecycle")
+let lifecycle: Target.Dependency = .product(name: "ServiceLifecycle", package: "swift-service-lifecycle")
 let arguments: Target.Dependency = .product(name: "ArgumentParser", package: "swift-argument-parser")
 
 func module(_ name: String, _ dependencies: [Target.Dependency] = []) -> Target {
@@ -70,30 +71,36 @@ func tests(_ name: String, _ dependencies: [Target.Dependency]) -> Target {
 
 /// What users get, and whatever needs an HTTP client, whose TLS takes as long to compile as much of the rest.
 let programs: [Target] = [
+    module(
+        "MeshDaemon",
+        [
+            "MeshCore", "MeshAPI", "MeshDocuments", "MeshTransport", "MeshStorage", "MeshRuntime", "MeshWorkers",
+            "MeshGateway", "CNVML", signals, lifecycle, logging, metrics,
+        ] + nio),
     program(
         "meshnode",
         [
-            "MeshCore", "MeshTransport", "MeshStorage", "MeshRuntime", "MeshWorkers", "MeshGateway",
-            "MeshAPI", "MeshDocuments", "CNVML", arguments, signals, httpClient, logging, metrics,
+            "MeshCore", "MeshAPI", "MeshDocuments", "MeshTransport", "MeshStorage", "MeshWorkers", "MeshGateway",
+            "MeshDaemon", arguments, signals, httpClient, subprocess, systemPackage, logging,
         ] + nio),
     program("meshsim", ["MeshCore", "MeshSimulation", arguments], linking: staticRuntime),
     program(
         "meshbench",
         [
             "MeshCore", "MeshTransport", "MeshStorage", "MeshRuntime", "MeshAPI", "CSodium", "CMallocCounter",
-            arguments,
-            logging,
+            arguments, logging,
         ] + nio),
     tests("MeshGateway", ["MeshGateway", "MeshAPI", "MeshCore", logging, metrics, httpClient] + http + nio),
+    tests("MeshDaemon", ["MeshDaemon", "MeshAPI", "MeshDocuments", "MeshCore", "MeshRuntime", "MeshTransport"]),
     tests(
         "meshnode",
         [
-            "meshnode", "MeshAPI", "MeshDocuments", "MeshCore", "MeshRuntime", "MeshStorage", "MeshTransport",
+            "meshnode", "MeshDaemon", "MeshAPI", "MeshDocuments", "MeshCore", "MeshStorage", "MeshTransport",
             arguments, logging, subprocess,
         ]),
 ]
 
-/// Links libFuzzer's runtime, and compiles what it needs of the daemon's own folders: a program cannot be imported.
+/// Links libFuzzer's runtime, and compiles only the daemon's configuration instead of all of MeshDaemon.
 let fuzzers: [Target] = [
     .executableTarget(
         name: "meshfuzz",

@@ -1,5 +1,6 @@
 internal import ArgumentParser
 internal import Glibc
+internal import MeshDaemon
 
 /// One binary: the daemon and the tool that talks to it.
 @main
@@ -18,7 +19,7 @@ struct Meshnode: AsyncParsableCommand {
             VersionCommand.self, CompletionCommand.self, ReadGPUsCommand.self, GuardCommand.self,
         ])
 
-    static let version = "0.1.0"
+    static let version = Daemon.version
 
     /// In place of the parser's own `main`: the exit statuses are ours.
     static func main() async {

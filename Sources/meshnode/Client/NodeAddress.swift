@@ -1,5 +1,7 @@
 internal import FoundationEssentials
+internal import MeshAPI
 internal import MeshCore
+internal import MeshDaemon
 internal import MeshGateway
 
 /// The node that a command talks to, and what it shows to be let in.

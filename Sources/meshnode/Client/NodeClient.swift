@@ -1,6 +1,7 @@
 internal import AsyncHTTPClient
 internal import FoundationEssentials
 internal import Glibc
+internal import MeshAPI
 internal import MeshCore
 internal import NIOCore
 internal import NIOHTTP1

@@ -2,6 +2,7 @@ internal import ArgumentParser
 internal import FoundationEssentials
 internal import MeshAPI
 internal import MeshCore
+internal import MeshDaemon
 
 struct CapabilitiesCommand: FolderCommand {
     static let configuration = CommandConfiguration(
@@ -38,26 +39,15 @@ struct CapabilitiesCommand: FolderCommand {
         printLine(CapabilitiesText.all(only.capabilities, width: Terminal.width))
     }
 
-    private struct Probed: Encodable {
-        var capabilities: [String: String]
-        var hardware: HardwareView?
-        var failures: [String: String]
-    }
-
     private func showThisMachine() throws {
         let environment = ProcessInfo.processInfo.environment
         let setting = try NVMLSetting(parsing: self.nvml ?? environment["MESHNODE_NVML"] ?? "auto")
-        let host = HostReading(
+        let probed = MachineReading(
             dataFolder: self.namedFolder ?? environment["MESHNODE_DATA"]
-                ?? defaultDataFolder(home: environment["HOME"]))
-        let answer = GPUReader(setting).read()
-        let facts = host.facts + (answer?.reading?.facts ?? [])
-        let labels = Dictionary(facts.map { ($0.label.key, $0.label.value) }, uniquingKeysWith: { $1 })
-        var failures = host.failures.merging(answer?.reading?.failures ?? [:]) { $1 }
-        failures["gpu"] = answer?.failure ?? failures["gpu"]
-        try self.output.show(Probed(capabilities: labels, hardware: HardwareView(labels), failures: failures)) {
-            printLine(CapabilitiesText.all(labels, width: Terminal.width))
-            for (what, reason) in failures.sorted(by: { $0.key < $1.key }) {
+                ?? defaultDataFolder(home: environment["HOME"]), nvml: setting)
+        try self.output.show(probed) {
+            printLine(CapabilitiesText.all(probed.capabilities, width: Terminal.width))
+            for (what, reason) in probed.failures.sorted(by: { $0.key < $1.key }) {
                 warn("\(what) is not advertised: \(printable(reason))")
             }
         }

@@ -1,5 +1,6 @@
 internal import ArgumentParser
 internal import MeshCore
+internal import MeshDaemon
 
 struct ConfigCommand: ParsableCommand {
     static let configuration = CommandConfiguration(

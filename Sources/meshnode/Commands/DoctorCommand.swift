@@ -1,6 +1,7 @@
 internal import ArgumentParser
 internal import FoundationEssentials
 internal import MeshAPI
+internal import MeshDaemon
 internal import MeshDocuments
 
 struct DoctorCommand: FolderCommand {

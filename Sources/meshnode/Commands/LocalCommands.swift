@@ -1,6 +1,7 @@
 internal import ArgumentParser
 internal import FoundationEssentials
 internal import MeshCore
+internal import MeshDaemon
 internal import MeshTransport
 
 struct TokenCommand: ParsableCommand {

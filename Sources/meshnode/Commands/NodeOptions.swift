@@ -1,6 +1,7 @@
 internal import ArgumentParser
 internal import FoundationEssentials
 internal import MeshCore
+internal import MeshDaemon
 internal import MeshDocuments
 
 /// The flags of `start` and `config`: one per setting, all read as text so that one parser judges every layer.

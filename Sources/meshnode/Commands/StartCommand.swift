@@ -1,5 +1,6 @@
 internal import ArgumentParser
 internal import Glibc
+internal import MeshDaemon
 
 struct StartCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(

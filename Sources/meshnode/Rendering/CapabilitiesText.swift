@@ -1,4 +1,5 @@
 public import MeshAPI
+internal import MeshDaemon
 
 /// What `capabilities` prints for people.
 public enum CapabilitiesText {

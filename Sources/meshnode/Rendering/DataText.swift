@@ -1,3 +1,4 @@
+internal import MeshAPI
 public import MeshStorage
 
 /// What `data` prints for people.

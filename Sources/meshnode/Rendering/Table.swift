@@ -1,3 +1,5 @@
+internal import MeshAPI
+
 /// Text in columns that fits a width: numbers to the right, what can be shortened is shortened, with an ellipsis.
 public struct Table: Sendable {
     public struct Column: Sendable {
@@ -89,17 +91,4 @@ public struct Table: Sendable {
 
 private func shortened(_ text: String, to width: Int) -> String {
     text.count <= width ? text : text.prefix(max(0, width - 1)) + "…"
-}
-
-/// Control characters become `?`: a name from another machine must not move the cursor.
-public func printable(_ text: String) -> String {
-    guard text.unicodeScalars.contains(where: isControl) else { return text }
-    return String(String.UnicodeScalarView(text.unicodeScalars.map { isControl($0) ? "?" : $0 }))
-}
-
-private func isControl(_ scalar: Unicode.Scalar) -> Bool {
-    switch scalar.properties.generalCategory {
-    case .control, .format, .lineSeparator, .paragraphSeparator: true
-    default: false
-    }
 }

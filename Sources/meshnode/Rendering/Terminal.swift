@@ -1,6 +1,7 @@
 internal import FoundationEssentials
 internal import Glibc
 internal import MeshCore
+internal import MeshDaemon
 
 /// What standard output is connected to.
 enum Terminal {

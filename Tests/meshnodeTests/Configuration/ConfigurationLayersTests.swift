@@ -1,9 +1,11 @@
 import ArgumentParser
 import Logging
+import MeshAPI
 import MeshCore
 import MeshDocuments
 import Testing
 
+@testable import MeshDaemon
 @testable import meshnode
 
 @Suite("Configuration layers")

@@ -1,0 +1,20 @@
+package import MeshAPI
+internal import MeshCore
+
+/// What a daemon on this machine would advertise, read once and without a daemon.
+package struct MachineReading: Encodable {
+    package var capabilities: [String: String]
+    package var hardware: HardwareView?
+    /// What could not be read, and why.
+    package var failures: [String: String]
+
+    package init(dataFolder: String, nvml: NVMLSetting) {
+        let host = HostReading(dataFolder: dataFolder)
+        let answer = GPUReader(nvml).read()
+        let facts = host.facts + (answer?.reading?.facts ?? [])
+        self.capabilities = Dictionary(facts.map { ($0.label.key, $0.label.value) }, uniquingKeysWith: { $1 })
+        self.hardware = HardwareView(self.capabilities)
+        self.failures = host.failures.merging(answer?.reading?.failures ?? [:]) { $1 }
+        self.failures["gpu"] = answer?.failure ?? self.failures["gpu"]
+    }
+}

@@ -1,1 +1,0 @@
-../../../Sources/meshnode/Hardware/NVMLSetting.swift
