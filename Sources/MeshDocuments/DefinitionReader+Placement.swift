@@ -1,4 +1,4 @@
-internal import MeshCore
+public import MeshCore
 
 // `spec.requires` and `spec.prefers`: which members may host an actor, and which rather than others (docs/placement.md).
 
@@ -55,5 +55,14 @@ extension DefinitionReader {
             place.column += indent + error.column - 1
             throw DocumentError("\(field): \(error.message)", at: place, hint: error.hint)
         }
+    }
+}
+
+extension DocumentParser.Part {
+    /// The `spec.requires` and `spec.prefers` of a definition of any kind.
+    public func placement() throws(DocumentError) -> ActorPlacement {
+        let spec = self.document.descendant(["spec"])
+        guard case .mapping(let fields) = spec.content else { return ActorPlacement() }
+        return try DefinitionReader.placement(Fields(owner: "spec", place: spec.place, fields: fields), in: self)
     }
 }

@@ -28,6 +28,10 @@ public struct Document: Sendable {
     public var place: Place
     /// Of a scalar that stands on one line as it reads: how far from its place its text begins.
     public var indent: Int?
+    /// Of a literal block scalar (`|`): the indentation of its lines, which begin below its place.
+    var margin: Int?
+    /// A scalar written without quotes, which may therefore be a number or a Boolean.
+    var isPlain = false
 
     public init(content: Content, place: Place) {
         self.content = content

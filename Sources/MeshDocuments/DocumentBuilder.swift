@@ -10,20 +10,39 @@ struct DocumentBuilder: ~Copyable {
     private var events: YAMLEvents
     private var anchors: [String: Anchored] = [:]
     private var nodes = 0
+    /// The indentation of each line of the text.
+    private let margins: [Int]
+    private let firstLine: Int
 
     /// The document in `text`; nil if there is none.
     static func document(in text: String, firstLine: Int) throws(DocumentError) -> Document? {
+        let margins = text.utf8.split(separator: UInt8(ascii: "\n"), omittingEmptySubsequences: false).map(Self.margin)
         var text = text
         let result = text.withUTF8 { bytes in
             Result { () throws(DocumentError) in
-                var builder = DocumentBuilder(events: unsafe YAMLEvents(bytes, firstLine: firstLine))
+                var builder = DocumentBuilder(
+                    events: unsafe YAMLEvents(bytes, firstLine: firstLine), margins: margins, firstLine: firstLine)
                 return try builder.document()
             }
         }
         return try result.get()
     }
 
-    private init(events: consuming YAMLEvents) { self.events = events }
+    private init(events: consuming YAMLEvents, margins: [Int], firstLine: Int) {
+        self.events = events
+        self.margins = margins
+        self.firstLine = firstLine
+    }
+
+    private static func margin(of line: Substring.UTF8View) -> Int { line.prefix { $0 == UInt8(ascii: " ") }.count }
+
+    /// The indentation that YAML has removed from a literal block, measured on its first line with text.
+    private func margin(ofBlock text: String, at place: Document.Place) -> Int? {
+        let lines = text.utf8.split(separator: UInt8(ascii: "\n"), omittingEmptySubsequences: false)
+        guard let first = lines.firstIndex(where: { !$0.isEmpty }) else { return nil }
+        let line = place.line - self.firstLine + first
+        return self.margins.indices.contains(line) ? self.margins[line] - Self.margin(of: lines[first]) : nil
+    }
 
     private mutating func document() throws(DocumentError) -> Document? {
         guard case .documentStart = try self.events.next().event else { return nil }
@@ -46,6 +65,8 @@ struct DocumentBuilder: ~Copyable {
             let isNull = scalar.isPlain && ["", "~", "null", "Null", "NULL"].contains(scalar.text)
             var document = Document(content: isNull ? .null : .scalar(scalar.text), place: place)
             document.indent = scalar.indent
+            document.isPlain = scalar.isPlain
+            if scalar.isBlock { document.margin = self.margin(ofBlock: scalar.text, at: place) }
             return self.named(anchor, document, nodes: 1)
         case .sequence(let anchor): return try self.sequence(anchor, place, depth)
         case .mapping(let anchor): return try self.mapping(anchor, place, depth)

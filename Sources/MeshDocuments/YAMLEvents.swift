@@ -18,6 +18,8 @@ internal import CYAML
         var isPlain: Bool
         /// Where each of its characters stood, counted from its place: nil if it was written otherwise than it reads.
         var indent: Int?
+        /// Written as a literal block (`|`).
+        var isBlock: Bool
     }
 
     /// On the heap: libyaml keeps pointers into it.
@@ -59,7 +61,9 @@ internal import CYAML
             let width = unsafe Int(raw.end_mark.column) - Int(raw.start_mark.column)
             let isAsWritten = isOneLine && width == text.unicodeScalars.count + 2 * quotes
             return unsafe .scalar(
-                Scalar(text: text, isPlain: isPlain, indent: isAsWritten ? quotes : nil),
+                Scalar(
+                    text: text, isPlain: isPlain, indent: isAsWritten ? quotes : nil,
+                    isBlock: scalar.style == YAML_LITERAL_SCALAR_STYLE),
                 anchor: Self.text(scalar.anchor))
         case YAML_SEQUENCE_START_EVENT: return unsafe .sequence(anchor: Self.text(raw.data.sequence_start.anchor))
         case YAML_MAPPING_START_EVENT: return unsafe .mapping(anchor: Self.text(raw.data.mapping_start.anchor))

@@ -1,0 +1,139 @@
+public import MeshAPI
+internal import MeshCore
+
+extension Document {
+    /// Decodes a value. A field that the type does not ask for is an error.
+    public func decode<Value: Decodable>(_ type: Value.Type) throws(DocumentError) -> Value {
+        try DocumentDecoder(self, path: [], texts: .init()).decode(type)
+    }
+
+    /// Decodes a value, and returns JSON from which `Document(json)` decodes the same value again.
+    public func compile<Value: Decodable>(_ type: Value.Type) throws(DocumentError) -> (value: Value, json: JSONValue) {
+        let texts = DocumentDecoder.Texts()
+        let value = try DocumentDecoder(self, path: [], texts: texts).decode(type)
+        return (value, try self.json(path: [], texts: texts.paths))
+    }
+}
+
+/// Decodes one node of a document, and gives every error a position.
+final class DocumentDecoder: Decoder {
+    /// The paths of the scalars that were read as strings, such as `version: 1.10`.
+    final class Texts {
+        var paths: Set<[String]> = []
+    }
+
+    let document: Document
+    let path: [String]
+    private let texts: Texts
+    /// The keys that the type has asked for, in order. Nil until it asks for a keyed container.
+    var knownKeys: [String]?
+    /// Decoders of nested containers, whose fields are checked together with this one's.
+    var nested: [DocumentDecoder] = []
+
+    init(_ document: Document, path: [String], texts: Texts) {
+        self.document = document
+        self.path = path
+        self.texts = texts
+    }
+
+    var codingPath: [any CodingKey] { self.path.map { FieldKey($0) } }
+    var userInfo: [CodingUserInfoKey: Any] { [:] }
+    var name: String { Self.name(of: self.path) }
+
+    /// A path as messages show it: `spec.tools[0].name`.
+    static func name(of path: [String]) -> String {
+        guard !path.isEmpty else { return "the document" }
+        return path.reduce("") { name, key in
+            Int(key) != nil ? "\(name)[\(key)]" : name + (name.isEmpty ? "" : ".") + key.prefix(64)
+        }
+    }
+
+    func child(_ document: Document, key: String) -> DocumentDecoder {
+        DocumentDecoder(document, path: self.path + [key], texts: self.texts)
+    }
+
+    func container<Key: CodingKey>(keyedBy type: Key.Type) throws -> KeyedDecodingContainer<Key> {
+        guard case .mapping(let fields) = self.document.content else { throw self.mismatch("a mapping") }
+        self.knownKeys = self.knownKeys ?? []
+        return KeyedDecodingContainer(MappingContainer(decoder: self, fields: fields))
+    }
+
+    func unkeyedContainer() throws -> any UnkeyedDecodingContainer {
+        guard case .sequence(let elements) = self.document.content else { throw self.mismatch("a list") }
+        return SequenceContainer(decoder: self, elements: elements)
+    }
+
+    func singleValueContainer() -> any SingleValueDecodingContainer { self }
+
+    private func mismatch(_ expected: String) -> DocumentError {
+        DocumentError("\(self.name) must be \(expected)", at: self.document.knownPlace)
+    }
+
+    private func refuseUnknownFields() throws(DocumentError) {
+        for decoder in self.nested { try decoder.refuseUnknownFields() }
+        guard let keys = self.knownKeys, case .mapping(let fields) = self.document.content else { return }
+        var known: Set<String> = []
+        let names = keys.filter { known.insert($0).inserted }
+        guard let field = fields.first(where: { !known.contains($0.key) }) else { return }
+        throw self.unknown(field, among: names)
+    }
+
+    func unknown(_ field: Document.Field, among known: [String]) -> DocumentError {
+        DocumentError(
+            "\(self.name) has no field '\(field.key.prefix(64))'", at: field.place.known,
+            hint: suggestion(for: field.key, among: known))
+    }
+
+    /// Nil if the type is not one that a scalar converts to directly.
+    private func primitive(_ type: Any.Type) throws(DocumentError) -> Any? {
+        if type == JSONValue.self { return try self.document.json(path: self.path, texts: []) }
+        if type == String.self {
+            guard case .scalar(let text) = self.document.content else { throw self.mismatch("a string") }
+            self.texts.paths.insert(self.path)
+            return text
+        }
+        let scalar = self.document.typedScalar
+        if type == Bool.self {
+            guard let value = scalar?.bool else { throw self.mismatch("true or false") }
+            return value
+        }
+        if type == Double.self || type == Float.self {
+            guard let value = scalar?.double, value.isFinite else { throw self.mismatch("a number") }
+            return type == Float.self ? Float(value) as Any : value
+        }
+        guard let integer = type as? any FixedWidthInteger.Type else { return nil }
+        guard let whole = scalar?.integer else { throw self.mismatch("a whole number") }
+        guard let value = integer.init(exactly: whole) else { throw self.mismatch("within the range of \(type)") }
+        return value
+    }
+}
+
+extension DocumentDecoder: SingleValueDecodingContainer {
+    func decodeNil() -> Bool { if case .null = self.document.content { true } else { false } }
+
+    func decode<Value: Decodable>(_ type: Value.Type) throws(DocumentError) -> Value {
+        if let primitive = try self.primitive(type), let value = primitive as? Value { return value }
+        do {
+            let value = try Value(from: self)
+            try self.refuseUnknownFields()
+            return value
+        } catch var error as DocumentError {
+            error.place = error.place ?? self.document.knownPlace
+            throw error
+        } catch let error as AgentError {
+            throw DocumentError("\(self.name): \(error.message)", at: self.document.knownPlace, hint: error.hint)
+        } catch DecodingError.dataCorrupted(let context) {
+            let path = context.codingPath.map(\.stringValue)
+            throw DocumentError(
+                "\(Self.name(of: path)): \(context.debugDescription)",
+                at: self.document.descendant(path.dropFirst(self.path.count)).knownPlace)
+        } catch {
+            throw DocumentError("\(self.name): \(error)", at: self.document.knownPlace)
+        }
+    }
+}
+
+/// A hint for an unknown word: the nearest known one, or else all of them.
+func suggestion(for word: String, among known: [String]) -> String {
+    nearest(to: word, among: known).map { "did you mean '\($0)'?" } ?? "known: \(known.joined(separator: ", "))"
+}

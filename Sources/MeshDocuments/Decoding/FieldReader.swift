@@ -1,0 +1,113 @@
+internal import MeshAPI
+
+/// Reads the fields of a mapping by name, for an `init(from:)` that has defaults and checks.
+///
+/// A field without a value counts as absent. Errors point at the field's value.
+public struct FieldReader {
+    private let decoder: any Decoder
+    private let container: KeyedDecodingContainer<FieldKey>
+
+    public init(_ decoder: any Decoder) throws {
+        self.decoder = decoder
+        self.container = try decoder.container(keyedBy: FieldKey.self)
+    }
+
+    public func has(_ key: String) throws -> Bool {
+        try self.container.contains(FieldKey(key)) && !self.container.decodeNil(forKey: FieldKey(key))
+    }
+
+    public func required<Value: Decodable>(_ key: String, as type: Value.Type = Value.self) throws -> Value {
+        try self.container.decode(type, forKey: FieldKey(key))
+    }
+
+    public func optional<Value: Decodable>(_ key: String, as type: Value.Type = Value.self) throws -> Value? {
+        try self.has(key) ? self.required(key, as: type) : nil
+    }
+
+    /// The fields of a nested mapping.
+    public func section(_ key: String) throws -> FieldReader? {
+        try self.has(key) ? self.requiredSection(key) : nil
+    }
+
+    public func requiredSection(_ key: String) throws -> FieldReader {
+        try FieldReader(self.container.superDecoder(forKey: FieldKey(key)))
+    }
+
+    public func integer(_ key: String, in range: ClosedRange<Int>) throws -> Int? {
+        guard let value = try self.optional(key, as: Int.self) else { return nil }
+        guard range.contains(value) else {
+            throw self.error(key, "must be from \(range.lowerBound) to \(range.upperBound)")
+        }
+        return value
+    }
+
+    /// A number of seconds, or a duration with its unit such as `500ms`.
+    public func duration(_ key: String, in range: ClosedRange<Duration>) throws -> Duration? {
+        guard let json = try self.optional(key, as: JSONValue.self) else { return nil }
+        let value: Duration? =
+            if let seconds = json.double {
+                abs(seconds) < 1e12 ? .seconds(seconds) : nil
+            } else {
+                try? Duration(parsing: json.text)
+            }
+        guard let value, range.contains(value) else {
+            throw self.error(
+                key, "must be from \(range.lowerBound) to \(range.upperBound)",
+                hint: "write a number of seconds, or a duration such as 500ms or 2m")
+        }
+        return value
+    }
+
+    /// One of the `known` words. The `unsupported` ones are recognized, and refused as such.
+    public func choice(_ key: String, among known: [String], unsupported: [String] = []) throws -> String? {
+        try self.has(key) ? self.requiredChoice(key, among: known, unsupported: unsupported) : nil
+    }
+
+    public func requiredChoice(_ key: String, among known: [String], unsupported: [String] = []) throws -> String {
+        let word = try self.required(key, as: String.self)
+        if known.contains(word) { return word }
+        guard unsupported.contains(word) else {
+            throw self.error(
+                key, "has the unknown value '\(word.prefix(64))'", hint: suggestion(for: word, among: known))
+        }
+        throw self.error(
+            key, "'\(word)' is not supported in this version", hint: "supported: \(known.joined(separator: ", "))")
+    }
+
+    /// Refuses fields whose behavior does not exist, unless they ask for nothing: they are empty or false.
+    public func refuseUnsupported(_ keys: String...) throws {
+        func isEmpty(_ value: JSONValue) -> Bool {
+            value.object?.values.allSatisfy(isEmpty) ?? [.null, false, [], ""].contains(value)
+        }
+        // Absent fields are not asked for, so that they are not suggested.
+        let present = Set(self.container.allKeys.map(\.stringValue))
+        for key in keys where try present.contains(key) && !isEmpty(self.required(key)) {
+            var error = self.error(key, "is not supported in this version", hint: "remove it")
+            if case .mapping(let fields) = (self.decoder as? DocumentDecoder)?.document.content {
+                error.place = fields.first { $0.key == key }?.place.known
+            }
+            throw error
+        }
+    }
+
+    /// The position of a field's value, if the decoder knows positions.
+    public func place(of key: String) -> Document.Place? { self.decoder.place(at: [key]) }
+
+    /// An error whose message is the field's path followed by `predicate`.
+    public func error(_ key: String, _ predicate: String, hint: String = "") -> DocumentError {
+        self.decoder.error(predicate, at: [key], hint: hint)
+    }
+}
+
+extension Decoder {
+    /// The position of this value or of one below it, if the decoder knows positions.
+    public func place(at path: [String] = []) -> Document.Place? {
+        (self as? DocumentDecoder)?.document.descendant(path).knownPlace
+    }
+
+    /// An error about this value or one below it. The message is the value's path followed by `predicate`.
+    public func error(_ predicate: String, at path: [String] = [], hint: String = "") -> DocumentError {
+        let name = DocumentDecoder.name(of: self.codingPath.map(\.stringValue) + path)
+        return DocumentError("\(name) \(predicate)", at: self.place(at: path), hint: hint)
+    }
+}

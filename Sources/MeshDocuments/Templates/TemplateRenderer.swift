@@ -1,0 +1,147 @@
+internal import MeshAPI
+
+/// Executes a template with bounded output, memory and work. An undefined value is nil.
+struct TemplateRenderer {
+    /// The limit for the output and for every string on the way.
+    static let bytesMax = 1 << 20
+    private static let depthMax = 128
+
+    private var variables: [String: JSONValue]
+    private var stepsLeft = 2_000_000
+    private(set) var output = ""
+
+    init(variables: [String: JSONValue]) { self.variables = variables }
+
+    static func requireSize(_ bytes: Int) throws(AgentError) {
+        if bytes > self.bytesMax { throw .template("its text exceeds \(self.bytesMax >> 20) MiB") }
+    }
+
+    mutating func render(_ nodes: [Template.Node]) throws(AgentError) {
+        for node in nodes {
+            try self.spend(1)
+            switch node {
+            case .text(let text): self.output += text
+            case .output(let expression): self.output += try self.operand(expression).rendered
+            case .assignment(let name, let expression): self.variables[name] = try self.value(of: expression)
+            case .condition(let branches, let otherwise):
+                var chosen = otherwise
+                for branch in branches where try self.value(of: branch.test).isTruthy {
+                    chosen = branch.body
+                    break
+                }
+                try self.render(chosen)
+            case .loop(let names, let source, let filter, let body, let otherwise):
+                if try !self.loop(names, over: source, filter: filter, body: body) { try self.render(otherwise) }
+            }
+            try Self.requireSize(self.output.utf8.count)
+        }
+    }
+
+    /// Returns whether there was any item. Assignments last for one iteration.
+    private mutating func loop(
+        _ names: [String], over source: TemplateExpression, filter: TemplateExpression?, body: [Template.Node]
+    ) throws(AgentError) -> Bool {
+        let outer = self.variables
+        defer { self.variables = outer }
+        var items = try self.value(of: source).items()
+        if let filter {
+            var kept: [JSONValue] = []
+            for item in items {
+                try self.bind(names, to: item)
+                if try self.value(of: filter).isTruthy { kept.append(item) }
+            }
+            items = kept
+        }
+        for (index, item) in items.enumerated() {
+            try self.spend(4 + outer.count / 8)
+            self.variables = outer
+            try self.bind(names, to: item)
+            var loop: [String: JSONValue] = [
+                "index": .integer(index + 1), "index0": .integer(index), "length": .integer(items.count),
+                "revindex": .integer(items.count - index), "revindex0": .integer(items.count - index - 1),
+                "first": .bool(index == 0), "last": .bool(index == items.count - 1),
+            ]
+            if index > 0 { loop["previtem"] = items[index - 1] }
+            if index < items.count - 1 { loop["nextitem"] = items[index + 1] }
+            self.variables["loop"] = .object(loop)
+            try self.render(body)
+        }
+        return !items.isEmpty
+    }
+
+    private mutating func bind(_ names: [String], to item: JSONValue) throws(AgentError) {
+        guard let values = names.count == 1 ? [item] : item.array, values.count == names.count else {
+            throw .template("cannot unpack \(item.typeName) into \(names.joined(separator: ", "))")
+        }
+        for (name, value) in zip(names, values) { self.variables[name] = value }
+    }
+
+    mutating func value(of expression: TemplateExpression) throws(AgentError) -> JSONValue? {
+        try self.spend(1)
+        switch expression.form {
+        case .literal(let value): return value
+        case .variable(let name): return self.variables[name]
+        case .list(let elements):
+            var values: [JSONValue] = []
+            for element in elements { values.append(try self.value(of: element) ?? .null) }
+            return try self.charged(.array(values))
+        case .mapping(let members):
+            var values: [String: JSONValue] = [:]
+            for (key, value) in members { values[try self.operand(key).rendered] = try self.value(of: value) ?? .null }
+            return try self.charged(.object(values))
+        case .member(let base, let key): return try self.borrowed(base).member(self.operand(key))
+        case .slice(let base, let start, let end):
+            return try self.operand(base).slice(from: self.operand(start)?.integer, to: self.operand(end)?.integer)
+        case .not(let operand): return .bool(try !self.value(of: operand).isTruthy)
+        case .binary(let symbol, let left, let right) where symbol == "and" || symbol == "or":
+            let first = try self.value(of: left)
+            return first.isTruthy == (symbol == "or") ? first : try self.value(of: right)
+        case .binary(let symbol, let left, let right):
+            return try self.charged(TemplateOperator.apply(symbol, self.operand(left), self.operand(right)))
+        case .conditional(let test, let then, let otherwise):
+            guard let chosen = try self.value(of: test).isTruthy ? then : otherwise else { return nil }
+            return try self.value(of: chosen)
+        case .call(let function, let subject, let arguments):
+            var values: [JSONValue?] = []
+            for argument in arguments { values.append(try self.operand(argument)) }
+            guard !function.isCheap else { return try function.apply(self.borrowed(subject), values) }
+            return try self.charged(function.apply(self.operand(subject), values))
+        }
+    }
+
+    /// A value that will be read in full.
+    private mutating func operand(_ expression: TemplateExpression?) throws(AgentError) -> JSONValue? {
+        guard let expression else { return nil }
+        return try self.charged(self.value(of: expression))
+    }
+
+    /// A value of which one part will be read. Only a string takes time to find that part.
+    private mutating func borrowed(_ expression: TemplateExpression) throws(AgentError) -> JSONValue? {
+        let value = try self.value(of: expression)
+        return value?.string == nil ? value : try self.charged(value)
+    }
+
+    /// Counts a value's size as work, so that values cannot grow without limit by being combined.
+    private mutating func charged(_ value: JSONValue?, depth: Int = 0) throws(AgentError) -> JSONValue? {
+        guard depth <= Self.depthMax else { throw .template("a value is nested deeper than \(Self.depthMax)") }
+        try self.spend(1)
+        switch value {
+        case .string(let text):
+            try Self.requireSize(text.utf8.count)
+            try self.spend(text.utf8.count / 4)
+        case .array(let elements): for element in elements { _ = try self.charged(element, depth: depth + 1) }
+        case .object(let members):
+            for (key, member) in members {
+                try self.spend(key.utf8.count / 4)
+                _ = try self.charged(member, depth: depth + 1)
+            }
+        default: break
+        }
+        return value
+    }
+
+    private mutating func spend(_ steps: Int) throws(AgentError) {
+        self.stepsLeft -= steps
+        if self.stepsLeft < 0 { throw .template("it takes too many steps") }
+    }
+}
