@@ -46,6 +46,7 @@ let http: [Target.Dependency] = [
     .product(name: "NIOHTTP1", package: "swift-nio"),
 ]
 let httpClient: Target.Dependency = .product(name: "AsyncHTTPClient", package: "async-http-client")
+let http1: Target.Dependency = .product(name: "NIOHTTP1", package: "swift-nio")
 let subprocess: Target.Dependency = .product(name: "Subprocess", package: "swift-subprocess")
 let systemPackage: Target.Dependency = .product(name: "SystemPackage", package: "swift-system")
 let signals: Target.Dependency = .product(name: "UnixSignals", package: "swift-service-lifecycle")
@@ -71,6 +72,10 @@ func tests(_ name: String, _ dependencies: [Target.Dependency]) -> Target {
 
 /// What users get, and whatever needs an HTTP client, whose TLS takes as long to compile as much of the rest.
 let programs: [Target] = [
+    module("MeshModels", ["MeshAPI", "MeshDocuments", httpClient, http1] + nio),
+    module(
+        "MeshAgents",
+        ["MeshCore", "MeshAPI", "MeshDocuments", "MeshModels", "MeshWorkers", httpClient, http1, logging] + nio),
     module(
         "MeshDaemon",
         [

@@ -61,7 +61,7 @@ public struct ExecHandlers: ActorHandlers {
         logger.debug("ended a program")
     }
 
-    private static func configuration(of exec: ActorDefinition.Exec) -> Configuration {
+    static func configuration(of exec: ActorDefinition.Exec) -> Configuration {
         let program = exec.command.first ?? ""
         var options = PlatformOptions()
         // A session of its own: a Ctrl-C at the daemon's terminal is the daemon's affair, and the group can be killed
@@ -76,7 +76,7 @@ public struct ExecHandlers: ActorHandlers {
             workingDirectory: exec.directory.map { FilePath($0) }, platformOptions: options)
     }
 
-    private static func startError(_ error: SubprocessError, _ exec: ActorDefinition.Exec) -> HandlerStartError {
+    static func startError(_ error: SubprocessError, _ exec: ActorDefinition.Exec) -> HandlerStartError {
         let program = exec.command.first ?? ""
         switch error.code {
         case .executableNotFound:

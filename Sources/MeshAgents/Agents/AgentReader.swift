@@ -1,0 +1,14 @@
+internal import MeshAPI
+public import MeshCore
+public import MeshDocuments
+
+/// Checks a document of `kind: Agent`.
+public enum AgentReader {
+    /// `compiled` is the document as compact JSON with sorted keys, for `AgentSpec.init(compiled:)`.
+    public static func read(
+        _ part: DocumentParser.Part
+    ) throws(DocumentError) -> (spec: AgentSpec, compiled: [UInt8], placement: ActorPlacement) {
+        let (spec, json) = try part.document.compile(AgentSpec.self)
+        return (spec, JSON.encode(json), try part.placement())
+    }
+}

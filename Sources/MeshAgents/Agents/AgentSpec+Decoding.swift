@@ -1,0 +1,84 @@
+internal import MeshAPI
+internal import MeshDocuments
+internal import MeshModels
+
+extension AgentSpec: Decodable {
+    private static let toolsMax = 128
+
+    public init(from decoder: any Decoder) throws {
+        let top = try FieldReader(decoder)
+        _ = try top.requiredChoice("apiVersion", among: ["meshnode/v1", "astromesh/v1"])
+        _ = try top.requiredChoice("kind", among: ["Agent"])
+
+        let metadata = try top.requiredSection("metadata")
+        self.name = try metadata.agentName("name")
+        self.namespace = try metadata.optional("namespace")
+        self.labels = try metadata.optional("labels") ?? [:]
+        self.version = try metadata.optional("version")
+        let summary = try metadata.optional("description", as: String.self)
+
+        let spec = try top.requiredSection("spec")
+        try spec.refuseUnsupported("guardrails", "permissions", "chain", "program", "knowledge", "prefetch")
+        let identity = try spec.section("identity")
+        self.description = try identity?.optional("description") ?? summary ?? ""
+        for key in ["display_name", "avatar"] { _ = try identity?.optional(key, as: String.self) }
+        self.model = try spec.required("model")
+
+        let prompts = try spec.section("prompts")
+        try prompts?.refuseUnsupported("templates")
+        self.systemPrompt = try prompts?.optional("system")
+
+        let orchestration = try spec.section("orchestration")
+        _ = try orchestration?.choice(
+            "pattern", among: ["react"],
+            unsupported: ["plan_and_execute", "parallel_fan_out", "pipeline", "supervisor", "swarm", "glyph"])
+        try orchestration?.refuseUnsupported("role_map", "narrate", "stages")
+        self.maxIterations = try orchestration?.integer("max_iterations", in: 1...1000) ?? 10
+        self.maxRepairs = try orchestration?.integer("max_repairs", in: 0...10) ?? 2
+        self.timeout = try orchestration?.duration("timeout_seconds", in: .milliseconds(1) ... .seconds(30 * 86400))
+
+        self.tools = try Self.tools(in: spec, of: decoder)
+        self.turnsMax = try Self.turnsMax(in: spec.section("memory")) ?? 50
+        self.inputSchema = try spec.optional("input_schema", as: JSONSchema.Shorthand.self)?.schema
+        self.outputSchema = try spec.optional("output_schema", as: JSONSchema.Shorthand.self)?.schema
+        self.concurrencyMax = try spec.integer("max_concurrency", in: 1...1_000_000)
+        // `AgentReader` reads these into the placement, which is stored beside the spec.
+        for key in ["requires", "prefers"] { _ = try spec.has(key) }
+    }
+
+    private static func tools(in spec: FieldReader, of decoder: any Decoder) throws -> [ToolSpec] {
+        let tools: [ToolSpec] = try spec.optional("tools") ?? []
+        guard tools.count <= self.toolsMax else {
+            throw spec.error("tools", "must list at most \(self.toolsMax) tools")
+        }
+        var names: Set<String> = []
+        for (index, tool) in tools.enumerated() where !names.insert(tool.name).inserted {
+            throw decoder.error(
+                "repeats '\(tool.name)'", at: ["spec", "tools", "\(index)", "name"], hint: "rename one tool")
+        }
+        return tools
+    }
+
+    private static func turnsMax(in memory: FieldReader?) throws -> Int? {
+        try memory?.refuseUnsupported("semantic", "episodic")
+        guard let conversational = try memory?.section("conversational") else { return nil }
+        _ = try conversational.choice("strategy", among: ["sliding_window"], unsupported: ["summary", "token_budget"])
+        try conversational.refuseUnsupported("ttl")
+        // Conversations are always stored in the mesh.
+        _ = try conversational.optional("backend", as: String.self)
+        _ = try conversational.optional("connection", as: JSONValue.self)
+        return try conversational.integer("max_turns", in: 0...10_000)
+    }
+}
+
+extension FieldReader {
+    func agentName(_ key: String) throws -> String {
+        let name = try self.required(key, as: String.self)
+        guard AgentSpec.isName(name) else {
+            throw self.error(
+                key, "is not a valid name",
+                hint: "use up to 63 letters, digits, '_', '.' and '-', beginning with a letter or digit")
+        }
+        return name
+    }
+}

@@ -1,0 +1,49 @@
+public import MeshAPI
+public import MeshDocuments
+public import MeshModels
+
+/// A definition of `kind: Agent`.
+public struct AgentSpec: Sendable {
+    public var name: String
+    public var namespace: String?
+    public var labels: [String: String]
+    public var version: String?
+    public var description: String
+
+    public var model: ModelSpec
+    public var systemPrompt: Template?
+    /// How often the model is asked in one run.
+    public var maxIterations: Int
+    /// How often the model may correct an answer that breaks `outputSchema`.
+    public var maxRepairs: Int
+    /// Of a whole run.
+    public var timeout: Duration?
+    public var tools: [ToolSpec]
+    /// How much of a session's conversation the model sees.
+    public var turnsMax: Int
+    public var inputSchema: JSONSchema?
+    public var outputSchema: JSONSchema?
+    public var concurrencyMax: Int?
+
+    /// Reads what `AgentReader` has compiled. Runs store these bytes, so every later version must accept them.
+    public init(compiled: [UInt8]) throws(AgentError) {
+        do { self = try Document(JSON.decode(JSONValue.self, from: compiled)).decode(AgentSpec.self) } catch {
+            throw AgentError(
+                "invalid_definition", "this node cannot read the agent's definition: \(error)",
+                hint: "upgrade the node if a newer version applied the definition, or apply it again")
+        }
+    }
+
+    /// Up to 63 letters, digits, `_`, `.` and `-`, beginning with a letter or digit.
+    public static func isName(_ text: String) -> Bool {
+        text.isIdentifier(bytesMax: 63, punctuation: "_.-") && text.first?.isPunctuation == false
+    }
+}
+
+extension String {
+    /// Whether the string is not empty, and has only ASCII letters, digits and the given punctuation.
+    func isIdentifier(bytesMax: Int, punctuation: String) -> Bool {
+        (1...bytesMax).contains(self.utf8.count)
+            && self.allSatisfy { ($0.isASCII && ($0.isLetter || $0.isNumber)) || punctuation.contains($0) }
+    }
+}

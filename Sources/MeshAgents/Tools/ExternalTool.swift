@@ -1,0 +1,62 @@
+public import AsyncHTTPClient
+public import MeshAPI
+public import MeshWorkers
+
+/// A tool that acts outside the mesh.
+public protocol ExternalTool: Sendable {
+    /// Returns the text for the model. Throws `AgentError` or `CancellationError`.
+    func call(
+        _ arguments: JSONValue, idempotencyKey: String, timeout: Duration, using environment: ToolEnvironment
+    ) async throws -> String
+}
+
+/// What tools need from their node. A node has one, because it holds the limit on programs.
+public struct ToolEnvironment: Sendable {
+    let http: HTTPClient
+    let guardian: OrphanGuard?
+    let programs: ProgramSlots
+
+    /// `http` must not follow redirects, since a request may carry a key.
+    public init(http: HTTPClient, guardian: OrphanGuard?, programsMax: Int = 64) {
+        self.http = http
+        self.guardian = guardian
+        self.programs = ProgramSlots(count: programsMax)
+    }
+}
+
+/// The limits that all external tools share.
+enum ToolLimits {
+    static let resultBytesMax = 64 << 10
+
+    /// The result as text, cut with a marker if it is too long.
+    static func text(of bytes: [UInt8]) -> String {
+        // Invalid bytes grow when they are replaced, so the limit applies afterwards.
+        let text = String(decoding: bytes, as: UTF8.self)
+        guard text.utf8.count > self.resultBytesMax else { return text }
+        var end = text.utf8.index(text.startIndex, offsetBy: self.resultBytesMax)
+        while UTF8.isContinuation(text.utf8[end]) { end = text.utf8.index(before: end) }
+        return String(decoding: text.utf8[..<end], as: UTF8.self)
+            + "\n[truncated: the result exceeds \(self.resultBytesMax >> 10) KiB]"
+    }
+
+    /// Cancels `work` after the timeout. `subject` names the tool in the error.
+    static func run(
+        _ subject: String, within timeout: Duration, _ work: @escaping @Sendable () async throws -> String
+    ) async throws -> String {
+        do {
+            return try await withThrowingTaskGroup { group in
+                group.addTask { try await work() }
+                group.addTask {
+                    try await Task.sleep(for: timeout)
+                    throw AgentError(
+                        "tool_timeout", "\(subject) did not finish within \(timeout)", hint: "raise the tool's timeout")
+                }
+                defer { group.cancelAll() }
+                return try await group.next() ?? ""
+            }
+        } catch {
+            try Task.checkCancellation()
+            throw error
+        }
+    }
+}

@@ -1,0 +1,112 @@
+internal import FoundationEssentials
+public import MeshAPI
+public import MeshDocuments
+
+/// A secret for one request. It prints as a placeholder.
+public struct APIKey: Sendable, CustomStringConvertible {
+    /// Where a node finds a key. It is read for every request, so a file can be rotated.
+    public enum Source: Sendable, CustomStringConvertible {
+        case environment(String)
+        case file(String)
+
+        public static let hint =
+            "definitions are stored and shown; name a variable with api_key_env, or a file with api_key_file"
+        private static let fileBytesMax = 16 << 10
+
+        /// Reads `api_key_env` and `api_key_file`. Nil if there is neither.
+        public init?(in fields: FieldReader) throws {
+            if try fields.has("api_key") { throw fields.error("api_key", "is not allowed", hint: Self.hint) }
+            switch (
+                try fields.optional("api_key_env", as: String.self),
+                try fields.optional("api_key_file", as: String.self)
+            ) {
+            case (nil, nil): return nil
+            case (let name?, nil):
+                // The value is not repeated, since it may be the key itself.
+                guard name.first?.isNumber == false,
+                    name.allSatisfy({ $0.isASCII && ($0.isLetter || $0.isNumber || $0 == "_") })
+                else { throw fields.error("api_key_env", "must be the name of an environment variable, not a key") }
+                guard !["MESHNODE_TOKEN", "MESHNODE_ADMIN_TOKEN"].contains(name) else {
+                    throw fields.error("api_key_env", "must not name a secret of the mesh")
+                }
+                self = .environment(name)
+            case (nil, let path?):
+                guard path.hasPrefix("/"), !path.utf8.contains(0) else {
+                    throw fields.error("api_key_file", "must be an absolute path")
+                }
+                self = .file(path)
+            default: throw fields.error("api_key_file", "cannot be combined with api_key_env", hint: "keep one of them")
+            }
+        }
+
+        public var description: String {
+            switch self {
+            case .environment(let name): "the environment variable \(name)"
+            case .file(let path): "the file \(path)"
+            }
+        }
+
+        public func read() throws(AgentError) -> APIKey {
+            let bytes =
+                switch self {
+                case .environment(let name): ProcessInfo.processInfo.environment[name].map { Array($0.utf8) }
+                case .file(let path): Self.contents(of: path)
+                }
+            var key = (bytes ?? []).drop { $0 <= 0x20 }
+            while let last = key.last, last <= 0x20 { key.removeLast() }
+            guard !key.isEmpty else {
+                throw AgentError(
+                    "api_key_missing", "\(self) is missing, unreadable or empty on this node",
+                    hint: "provide it to the daemon of every node that may run the agent")
+            }
+            guard key.allSatisfy({ (0x20..<0x7F).contains($0) }) else {
+                throw AgentError(
+                    "api_key_missing", "\(self) is not one line of ASCII", hint: "it must hold only the key")
+            }
+            return APIKey(value: String(decoding: key, as: UTF8.self))
+        }
+
+        /// Only a small regular file is read: a pipe or a device could block for ever.
+        private static func contents(of path: String) -> [UInt8]? {
+            let path = URL(filePath: path).resolvingSymlinksInPath().path(percentEncoded: false)
+            guard let attributes = try? FileManager.default.attributesOfItem(atPath: path),
+                attributes[.type] as? FileAttributeType == .typeRegular,
+                let size = attributes[.size] as? any BinaryInteger, Int(clamping: size) <= self.fileBytesMax
+            else { return nil }
+            return FileManager.default.contents(atPath: path).map(Array.init)
+        }
+    }
+
+    let value: String
+
+    public var description: String { "[redacted]" }
+
+    /// Replaces the key in a server's text. With `parts`, also every run of 8 or more of its characters, because
+    /// error messages quote keys shortened or escaped.
+    public func redact(_ bytes: [UInt8], parts: Bool) -> [UInt8] {
+        let key = Array(self.value.utf8)
+        let width = parts ? min(8, key.count) : key.count
+        let windows = Set((0...key.count - width).map { key[$0..<$0 + width] })
+        let starts = Set(windows.compactMap(\.first))
+        var (result, hiddenEnd): ([UInt8], Int) = ([], 0)
+        for (index, byte) in bytes.enumerated() {
+            if starts.contains(byte), windows.contains(bytes[index...].prefix(width)) {
+                if index >= hiddenEnd { result += self.description.utf8 }
+                hiddenEnd = index + width
+            }
+            if index >= hiddenEnd { result.append(byte) }
+        }
+        return result
+    }
+}
+
+/// The start of an outside text for an error message: one line, without control characters or the key.
+public func excerpt(of bytes: some Sequence<UInt8>, hiding key: APIKey?) -> String {
+    let charactersMax = 400
+    let start = Array(bytes.prefix(8 * charactersMax))
+    let words = String(decoding: key?.redact(start, parts: true) ?? start, as: UTF8.self).unicodeScalars.split {
+        $0.properties.isWhitespace || $0.properties.generalCategory == .control
+    }
+    let line = words.map { String($0) }.joined(separator: " ").unicodeScalars
+    return String(line.prefix(charactersMax)) + (line.count > charactersMax ? "…" : "")
+}

@@ -1,0 +1,51 @@
+public import AsyncHTTPClient
+internal import FoundationEssentials
+public import MeshAPI
+internal import NIOCore
+internal import NIOHTTP1
+
+extension HTTPClientRequest {
+    /// A POST of JSON. In the header `Authorization` the key is a bearer token; in any other it stands alone.
+    public init(posting json: JSONValue, to endpoint: Endpoint, key: APIKey?, in header: String) {
+        self.init(url: endpoint.url)
+        self.method = .POST
+        self.headers = ["Content-Type": "application/json", "User-Agent": "meshnode"]
+        if let key {
+            self.headers.add(
+                name: header, value: header.lowercased() == "authorization" ? "Bearer \(key.value)" : key.value)
+        }
+        self.body = .bytes(ByteBuffer(bytes: JSON.encode(json)))
+    }
+}
+
+extension HTTPClientResponse.Body {
+    /// The start of the body. The rest is not read.
+    public func first(bytes count: Int) async throws -> [UInt8] {
+        var bytes: [UInt8] = []
+        for try await buffer in self {
+            bytes += buffer.readableBytesView.prefix(count - bytes.count)
+            if bytes.count == count { break }
+        }
+        return bytes
+    }
+}
+
+extension HTTPHeaders {
+    /// The wait in `retry-after-ms`, or in `Retry-After` as seconds or as a date (RFC 9110, 10.2.3).
+    func retryAfter() -> Duration? {
+        let text = self.first(name: "retry-after") ?? ""
+        let seconds =
+            self.first(name: "retry-after-ms").flatMap { Double($0) }.map { $0 / 1000 } ?? Double(text)
+            ?? Self.date(text)?.timeIntervalSinceNow
+        guard let seconds, seconds.isFinite else { return nil }
+        return .milliseconds(Int(Swift.min(Swift.max(0, seconds), 1e9) * 1000))
+    }
+
+    /// Reads `Sun, 06 Nov 1994 08:49:37 GMT`.
+    private static func date(_ text: String) -> Date? {
+        let months = "Jan Feb Mar Apr May Jun Jul Aug Sep Oct Nov Dec".split(separator: " ")
+        let words = text.split(separator: " ")
+        guard words.count == 6, words[3].count == 4, let month = months.firstIndex(of: words[2]) else { return nil }
+        return try? Date("\(words[3])-\(month < 9 ? "0" : "")\(month + 1)-\(words[1])T\(words[4])Z", strategy: .iso8601)
+    }
+}

@@ -1,0 +1,49 @@
+internal import AsyncHTTPClient
+internal import Glibc
+internal import NIOCore
+internal import NIOHTTP1
+internal import NIOPosix
+
+/// An error of the HTTP client, in words for an operator.
+public struct NetworkFailure: Sendable {
+    public enum Kind: Sendable { case refused, unknownHost, timeout, tls, closed, other }
+
+    public let kind: Kind
+    public let message: String
+    public let hint: String
+
+    public init(_ error: any Error, hiding key: APIKey?) {
+        let attempts = (error as? NIOConnectionError)?.connectionErrors.map(\.error) ?? [error]
+        let codes = attempts.compactMap { ($0 as? IOError)?.errnoCode }
+        let client = error as? HTTPClientError
+        let detail = excerpt(of: "\(attempts.first ?? error)".utf8, hiding: key)
+        let isTLS = String(reflecting: type(of: error)).hasPrefix("NIOSSL")
+        var isConnectTimeout = client == .connectTimeout || client == .tlsHandshakeTimeout
+        if case ChannelError.connectTimeout = error { isConnectTimeout = true }
+
+        (self.kind, self.message, self.hint) =
+            if attempts.isEmpty {
+                (.unknownHost, "the host name does not resolve", "check the URL, and this node's DNS")
+            } else if codes.contains(ECONNREFUSED) {
+                (.refused, "connection refused", "start the server, or correct the URL")
+            } else if isConnectTimeout {
+                (.timeout, "connecting timed out", "check the URL, and that this node can reach it")
+            } else if client == .getConnectionFromPoolTimeout {
+                (
+                    .timeout, "no connection became available",
+                    "lower max_concurrency, or allow the node more connections"
+                )
+            } else if client == .remoteConnectionClosed || error as? HTTPParserError == .invalidEOFState
+                || codes.contains(ECONNRESET) || codes.contains(EPIPE) || (isTLS && detail == "uncleanShutdown")
+            {
+                (.closed, "the connection closed before the response was complete", "check the server's log")
+            } else if isTLS {
+                (
+                    .tls, "TLS failed: \(detail)",
+                    "check that the server speaks HTTPS, with a certificate that this node trusts"
+                )
+            } else {
+                (.other, "the request failed: \(detail)", "check the URL and the server")
+            }
+    }
+}

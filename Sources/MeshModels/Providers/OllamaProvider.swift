@@ -1,0 +1,92 @@
+internal import MeshAPI
+
+/// Ollama's own API, `POST /api/chat`.
+struct OllamaProvider: Provider {
+    /// Parameters that are fields of the request. All others go into its `options`.
+    private static let requestFields = ["format", "keep_alive", "think"]
+
+    var defaultEndpoint: String? { "http://localhost:11434" }
+    var defaultModel: String? { "llama3" }
+    var optionalFields: [String] { [] }
+    var keyHeader: String { "Authorization" }
+
+    func defaultKeyVariable(at host: String) -> String? { nil }
+
+    func chatPath(below directory: String) -> String {
+        let suffix = ["/api/chat", "/api", "/v1"].first(where: directory.hasSuffix) ?? ""
+        return directory.dropLast(suffix.count) + "/api/chat"
+    }
+
+    func body(of request: ChatRequest, model: String, parameters: [String: JSONValue]) -> [String: JSONValue] {
+        var body: [String: JSONValue] = [
+            "model": .string(model), "messages": .array(request.messages.map(Self.json)), "stream": true,
+        ]
+        if request.tools.isEmpty {
+            body["format"] = request.responseSchema
+        } else {
+            body["tools"] = .array(request.tools.map(\.functionJSON))
+        }
+        var options = parameters["options"]?.object ?? [:]
+        for (key, value) in parameters where key != "options" && value != .null {
+            if Self.requestFields.contains(key) { body[key] = value } else { options[key] = value }
+        }
+        if let limit = options.removeValue(forKey: "max_tokens") {
+            options["num_predict"] = options["num_predict"] ?? limit
+        }
+        if !options.isEmpty { body["options"] = .object(options) }
+        return body
+    }
+
+    private static func json(_ message: ChatMessage) -> JSONValue {
+        var json: [String: JSONValue] = ["role": .string(message.role.rawValue), "content": .string(message.content)]
+        json["tool_name"] = message.toolName.map(JSONValue.string)
+        json["tool_call_id"] = message.toolCallID.map(JSONValue.string)
+        if let calls = message.toolCalls, !calls.isEmpty {
+            json["tool_calls"] = .array(
+                calls.map {
+                    [
+                        "id": .string($0.id),
+                        "function": ["name": .string($0.name), "arguments": $0.argumentObject ?? [:]],
+                    ]
+                })
+        }
+        return .object(json)
+    }
+
+    private struct Line: Decodable {
+        struct Message: Decodable {
+            var content: String?
+            var toolCalls: [JSONValue]?
+
+            enum CodingKeys: String, CodingKey {
+                case content
+                case toolCalls = "tool_calls"
+            }
+        }
+
+        var message: Message?
+        var done: Bool?
+        var tokensIn: Int?
+        var tokensOut: Int?
+        var error: JSONValue?
+
+        enum CodingKeys: String, CodingKey {
+            case message, done, error
+            case tokensIn = "prompt_eval_count"
+            case tokensOut = "eval_count"
+        }
+    }
+
+    func delta(from json: [UInt8]) -> ReplyDelta? {
+        guard let line = try? JSON.decode(Line.self, from: json) else { return nil }
+        return ReplyDelta(
+            text: line.message?.content ?? "", calls: (line.message?.toolCalls ?? []).map { .init($0, isWhole: true) },
+            tokensIn: line.tokensIn, tokensOut: line.tokensOut, isLast: line.done == true, error: line.error)
+    }
+
+    func notFound(_ message: String, model: String) -> AgentError {
+        AgentError(
+            "model_ollama_chat_404", message,
+            hint: "run 'ollama pull \(model.prefix(128))' there, and check that the endpoint is an Ollama server")
+    }
+}

@@ -1,0 +1,117 @@
+internal import MeshAPI
+internal import NIOCore
+
+/// Reads the body of a successful response: server-sent events, lines of JSON, or one JSON document.
+///
+/// The format is recognized from the bytes, because servers and proxies label it unreliably.
+struct ResponseReader {
+    /// Leaves room for a whole reply in which every character is escaped.
+    static let eventBytesMax = 2 << 20
+    /// Ends a stream that never adds to the reply, such as endless reasoning.
+    private static let bodyBytesMax = 128 << 20
+
+    private let provider: any Provider
+    private let key: APIKey?
+    private let emit: (String) -> Void
+    private var line: [UInt8] = []
+    /// The lines of a JSON object that spans several.
+    private var pending: [UInt8] = []
+    private var isEventStream: Bool?
+    private var bodyBytes = 0
+
+    private(set) var reply = ReplyBuilder()
+    /// How many JSON objects have been read.
+    private(set) var events = 0
+    /// The server has said that the answer is whole.
+    private(set) var isComplete = false
+    /// Nothing more is expected, not even usage.
+    private(set) var isClosed = false
+
+    init(provider: any Provider, key: APIKey?, emit: @escaping (String) -> Void) {
+        self.provider = provider
+        self.key = key
+        self.emit = emit
+    }
+
+    mutating func read(_ buffer: ByteBuffer) throws(ModelFailure) {
+        self.bodyBytes += buffer.readableBytes
+        guard self.bodyBytes <= Self.bodyBytesMax else { throw .tooLarge("\(Self.bodyBytesMax >> 20) MiB on the wire") }
+        var rest = buffer.readableBytesView
+        while !rest.isEmpty, !self.isClosed {
+            let end = rest.firstIndex(of: UInt8(ascii: "\n"))
+            self.line += rest[rest.startIndex..<(end ?? rest.endIndex)]
+            guard self.line.count + self.pending.count <= Self.eventBytesMax else {
+                throw .tooLarge("\(Self.eventBytesMax >> 20) MiB in one piece")
+            }
+            guard let end else { return }
+            rest = rest[(end + 1)..<rest.endIndex]
+            try self.endLine()
+        }
+    }
+
+    /// Call at the end of the body.
+    mutating func finish() throws(ModelFailure) {
+        try self.endLine()
+        try self.endEvent()
+        guard self.isComplete else { throw .interrupted }
+    }
+
+    private mutating func endLine() throws(ModelFailure) {
+        var line = self.line[...]
+        self.line = []
+        if line.last == UInt8(ascii: "\r") { line.removeLast() }
+        if self.isEventStream == nil, line.starts(with: "\u{FEFF}".utf8) { line.removeFirst(3) }
+        guard !line.isEmpty else { return self.isEventStream == true ? try self.endEvent() : () }
+        self.isEventStream =
+            self.isEventStream
+            ?? ["data:", "event:", "id:", "retry:", "error:", ":"].contains { line.starts(with: $0.utf8) }
+        guard self.isEventStream == true else {
+            try self.add(line)
+            if self.events > 0 { try self.endEvent() }
+            return
+        }
+        if line.starts(with: "data:".utf8) {
+            let data = line.dropFirst(5).drop { $0 == UInt8(ascii: " ") }
+            guard data.starts(with: "[DONE]".utf8) else { return try self.add(data) }
+            try self.endEvent()
+            guard self.events > 0 else { throw .interrupted }
+            (self.isComplete, self.isClosed) = (true, true)
+        } else if line.starts(with: "error:".utf8) {
+            // Older versions of llama.cpp.
+            throw .reported(ServerError(body: Array(line.dropFirst(6)), key: self.key))
+        } else if line.first == UInt8(ascii: "{") {
+            // An error handler that does not know that the stream has begun.
+            try self.add(line)
+        }
+    }
+
+    /// An object on one line takes effect at once, without the blank line that ends an event.
+    private mutating func add(_ data: ArraySlice<UInt8>) throws(ModelFailure) {
+        if data.isEmpty { return }
+        if self.pending.isEmpty, try self.apply(data) { return }
+        self.pending += data + [UInt8(ascii: "\n")]
+    }
+
+    private mutating func endEvent() throws(ModelFailure) {
+        let data = self.pending
+        self.pending = []
+        if !data.isEmpty, try !self.apply(data[...]) { throw .malformed(excerpt(of: data, hiding: self.key)) }
+    }
+
+    /// Returns false if the bytes are not a JSON object of the provider.
+    private mutating func apply(_ data: ArraySlice<UInt8>) throws(ModelFailure) -> Bool {
+        // A model can produce invalid UTF-8, which is replaced instead of failing the answer.
+        let json = Array(String(decoding: data, as: UTF8.self).utf8)
+        guard let delta = self.provider.delta(from: json) else { return false }
+        if delta.error != nil { throw .reported(ServerError(body: json, key: self.key)) }
+        if delta.isFiltered { throw .filtered }
+        try self.reply.add(delta)
+        self.events += 1
+        if !delta.text.isEmpty { self.emit(delta.text) }
+        if delta.isLast {
+            self.isComplete = true
+            self.isClosed = self.isEventStream == false
+        }
+        return true
+    }
+}

@@ -1,0 +1,80 @@
+internal import FoundationEssentials
+internal import MeshAPI
+public import MeshCore
+internal import Subprocess
+
+/// Runs a program once, in the same surroundings as an actor's program.
+public enum ProgramRun {
+    public enum Outcome: Sendable {
+        /// The start of its standard output.
+        case succeeded([UInt8])
+        /// `lastOutput` is the end of its standard error, or its standard output if that is empty.
+        case failed(status: String, lastOutput: [UInt8])
+        case notStarted(reason: String)
+    }
+
+    private static let errorBytesMax = 4096
+
+    /// Its process group is killed when the program ends or the task is cancelled. `exec.timeout` is not used.
+    public static func run(
+        _ exec: ActorDefinition.Exec, input: [UInt8], outputBytesMax: Int, guardian: OrphanGuard?
+    ) async -> Outcome {
+        do {
+            let result = try await Subprocess.run(
+                ExecHandlers.configuration(of: exec), input: .inputWriter, output: .sequence, error: .sequence
+            ) { execution in
+                await self.communicate(
+                    with: execution, input: input, outputBytesMax: outputBytesMax, guardian: guardian)
+            }
+            let (output, errors) = result.closureResult
+            let lastOutput = errors.isEmpty ? output : errors
+            return switch result.terminationStatus {
+            case .exited(0): .succeeded(output)
+            case .exited(let code): .failed(status: "exited with status \(code)", lastOutput: lastOutput)
+            case .signaled(let signal): .failed(status: "was killed by signal \(signal)", lastOutput: lastOutput)
+            }
+        } catch let error as SubprocessError {
+            return .notStarted(reason: ExecHandlers.startError(error, exec).message)
+        } catch {
+            return .notStarted(reason: "\(error)")
+        }
+    }
+
+    private static func communicate(
+        with execution: ExecProcess.Running, input: [UInt8], outputBytesMax: Int, guardian: OrphanGuard?
+    ) async -> (output: [UInt8], errors: [UInt8]) {
+        let group = execution.processIdentifier.value
+        let kill: @Sendable () -> Void = { try? execution.send(signal: .kill, toProcessGroup: true) }
+        guardian?.add(group)
+        defer {
+            kill()
+            guardian?.remove(group)
+        }
+        return await withTaskCancellationHandler {
+            async let written: Void = self.write(input, to: execution)
+            async let output = self.read(execution.standardOutput) { Array($0.prefix(outputBytesMax)) }
+            async let errors = self.read(execution.standardError) { $0.suffix(self.errorBytesMax) }
+            let (_, result) = await (written, (output, errors))
+            // A program may close its output before it has finished.
+            while await ExitStatus.awaited(of: group) == nil, !Task.isCancelled {}
+            return result
+        } onCancel: {
+            kill()
+        }
+    }
+
+    /// A program need not read its input, so a failure to write is none of the run.
+    private static func write(_ input: [UInt8], to execution: ExecProcess.Running) async {
+        _ = try? await execution.standardInputWriter.write(input)
+        try? await execution.standardInputWriter.finish()
+    }
+
+    /// Reads to the end, so that the program never blocks, and keeps only what `keep` leaves.
+    private static func read(_ stream: SubprocessOutputSequence, keep: @Sendable ([UInt8]) -> [UInt8]) async -> [UInt8]
+    {
+        var bytes: [UInt8] = []
+        var buffers = stream.makeAsyncIterator()
+        while let buffer = try? await buffers.next() { bytes = keep(bytes + Data(buffer: buffer)) }
+        return bytes
+    }
+}
