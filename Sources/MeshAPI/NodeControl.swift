@@ -42,6 +42,8 @@ public protocol NodeControl: Sendable {
     func definitions() async -> [DefinitionView]
     /// All or none; returns what changed.
     func apply(_ definitions: [ActorDefinition]) async throws -> [DefinitionView]
+    /// Validates as `apply` does and returns what would change, but changes nothing.
+    func preview(_ definitions: [ActorDefinition]) async throws -> [DefinitionView]
     func delete(definition name: String) async throws
 
     func raise(event name: String, payload: [UInt8]) async throws

@@ -40,10 +40,12 @@ public struct HTTPGateway: Sendable {
         public var bodyBytesMax = 1 << 20
         public var headBytesMax = 32 << 10
         public var targetBytesMax = 4 << 10
-        /// Per listener. Anyone can open a connection, and the database needs files too: both listeners together stay
-        /// far below the 1,024 descriptors that a process often has.
-        public var connectionsMax = 256
-        public var eventStreamsMax = 64
+        /// Per listener. A waiting call or a stream takes one connection.
+        public var connectionsMax = 10_000
+        /// Accepted beyond `connectionsMax`, for one request each: a health check is answered, any other gets 503.
+        public var spareConnections = 256
+        /// A spare connection is closed after this time.
+        public var spareConnectionTimeout = Duration.seconds(2)
         /// Of a connection on which nothing comes: between requests, and inside a head.
         public var idleTimeout = Duration.seconds(60)
         /// From the head to the end of the body.
@@ -55,29 +57,38 @@ public struct HTTPGateway: Sendable {
         public var shutdownTimeout = Duration.seconds(5)
 
         public init() {}
+
+        /// Lowers the connection limits so that a listener takes about a quarter of the files that the process may
+        /// open. The database, the programs and the other listener need the rest.
+        public mutating func fit(openFilesMax files: Int) {
+            self.connectionsMax = min(self.connectionsMax, max(1, files / 4))
+            self.spareConnections = min(self.spareConnections, max(1, files / 32))
+        }
     }
 
     private let listeners: [Listener]
     private let limits: Limits
-    private let handler: RequestHandler
+    private let routes: [any RouteGroup]
+    private let metrics: PrometheusRegistry
     private let group: any EventLoopGroup
     private let logger: Logger
 
-    /// - Parameter group: nil for the one that all of the process share.
+    /// - Parameters:
+    ///   - routes: served in addition to the admin routes.
+    ///   - group: nil for the one that all of the process share.
     public init(
         control: any NodeControl, listeners: [Listener], definitions: @escaping DefinitionDecoder,
-        metrics: PrometheusRegistry, limits: Limits = Limits(),
+        routes: [any RouteGroup] = [], metrics: PrometheusRegistry, limits: Limits = Limits(),
         group: (any EventLoopGroup)? = nil, logger: Logger
     ) {
         self.listeners = listeners
         self.limits = limits
         self.group = group ?? MultiThreadedEventLoopGroup.singleton
         self.logger = logger
-        self.handler = RequestHandler(
-            control: control, decodeDefinitions: definitions, metrics: metrics,
-            streams: EventStreams(streamsMax: limits.eventStreamsMax), keepAlive: limits.keepAlive)
+        self.routes = adminRoutes(of: control, definitions: definitions, metrics: metrics) + routes
+        self.metrics = metrics
         metrics.describe("meshnode_http_requests", "HTTP requests answered, by route and status.")
-        metrics.describe("meshnode_http_request", "Time from the head of a request to the end of its answer.")
+        metrics.describe("meshnode_http_request", "Time from the head of a request until its answer is ready.")
     }
 
     /// Serves until the task is cancelled, then lets requests in flight end within `shutdownTimeout`.
@@ -85,13 +96,12 @@ public struct HTTPGateway: Sendable {
     /// `onBound` is called once, when every listener is bound, with the addresses in the order of the listeners.
     public func run(onBound: @escaping @Sendable ([Address]) -> Void = { _ in }) async throws {
         let bound = BoundAddresses(count: self.listeners.count, onBound)
-        let connections = Connections()
         let servers = self.listeners.enumerated().map { index, listener in
-            self.server(listener, connections) { address in bound.add(address, at: index) }
+            self.server(listener) { address in bound.add(address, at: index) }
         }
         let (cancelled, signal) = AsyncStream.makeStream(of: Void.self)
         // A task of its own, and awaited here, because cancellation must not reach requests in flight at once.
-        let serving = Task { try await self.serve(servers, connections, until: cancelled) }
+        let serving = Task { try await self.serve(servers, until: cancelled) }
         defer { self.removeSockets() }
         try await withTaskCancellationHandler {
             try await serving.value
@@ -103,7 +113,7 @@ public struct HTTPGateway: Sendable {
     private enum Occasion { case cancelled, drained, overdue }
 
     private func serve(
-        _ servers: [BoundServer], _ connections: Connections, until cancelled: AsyncStream<Void>
+        _ servers: [BoundServer], until cancelled: AsyncStream<Void>
     ) async throws {
         try await withThrowingTaskGroup(of: Occasion?.self) { group in
             for server in servers {
@@ -121,7 +131,6 @@ public struct HTTPGateway: Sendable {
                 switch occasion {
                 case nil: serving -= 1
                 case .cancelled:
-                    self.handler.streams.closeAll()
                     group.addTask {
                         for server in servers { await server.shutDown() }
                         return .drained
@@ -132,7 +141,7 @@ public struct HTTPGateway: Sendable {
                     }
                 case .drained: break
                 case .overdue:
-                    connections.closeAll()
+                    for server in servers { server.closeConnections() }
                     group.cancelAll()
                 }
             }
@@ -141,11 +150,11 @@ public struct HTTPGateway: Sendable {
     }
 
     private func server(
-        _ listener: Listener, _ connections: Connections, onBound: @escaping @Sendable (Address) -> Void
+        _ listener: Listener, onBound: @escaping @Sendable (Address) -> Void
     ) -> BoundServer {
-        let service = RequestService(
-            handler: self.handler, token: listener.token.map(BearerToken.init), limits: self.limits,
-            connections: connections, logger: self.logger)
+        let router = GatewayRouter(
+            self.routes, token: listener.token.map(BearerToken.init), limits: self.limits, metrics: self.metrics)
+        let service = RequestService(router: router, limits: self.limits, logger: self.logger)
         return BoundServer(
             listener: listener, service: service, limits: self.limits, group: self.group, logger: self.logger,
             onBound: onBound)
@@ -175,18 +184,5 @@ private final class BoundAddresses: Sendable {
             return addresses
         }
         if bound.count == self.count { self.onBound((0..<self.count).compactMap { bound[$0] }) }
-    }
-}
-
-/// Connections with a request in flight, so that none outlives its gateway.
-final class Connections: Sendable {
-    private let open = Mutex<[ObjectIdentifier: any Channel]>([:])
-
-    func add(_ channel: any Channel) { self.open.withLock { $0[ObjectIdentifier(channel)] = channel } }
-
-    func remove(_ channel: any Channel) { self.open.withLock { $0[ObjectIdentifier(channel)] = nil } }
-
-    func closeAll() {
-        for channel in self.open.withLock({ $0.values.map { $0 } }) { channel.close(promise: nil) }
     }
 }

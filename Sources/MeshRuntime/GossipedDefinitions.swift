@@ -54,6 +54,8 @@ final class GossipedDefinitions: DefinitionRegistry {
 
     func resolve(_ path: ActorPath) -> AppliedDefinition? { self.table.withLock { $0.resolve(path) } }
 
+    var snapshot: DefinitionTable { self.table.withLock { $0 } }
+
     var all: [AppliedDefinition] { self.table.withLock { $0.entries.filter { $0.definition != nil } } }
 
     /// What the log of the mesh says of definitions. Returns once it is durable here and the members that answer in time know

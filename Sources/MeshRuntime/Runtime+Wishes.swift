@@ -51,6 +51,16 @@ extension Runtime {
         return zip(applied, versions).map { self.view(of: $0, change: $1.change.rawValue) }
     }
 
+    /// What `apply` would return, judged by this node's copy of the definitions. Changes nothing.
+    public func preview(_ definitions: [ActorDefinition]) throws -> [DefinitionView] {
+        let origin = self.directory.localID
+        try Self.check(.change(.define(definitions, origin: origin)))
+        var table = self.definitionTable.snapshot
+        return try table.apply(definitions, origin: origin).map {
+            self.view(of: $0.applied, change: $0.change.rawValue)
+        }
+    }
+
     public func delete(definition name: String) async throws {
         do {
             let deleted = try await self.change(.delete(definition: name, origin: self.directory.localID), 1)[0]
@@ -63,6 +73,14 @@ extension Runtime {
 
     private func change(_ command: MetaCommand, _ count: Int) async throws -> [DefinedVersion] {
         let wish = MetaWish.change(command)
+        try Self.check(wish)
+        guard case .defined(let versions) = try await self.grant(wish), versions.count == count else {
+            throw Self.senseless
+        }
+        return versions
+    }
+
+    private static func check(_ wish: MetaWish) throws {
         try wish.validate()
         let size = QueryFrame.wish(wish).encoded().count
         guard size <= ConsensusFrame.payloadBytesMax - Self.overhead else {
@@ -70,10 +88,6 @@ extension Runtime {
                 .tooLarge, "these definitions have \(size >> 10) KiB together, more than an entry of the log holds",
                 hint: "apply them in parts")
         }
-        guard case .defined(let versions) = try await self.grant(wish), versions.count == count else {
-            throw Self.senseless
-        }
-        return versions
     }
 
     private static let senseless = MeshError(

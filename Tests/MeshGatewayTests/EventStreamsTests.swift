@@ -180,17 +180,17 @@ struct EventStreamsTests {
     @Test("there are so many streams and no more; one that ends makes room")
     func bound() async throws {
         var limits = HTTPGateway.Limits()
-        limits.eventStreamsMax = 1
-        limits.keepAlive = .milliseconds(20)
+        limits.connectionsMax = 1
+        limits.keepAlive = .seconds(3600)
         try await GatewayFixture.run(limits: limits) { gateway async throws in
             try await RawConnection.open(port: gateway.port) { peer in
                 try await peer.say(Self.subscribe())
                 _ = try await peer.hear(until: ": connected")
                 let second = try await gateway.request("GET", "/v1/events")
                 #expect(second.status == 503)
-                #expect(second.headers["retry-after"] == "5")
+                #expect(second.headers["retry-after"] == "1")
             }
-            // The first reader is gone; the next write to it, at the latest, tells the gateway.
+            // The first reader is gone, and the gateway notices although the stream is silent.
             #expect(try await Self.hasRoom(gateway) {})
         }
     }
@@ -200,7 +200,7 @@ struct EventStreamsTests {
         var limits = HTTPGateway.Limits()
         limits.writeTimeout = .milliseconds(200)
         limits.keepAlive = .milliseconds(20)
-        limits.eventStreamsMax = 1
+        limits.connectionsMax = 1
         let payload = [UInt8](repeating: 0x61, count: 64 << 10)
         try await GatewayFixture.run(limits: limits) { gateway async throws in
             try await RawConnection.open(port: gateway.port) { peer in

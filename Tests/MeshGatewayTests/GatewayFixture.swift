@@ -32,6 +32,7 @@ struct GatewayFixture: Sendable {
     static func run(
         limits: HTTPGateway.Limits = HTTPGateway.Limits(),
         definitions: @escaping DefinitionDecoder = { _ throws(MeshError) in [] },
+        routes: [any RouteGroup] = [],
         _ test: @Sendable (GatewayFixture) async throws -> Void
     ) async throws {
         let node = ScriptedNode()
@@ -44,7 +45,7 @@ struct GatewayFixture: Sendable {
             control: node,
             listeners: [
                 .init(.unix(path: socket), token: nil), .init(.tcp(host: "127.0.0.1", port: 0), token: Self.token),
-            ], definitions: definitions, metrics: metrics, limits: limits, logger: .silent)
+            ], definitions: definitions, routes: routes, metrics: metrics, limits: limits, logger: .silent)
         let (bound, continuation) = AsyncStream.makeStream(of: [HTTPGateway.Address].self)
         try await withThrowingTaskGroup(of: Void.self) { group in
             group.addTask {

@@ -15,7 +15,7 @@ struct RawConnection {
                 }
             }
         return try await channel.executeThenClose { inbound, outbound in
-            var peer = Peer(iterator: inbound.makeAsyncIterator(), outbound: outbound)
+            var peer = Peer(iterator: inbound.makeAsyncIterator(), outbound: outbound, channel: channel.channel)
             return try await body(&peer)
         }
     }
@@ -23,9 +23,12 @@ struct RawConnection {
     struct Peer {
         var iterator: NIOAsyncChannelInboundStream<ByteBuffer>.AsyncIterator
         let outbound: NIOAsyncChannelOutboundWriter<ByteBuffer>
+        let channel: any Channel
         var received = ""
 
         func say(_ text: String) async throws { try await self.outbound.write(ByteBuffer(string: text)) }
+
+        func closeSendingHalf() async throws { try await self.channel.close(mode: .output) }
 
         /// Everything up to the end of the connection, or up to the first time `text` was heard.
         mutating func hear(until text: String? = nil) async throws -> String {

@@ -29,6 +29,8 @@ final class ScriptedNode: NodeControl {
     let journal = EventJournal(boot: 7)
     /// Yields with every call that has come.
     let called = AsyncStream.makeStream(of: Void.self)
+    /// Yields with every held call that was cancelled.
+    let cancelled = AsyncStream.makeStream(of: Void.self)
     private let state = Mutex(State())
 
     func with<Value: Sendable>(_ body: (inout State) -> Value) -> Value {
@@ -148,6 +150,7 @@ final class ScriptedNode: NodeControl {
         self.called.continuation.yield()
         if let held = self.state.withLock({ $0.held }) {
             for await _ in held {}
+            if Task.isCancelled { self.cancelled.continuation.yield() }
             try Task.checkCancellation()
         }
         return MessageReply(id: String(repeating: "b", count: 32), body: self.state.withLock { $0.reply })
@@ -158,6 +161,11 @@ final class ScriptedNode: NodeControl {
     func apply(_ definitions: [ActorDefinition]) async throws -> [DefinitionView] {
         try self.check()
         self.state.withLock { $0.applied += definitions }
+        return definitions.map(Self.view)
+    }
+
+    func preview(_ definitions: [ActorDefinition]) async throws -> [DefinitionView] {
+        try self.check()
         return definitions.map(Self.view)
     }
 

@@ -1,8 +1,8 @@
 import HTTPTypes
 import HummingbirdCore
+import Logging
 import MeshCore
 import MeshDocuments
-import MeshRuntime
 import NIOCore
 import NIOPosix
 
@@ -22,20 +22,9 @@ import NIOPosix
         let value = String(pair[1].drop { $0 == " " })
         if HTTPField.isValidValue(value) { headers.append(HTTPField(name: name, value: value)) }
     }
-    let target = words[1].split(separator: "?", maxSplits: 1, omittingEmptySubsequences: false)
-    let path = String(target.first ?? "")
-    do {
-        try? token.check(headers)
-        let route = try Route(method: method, path: path)
-        var request = try RoutedRequest(
-            route: route, headers: headers, query: target.count > 1 ? String(target[1]) : nil)
-        if route.takesBody { request.body = parts.body }
-        answer(request)
-    } catch let failure as HTTPFailure {
-        require((400..<500).contains(failure.status.code), "\(failure)")
-    } catch {
-        require(HTTPFailure(unexpected: error).status.code < 500, "\(error)")
-    }
+    try? token.check(headers)
+    let head = HTTPRequest(method: method, scheme: nil, authority: nil, path: String(words[1]), headerFields: headers)
+    answer(head, body: parts.body)
 }
 
 private let token = BearerToken("0123456789abcdef")
@@ -49,14 +38,17 @@ private func split(_ bytes: [UInt8]) -> (head: ArraySlice<UInt8>, body: [UInt8])
 }
 
 /// Waits for the answer: libFuzzer measures one input at a time.
-private func answer(_ request: RoutedRequest) {
-    let handler = RequestHandler(
-        control: ScriptedNode(), decodeDefinitions: { bytes throws(MeshError) in try DefinitionReader.read(bytes) },
-        metrics: PrometheusRegistry(), streams: EventStreams(streamsMax: 4), keepAlive: .seconds(1))
+private func answer(_ head: HTTPRequest, body: [UInt8]) {
+    var head = head
+    head.headerFields[.contentLength] = String(body.count)
+    let request = Request(head: head, body: RequestBody(buffer: ByteBuffer(bytes: body)))
+    let metrics = PrometheusRegistry()
+    let routes = adminRoutes(
+        of: ScriptedNode(), definitions: { bytes throws(MeshError) in try DefinitionReader.read(bytes) },
+        metrics: metrics)
+    let router = GatewayRouter(routes, token: nil, limits: HTTPGateway.Limits(), metrics: metrics)
     let status = MultiThreadedEventLoopGroup.singleton.any().makeFutureWithTask {
-        do { return try await handler.respond(to: request).status.code } catch {
-            return HTTPFailure(unexpected: error).status.code
-        }
+        try await router.respond(to: request, Exchange(request, on: nil, logger: Logger(label: "fuzz"))).status.code
     }
     let code = try? status.wait()
     require(code.map { $0 < 500 } ?? false, "\(request) is answered by \(String(describing: code))")

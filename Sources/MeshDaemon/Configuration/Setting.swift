@@ -50,6 +50,14 @@ public struct Setting: Sendable {
         } show: {
             $0.http?.description ?? "none"
         },
+        .one(
+            "max-connections", "COUNT",
+            "HTTP connections per listener, at most a quarter of the open file limit. Default 10000."
+        ) {
+            $0.maxConnections = try connections($1)
+        } show: {
+            String($0.maxConnections)
+        },
         .one("profile", "lan|local|wan", "Timing of the failure detector. Default lan.") {
             $0.profile = try choice($1)
         } show: {
@@ -161,6 +169,13 @@ private func single(_ values: [String]) throws(InvalidValue) -> String {
 private func replicas(_ text: String) throws(InvalidValue) -> Int {
     guard let count = Int(text), MeshSettings.replicas.contains(count) else {
         throw InvalidValue("'\(text.prefix(64))' is not 1, 3 or 5")
+    }
+    return count
+}
+
+private func connections(_ text: String) throws(InvalidValue) -> Int {
+    guard let count = Int(text), 1...1_000_000 ~= count else {
+        throw InvalidValue("'\(text.prefix(64))' is not a whole number from 1 to 1000000")
     }
     return count
 }

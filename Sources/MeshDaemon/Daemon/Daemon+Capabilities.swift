@@ -5,7 +5,7 @@ internal import MeshTransport
 
 extension Daemon {
     /// Tells the mesh what this node can do and how much it has to do, when that changed.
-    func keepAdvertising() async -> Occasion {
+    func keepAdvertising() async {
         let probe = HardwareProbe(dataFolder: self.folder.path, nvml: self.configuration.nvml)
         probe.start()
         defer { probe.stop() }
@@ -25,7 +25,6 @@ extension Daemon {
             told = labels
             try? await Task.sleep(for: Self.coalescing)
         }
-        return .done
     }
 
     /// Nothing is not told: in a mass join every field of every node competes with the news of who is there.

@@ -49,7 +49,7 @@ extension Daemon {
     }
 
     /// Hands changes to the runtime and the doors, and keeps the file of remembered members.
-    func followMembers() async -> Occasion {
+    func followMembers() async {
         await withDiscardingTaskGroup { group in
             let (changed, whenChanged) = AsyncStream.makeStream(of: Void.self, bufferingPolicy: .bufferingNewest(1))
             group.addTask { await self.memory.keep(whenever: changed) }
@@ -79,21 +79,19 @@ extension Daemon {
             }
             whenChanged.finish()
         }
-        return .done
     }
 
     /// Placing replicas is in no hurry: it looks at the members every second.
-    func tellOfMembers() async -> Occasion {
+    func tellOfMembers() async {
         while !Task.isCancelled {
             self.runtime.membersChanged(await self.network.members().map { MeshMember($0, at: .now()) })
             try? await Task.sleep(for: .seconds(1))
         }
-        return .done
     }
 
     /// The partitions of a mesh that this node made, if its first start was cut short or it had none then. Others may have
     /// joined since: begun only with the word of all of them.
-    func beginPartitions() async -> Occasion {
+    func beginPartitions() async {
         while !Task.isCancelled, self.folder.isFounder {
             try? await Task.sleep(for: .milliseconds(200))
             let members = await self.network.members()
@@ -113,7 +111,6 @@ extension Daemon {
                 try? await Task.sleep(for: .seconds(5))
             }
         }
-        return .done
     }
 
     private func note(_ change: MemberChange, of member: Member) {

@@ -17,10 +17,9 @@ extension Daemon {
         var tokens: [JoinToken]
     }
 
-    func followReloads(_ signals: UnixSignalsSequence) async -> Occasion {
+    func followReloads(_ signals: UnixSignalsSequence) async {
         var current = self.configuration
         for await _ in signals { current = await self.reload(current) }
-        return .done
     }
 
     /// What holds afterwards; a mistake anywhere leaves everything as it was.

@@ -16,7 +16,7 @@ extension Daemon {
     private static let extensionMicroseconds = 30_000_000
 
     /// While little room is left, on the disk or in memory, no message is taken.
-    func watchRoom() async -> Occasion {
+    func watchRoom() async {
         let memory = MemoryReading()
         while !Task.isCancelled {
             let changes = self.room.look(memory.room)
@@ -28,7 +28,6 @@ extension Daemon {
             }
             try? await Task.sleep(for: Self.roomInterval)
         }
-        return .done
     }
 
     private func tell(of kind: RoomGuard.Kind, isShort: Bool) {
@@ -42,7 +41,7 @@ extension Daemon {
 
     /// Tells the state, asks for more time while no seed answers, and feeds the watchdog: not because this task runs, but
     /// because the parts that the node cannot live without have answered.
-    func keepInformed(_ manager: ServiceManager) async -> Occasion {
+    func keepInformed(_ manager: ServiceManager) async {
         let patience = manager.watchdog
         let interval = min(Self.reportInterval, patience.map { $0 / 4 } ?? Self.reportInterval)
         var told = ""
@@ -64,7 +63,6 @@ extension Daemon {
             told = report
             try? await Task.sleep(for: interval)
         }
-        return .done
     }
 
     @Sendable func askForSign(of part: Pulse.Part, _ answer: @escaping @Sendable () -> Void) {

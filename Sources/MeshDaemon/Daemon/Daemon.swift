@@ -11,6 +11,7 @@ internal import MeshTransport
 internal import MeshWorkers
 internal import Metrics
 internal import NIOCore
+internal import ServiceLifecycle
 internal import UnixSignals
 
 /// The daemon: network, storage, runtime and gateway put together. Decides nothing that a part could decide.
@@ -131,12 +132,6 @@ package struct Daemon: Sendable {
 
     // MARK: life
 
-    enum Occasion: Sendable {
-        case ended(String)
-        case done
-        case askedToLeave(String)
-    }
-
     private func serve(_ metrics: PrometheusRegistry) async throws {
         let signals = await UnixSignalsSequence(trapping: .sigterm, .sigint)
         let reloads = await UnixSignalsSequence(trapping: .sighup)
@@ -147,54 +142,48 @@ package struct Daemon: Sendable {
         let gateway = try self.gateway(metrics, addresses)
         let (bound, whenBound) = AsyncStream.makeStream(of: [HTTPGateway.Address].self)
 
-        try await withThrowingTaskGroup(of: Occasion.self) { parts in
-            parts.addTask {
-                await self.network.run()
-                return .ended("the network")
-            }
-            parts.addTask {
-                await self.runtime.run()
-                return .ended("the runtime")
-            }
-            parts.addTask {
-                try await gateway.run { whenBound.yield($0) }
-                return .ended("the gateway")
-            }
-            parts.addTask {
-                for await listening in bound { return try await self.open(addresses, listening) }
-                return .done
-            }
-            parts.addTask { await self.followMembers() }
-            parts.addTask { await self.tellOfMembers() }
-            parts.addTask { await self.beginPartitions() }
-            parts.addTask {
-                await self.guardian.run()
-                return .done
-            }
-            parts.addTask { await self.keepAdvertising() }
-            parts.addTask { await self.watchRoom() }
-            if let manager = self.manager { parts.addTask { await self.keepInformed(manager) } }
-            parts.addTask { await self.awaitWishToLeave() }
-            parts.addTask { await self.awaitSignal(signals) }
-            parts.addTask { await self.followReloads(reloads) }
-            try await self.untilLeaving(&parts)
-            await self.depart()
-            parts.cancelAll()
+        // After the departure, the parts are stopped from the last to the first.
+        var parts = [
+            self.part("signals") { await self.awaitSignal(signals) },
+            self.part("the orphan guard") { await self.guardian.run() },
+            self.part("the network", isEssential: true) { await self.network.run() },
+            self.part("the runtime", isEssential: true) { await self.runtime.run() },
+            self.part("the gateway", isEssential: true) { try await gateway.run { whenBound.yield($0) } },
+            self.part("joining") { for await listening in bound { return try await self.open(addresses, listening) } },
+            self.part("member events") { await self.followMembers() },
+            self.part("member list") { await self.tellOfMembers() },
+            self.part("bootstrap") { await self.beginPartitions() },
+            self.part("capabilities") { await self.keepAdvertising() },
+            self.part("free space") { await self.watchRoom() },
+            self.part("reloads") { await self.followReloads(reloads) },
+        ]
+        if let manager = self.manager {
+            parts.append(self.part("service manager") { await self.keepInformed(manager) })
         }
+        let departure = ServiceGroupConfiguration.ServiceConfiguration(
+            service: Departure(daemon: self), successTerminationBehavior: .gracefullyShutdownGroup)
+        try await ServiceGroup(configuration: .init(services: parts + [departure], logger: self.logger)).run()
     }
 
-    private func untilLeaving(_ parts: inout ThrowingTaskGroup<Occasion, any Error>) async throws {
-        // However this ends, all parts have to: one that does not let go must not hold the machine's shutdown.
-        defer { self.endInTime() }
-        while let occasion = try await parts.next() {
-            switch occasion {
-            case .done: continue
-            case .askedToLeave(let reason):
-                self.logger.info("leaving", metadata: ["because": "\(reason)"])
-                return
-            case .ended(let part):
-                throw MeshError(.internalError, "\(part) ended by itself", hint: "the log says why")
-            }
+    private func part(
+        _ name: String, isEssential: Bool = false, _ work: @escaping @Sendable () async throws -> Void
+    ) -> ServiceGroupConfiguration.ServiceConfiguration {
+        .init(service: DaemonPart(description: name, isEssential: isEssential, state: self.state, work: work))
+    }
+
+    /// Waits for a request to leave, and leaves the mesh while all parts still run.
+    private struct Departure: Service, CustomStringConvertible {
+        let daemon: Daemon
+        let description = "departure"
+
+        @concurrent
+        func run() async {
+            let reason = await self.daemon.state.leaveRequests.first { _ in true }
+            // Also after a part has failed: one that does not stop must not hold up the machine's shutdown.
+            self.daemon.endInTime()
+            guard let reason else { return }
+            self.daemon.logger.info("leaving", metadata: ["because": "\(reason)"])
+            await self.daemon.depart()
         }
     }
 
@@ -232,9 +221,12 @@ package struct Daemon: Sendable {
             network: self.network, runtime: self.runtime, state: self.state, room: self.room,
             gauges: NodeGauges(storage: self.storage, pulse: self.pulse, askForSign: self.askForSign),
             journal: self.journal)
+        var limits = HTTPGateway.Limits()
+        limits.connectionsMax = self.configuration.maxConnections
+        limits.fit(openFilesMax: Int(getdtablesize()))
         return HTTPGateway(
             control: service, listeners: listeners, definitions: DefinitionReader.read, metrics: metrics,
-            logger: Logger(label: "http"))
+            limits: limits, logger: Logger(label: "http"))
     }
 
     /// Where a reload looks for a token that is new.
@@ -245,7 +237,7 @@ package struct Daemon: Sendable {
     /// Everything is bound: says so, and enters the mesh.
     private func open(
         _ addresses: MeshNetwork.Addresses, _ listening: [HTTPGateway.Address]
-    ) async throws -> Occasion {
+    ) async throws {
         let http = listening.dropFirst().first.map { "http://\($0)" }
         self.state.served(http: http)
         try self.folder.save(addresses: Addresses(addresses, http: http, socket: self.folder.apiSocket).json)
@@ -261,7 +253,6 @@ package struct Daemon: Sendable {
                     + "http=\(http ?? "none") socket=\(self.folder.apiSocket)")
             self.manager?.isReady()
         }
-        return .done
     }
 
     /// With the token only where it scrolls away: what supervisors and pipes get is kept, and read by others.
@@ -277,14 +268,9 @@ package struct Daemon: Sendable {
         say("'meshnode token --data \(self.folder.path)' prints the token. Whoever has it can join.")
     }
 
-    private func awaitWishToLeave() async -> Occasion {
-        for await reason in self.state.leaveRequests { return .askedToLeave(reason) }
-        return .done
-    }
-
     /// The first signal asks the node to leave; a second ends the process at once, unless both are one wish: `timeout` signals a
     /// process and then its whole group.
-    private func awaitSignal(_ signals: UnixSignalsSequence) async -> Occasion {
+    private func awaitSignal(_ signals: UnixSignalsSequence) async {
         var asked: ContinuousClock.Instant?
         for await signal in signals {
             if self.state.askToLeave(because: "of \(signal)") {
@@ -294,7 +280,6 @@ package struct Daemon: Sendable {
                 exit(1)
             }
         }
-        return .done
     }
 }
 

@@ -182,6 +182,11 @@ struct NodeService: NodeControl {
         return try await self.runtime.apply(definitions)
     }
 
+    func preview(_ definitions: [ActorDefinition]) throws -> [DefinitionView] {
+        try self.requireReady()
+        return try self.runtime.preview(definitions)
+    }
+
     func delete(definition name: String) async throws {
         try self.requireReady()
         try await self.runtime.delete(definition: name)

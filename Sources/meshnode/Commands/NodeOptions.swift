@@ -11,6 +11,7 @@ struct NodeOptions: ParsableArguments {
     @Option(help: .of("bind")) var bind: String?
     @Option(help: .of("advertise")) var advertise: String?
     @Option(help: .of("http")) var http: String?
+    @Option(help: .of("max-connections")) var maxConnections: String?
     @Option(help: .of("profile")) var profile: String?
     @Option(help: .of("zone")) var zone: String?
     @Option(help: .of("tag")) var tag: [String] = []
@@ -35,7 +36,7 @@ struct NodeOptions: ParsableArguments {
             "capability": self.capability, "nvml": self.nvml.map { [$0] }, "replicas": self.replicas.map { [$0] },
             "memory": self.memory.map { [$0] }, "log-format": self.logFormat.map { [$0] },
             "log-level": self.logLevel.map { [$0] }, "join": self.join, "token-file": self.tokenFile.map { [$0] },
-            "token": self.token.map { [$0] },
+            "token": self.token.map { [$0] }, "max-connections": self.maxConnections.map { [$0] },
         ].compactMapValues { $0 }
     }
 

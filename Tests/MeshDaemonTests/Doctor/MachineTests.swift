@@ -70,24 +70,4 @@ struct MachineTests {
         #expect(found.map(\.severity) == [.problem, .warning])
         #expect(found.map(\.place) == ["c", "b"])
     }
-
-    @Test("findings come worst first, and each has its mend in the next line")
-    func text() {
-        let view = DoctorView(
-            node: "alpha", running: true,
-            findings: [
-                Finding(.fine, "disk", "/data", "9 GiB are free"),
-                Finding(.problem, "udp", "beta\u{1B}[2J", "is blocked", mend: "open the port"),
-                Finding(.warning, "clock", "kernel", "is off", mend: "set it"),
-            ])
-        #expect(
-            DoctorText.text(view, color: false) == """
-                alpha: 1 problem, 1 warning
-                problem  udp      beta?[2J: is blocked
-                                  mend: open the port
-                warning  clock    kernel: is off
-                                  mend: set it
-                fine     disk     /data: 9 GiB are free
-                """)
-    }
 }

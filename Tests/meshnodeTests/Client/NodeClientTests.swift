@@ -3,6 +3,7 @@ import Glibc
 import Synchronization
 import Testing
 
+@testable import MeshDaemon
 @testable import meshnode
 
 @Suite("What a node says, and how long its silence is borne")

@@ -1,6 +1,7 @@
 import MeshAPI
 import Testing
 
+@testable import MeshDaemon
 @testable import meshnode
 
 @Suite("Status for people")

@@ -1,13 +1,29 @@
 internal import FoundationEssentials
+internal import HTTPTypes
 internal import HummingbirdCore
 internal import MeshAPI
 internal import MeshCore
 
-// What is asked of dead letters over HTTP.
+/// Dead letters: list, read, replay and purge.
+struct DeadLetterRoutes: RouteGroup {
+    let control: any NodeControl
 
-extension RequestHandler {
+    func register(in routes: inout Routes) {
+        routes.add(.get, "/v1/deadletters", label: "deadletters", query: ["prefix", "after", "limit"]) {
+            .json(try await self.control.deadLetters($0.deadLetterPage()))
+        }
+        routes.add(.get, "/v1/deadletters/{id}", label: "deadletters") {
+            .json(try await self.deadLetter(DeadLetterID(checking: $0["id"])))
+        }
+        for (name, action) in [("replay", DeadLetterAction.replay), ("purge", .purge)] {
+            routes.add(.post, "/v1/deadletters/\(name)", label: "deadletters", options: [.body, .uninterrupted]) {
+                .json(try await self.control.act(action, on: $0.deadLetterSelection()))
+            }
+        }
+    }
+
     /// Its body is text where it is text, and base64 where it is not.
-    func deadLetter(_ id: DeadLetterID) async throws -> DeadLetterView {
+    private func deadLetter(_ id: DeadLetterID) async throws -> DeadLetterView {
         var (letter, body) = try await self.control.deadLetter(id)
         letter.body = String(validating: body, as: UTF8.self)
         if letter.body == nil { letter.body_base64 = Data(body).base64EncodedString() }

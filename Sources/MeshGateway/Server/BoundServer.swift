@@ -7,28 +7,24 @@ internal import NIOCore
 /// One listener and its server: binding, with errors that say what to do, and the end of it.
 struct BoundServer: Sendable {
     private let address: HTTPGateway.Address
-    private let server: Server<HTTP1Channel>
+    private let server: Server<GatewayChannel>
+    private let connections: Connections
 
     init(
         listener: HTTPGateway.Listener, service: RequestService, limits: HTTPGateway.Limits,
         group: any EventLoopGroup, logger: Logger, onBound: @escaping @Sendable (HTTPGateway.Address) -> Void
     ) {
         self.address = listener.address
+        self.connections = Connections(slots: limits.connectionsMax)
         // The server tells of starts and of its own cancellation in its own words; the daemon has better lines.
         var quiet = logger
         quiet.logLevel = .critical
-        let channel = HTTP1Channel(
-            responder: { request, writer, channel in try await service.respond(to: request, writer, channel) },
-            configuration: HTTP1Channel.Configuration(
-                additionalChannelHandlers: [RefusalBody()], idleTimeout: TimeAmount(limits.idleTimeout),
-                httpDecoderConfiguration: .init(
-                    maxHeaderFieldSize: limits.headBytesMax, maxHeaderListSize: limits.headBytesMax,
-                    maxHeaderFieldCount: 100)))
         self.server = Server(
-            childChannelSetup: channel,
+            childChannelSetup: GatewayChannel(service: service, connections: self.connections),
             configuration: ServerConfiguration(
-                address: listener.address.bindAddress,
-                availableConnectionsDelegate: MaximumAvailableConnections(limits.connectionsMax, logger: quiet)),
+                address: listener.address.bindAddress, backlog: 4096,
+                availableConnectionsDelegate: MaximumAvailableConnections(
+                    limits.connectionsMax + limits.spareConnections, logger: quiet)),
             onServerRunning: { [address] channel in onBound(address.bound(by: channel)) }, eventLoopGroup: group,
             logger: quiet)
     }
@@ -43,6 +39,8 @@ struct BoundServer: Sendable {
     }
 
     func shutDown() async { try? await self.server.shutdownGracefully() }
+
+    func closeConnections() { self.connections.closeAll() }
 }
 
 extension HTTPGateway.Address {

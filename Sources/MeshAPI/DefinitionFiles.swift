@@ -1,0 +1,53 @@
+public import MeshCore
+
+/// The texts of several definition files, which are applied together: all or none.
+public struct DefinitionFiles: Hashable, Sendable, Codable {
+    public struct File: Hashable, Sendable, Codable {
+        /// Used in error messages only.
+        public var name: String
+        public var text: String
+
+        public init(name: String, text: String) {
+            self.name = name
+            self.text = text
+        }
+    }
+
+    /// Marks a body of `POST /v1/definitions` as this type in JSON.
+    public static let contentType = "application/vnd.meshnode.files+json"
+
+    public var files: [File]
+
+    public init(_ files: [File]) { self.files = files }
+
+    public init(json: [UInt8]) throws(MeshError) {
+        guard let decoded = try? JSON.decode(Self.self, from: json), !decoded.files.isEmpty else {
+            throw MeshError(
+                .invalidArgument, "the body is not a list of files",
+                hint: #"write {"files":[{"name":"a.yaml","text":"..."}]}"#)
+        }
+        self = decoded
+    }
+
+    /// The definitions of all files. An error names its file, and a name may be defined in one file only.
+    public func definitions(
+        using read: ([UInt8]) throws(MeshError) -> [ActorDefinition]
+    ) throws(MeshError) -> [ActorDefinition] {
+        var all: [ActorDefinition] = []
+        var origins: [String: String] = [:]
+        for file in self.files {
+            let definitions: [ActorDefinition]
+            do { definitions = try read(Array(file.text.utf8)) } catch {
+                throw MeshError(error.code, "\(file.name): \(error.message)", hint: error.hint)
+            }
+            for definition in definitions {
+                guard let first = origins.updateValue(file.name, forKey: definition.name) else { continue }
+                throw MeshError(
+                    .invalidArgument, "\(file.name): '\(definition.name)' is already defined in \(first)",
+                    hint: "rename or remove one of the two")
+            }
+            all += definitions
+        }
+        return all
+    }
+}

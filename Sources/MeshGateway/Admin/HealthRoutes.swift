@@ -1,0 +1,31 @@
+internal import HTTPTypes
+internal import HummingbirdCore
+internal import MeshAPI
+internal import MeshCore
+
+/// Health checks and metrics.
+struct HealthRoutes: RouteGroup {
+    let control: any NodeControl
+    let metrics: PrometheusRegistry
+
+    func register(in routes: inout Routes) {
+        routes.add(.get, "/healthz", label: "healthz") { _ in .text("ok\n") }
+        routes.add(.get, "/readyz", label: "readyz") { _ in self.ready() }
+        routes.add(.get, "/metrics", label: "metrics") { _ in
+            await self.control.measure()
+            return .text(self.metrics.text(), type: PrometheusText.contentType)
+        }
+    }
+
+    private func ready() -> Response {
+        let phase = self.control.phase()
+        guard phase == .ready else {
+            return HTTPFailure(
+                MeshError(
+                    .unavailable, "the node is \(phase.rawValue)",
+                    hint: phase == .joining ? "it waits for a seed to answer" : "")
+            ).response
+        }
+        return .text("ready\n")
+    }
+}

@@ -1,0 +1,87 @@
+internal import HTTPTypes
+internal import HummingbirdCore
+internal import MeshAPI
+internal import MeshCore
+internal import NIOCore
+
+/// Messages to actors. The path reaches `ActorPath` as it was received, with its percent-encoding.
+struct MessageRoutes: RouteGroup {
+    let control: any NodeControl
+
+    func register(in routes: inout Routes) {
+        routes.add(.post, "/v1/send/**", label: "send", options: [.body, .uninterrupted]) {
+            try await self.send($0, to: $0["**"])
+        }
+        routes.add(.post, "/v1/call/**", label: "call", options: .body) { try await self.call($0, to: $0["**"]) }
+    }
+
+    private func send(_ request: RoutedRequest, to path: String) async throws -> Response {
+        let receipt = try await self.control.send(request.message(to: ActorPath(path), isCall: false))
+        return .json(receipt, status: .accepted, headers: [.messageID: receipt.id])
+    }
+
+    private func call(_ request: RoutedRequest, to path: String) async throws -> Response {
+        let reply = try await self.control.call(request.message(to: ActorPath(path), isCall: true))
+        let type = isJSON(reply.body) ? "application/json" : "application/octet-stream"
+        return Response(
+            status: .ok, headers: [.contentType: type, .messageID: reply.id],
+            body: ResponseBody(byteBuffer: ByteBuffer(bytes: reply.body)))
+    }
+}
+
+extension RoutedRequest {
+    /// The message that this request is, from its headers and body.
+    fileprivate func message(to path: ActorPath, isCall: Bool) throws(MeshError) -> OutgoingMessage {
+        if let type = self.headers[.contentType], type.hasPrefix("application/json"), !isJSON(self.body) {
+            throw MeshError(
+                .invalidArgument, "the body is not JSON, though its Content-Type says so",
+                hint: "mend the body, or send it as application/octet-stream")
+        }
+        var message = OutgoingMessage(path: path, body: self.body)
+        message.sender = try self.text(.sender) ?? ""
+        message.idempotencyKey = try self.text(.idempotencyKey)
+        message.trace = self.trace
+        message.timeout = try self.duration(.deadline, max: isCall ? Self.deadlineMax : Self.waitMax)
+        message.patience = try self.duration(.patience, max: Self.deadlineMax)
+        message.delay = try self.duration(.delay, max: Self.waitMax)
+        if let priority = self.headers[.priority] {
+            guard let priority = Envelope.Priority(name: priority) else {
+                throw MeshError(.invalidArgument, "Meshnode-Priority is high, normal or low")
+            }
+            message.priority = priority
+        }
+        if let delivery = self.headers[.delivery] {
+            guard let delivery = Delivery(rawValue: delivery) else {
+                throw MeshError(.invalidArgument, "Meshnode-Delivery is durable or ephemeral")
+            }
+            message.delivery = delivery
+        }
+        if let batch = self.headers[.batch] {
+            guard batch == "lines" else {
+                throw MeshError(.invalidArgument, "Meshnode-Batch is lines: each line of the body is a message")
+            }
+            message.body = try MessageBatch.body(of: self.lines())
+            message.isBatch = true
+        }
+        return message
+    }
+
+    /// Those that are not empty, without what ends them.
+    private func lines() throws(MeshError) -> [ArraySlice<UInt8>] {
+        let isJSONLines = self.headers[.contentType]?.hasPrefix("application/x-ndjson") ?? false
+        var lines: [ArraySlice<UInt8>] = []
+        for (number, line) in self.body.split(separator: 0x0A, omittingEmptySubsequences: false).enumerated() {
+            let line = line.last == 0x0D ? line.dropLast() : line
+            guard !line.isEmpty else { continue }
+            if isJSONLines, !isJSON(Array(line)) {
+                throw MeshError(
+                    .invalidArgument, "line \(number + 1) is not JSON, though the Content-Type says so",
+                    hint: "mend the line, or send them as text/plain")
+            }
+            lines.append(line)
+            // More are refused by their number, and need not be read.
+            if lines.count > MessageBatch.countMax { break }
+        }
+        return lines
+    }
+}

@@ -1,0 +1,22 @@
+internal import HTTPTypes
+internal import HummingbirdCore
+internal import MeshAPI
+internal import MeshCore
+
+/// Where actors and partitions are.
+struct PartitionRoutes: RouteGroup {
+    let control: any NodeControl
+
+    func register(in routes: inout Routes) {
+        routes.add(.get, "/v1/actors", label: "actors", query: ["prefix"]) {
+            .json(try await self.control.actors(prefix: $0.prefix()))
+        }
+        routes.add(.get, "/v1/explain/**", label: "explain") {
+            .json(try await self.control.explain(ActorPath($0["**"])))
+        }
+        routes.add(.get, "/v1/partitions", label: "partitions") { _ in .json(try await self.control.partitions()) }
+        routes.add(.get, "/v1/partitions/verify", label: "partitions") { _ in
+            .json(try await self.control.verifyPartitions())
+        }
+    }
+}

@@ -1,0 +1,129 @@
+internal import HTTPTypes
+internal import Hummingbird
+internal import MeshCore
+internal import NIOCore
+
+/// Hummingbird's router with the gateway's middleware and routes. It turns every request into a response.
+struct GatewayRouter: Sendable {
+    private let responder: RouterResponder<GatewayContext>
+
+    init(_ groups: [any RouteGroup], token: BearerToken?, limits: HTTPGateway.Limits, metrics: PrometheusRegistry) {
+        var routes = Routes()
+        for group in groups { group.register(in: &routes) }
+        let router = Router(context: GatewayContext.self)
+        router.add(middleware: RequestMetrics(registry: metrics))
+        router.add(middleware: ErrorResponses())
+        router.add(middleware: RequestLimits(limits: limits))
+        if let token { router.add(middleware: Authentication(token: token)) }
+        router.add(middleware: UnknownRoutes(routes.all))
+        for route in routes.all {
+            for method in route.method == .get ? [.get, .head] : [route.method] {
+                router.on(
+                    RouterPath(route.path), method: method, responder: RouteResponder(route: route, limits: limits))
+            }
+        }
+        self.responder = router.buildResponder()
+    }
+
+    /// Throws only if the body is not valid HTTP.
+    @concurrent
+    func respond(to request: Request, _ exchange: Exchange) async throws -> Response {
+        try await self.responder.respond(to: request.markingEmptySegments(), context: GatewayContext(source: exchange))
+    }
+}
+
+/// Checks a request against its route, reads its body, and calls the handler.
+private struct RouteResponder: HTTPResponder {
+    let route: Route
+    let limits: HTTPGateway.Limits
+
+    @concurrent
+    func respond(to request: Request, context: GatewayContext) async throws -> Response {
+        let exchange = context.exchange
+        let parameters = try context.pathParameters(of: self.route.path)
+        exchange.label = self.route.label
+        var routed = try RoutedRequest(
+            parameters: parameters, headers: request.headers, query: request.uri.query, accepted: self.route.query)
+        if self.route.options.contains(.body) {
+            routed.body = try await exchange.body.collect(
+                upTo: self.limits.bodyBytesMax, within: self.limits.bodyTimeout)
+        }
+        if !self.route.options.contains(.uninterrupted) { exchange.connection?.cancelsOnHangUp = true }
+        return try await self.route.handler(routed)
+    }
+}
+
+/// Answers 405 for a known path with another method, and 404 otherwise. Hummingbird reports both as 404.
+private struct UnknownRoutes: RouterMiddleware {
+    /// Has a `GET` route for each path, which throws that path's 405.
+    private let paths: RouterResponder<GatewayContext>
+
+    init(_ routes: [Route]) {
+        let router = Router(context: GatewayContext.self)
+        for (path, routes) in Dictionary(grouping: routes, by: \.path) {
+            let allowed = routes.map(\.method.rawValue).joined(separator: ", ")
+            router.get(RouterPath(path)) { _, context -> Response in
+                _ = try context.pathParameters(of: path)
+                throw HTTPFailure(
+                    .methodNotAllowed, "method_not_allowed",
+                    "\(context.exchange.path.prefix(200)) does not take \(context.exchange.method)",
+                    hint: "use \(allowed)", headers: [.allow: allowed])
+            }
+        }
+        self.paths = router.buildResponder()
+    }
+
+    @concurrent
+    func handle(_ request: Request, context: GatewayContext, next: Next) async throws -> Response {
+        do { return try await next(request, context) } catch is HTTPError {
+            var head = request.head
+            head.method = .get
+            _ = try await self.paths.respond(to: Request(head: head, body: request.body), context: context)
+            throw context.notFound
+        }
+    }
+}
+
+extension GatewayContext {
+    fileprivate var notFound: HTTPFailure {
+        HTTPFailure(
+            .notFound, MeshError.Code.notFound.rawValue, "there is no \(self.exchange.path.prefix(200))",
+            hint: "the routes begin with /v1/, such as /v1/status")
+    }
+
+    /// The decoded values of `{name}`, and the undecoded value of `**`. A path with an invalid value is not found.
+    fileprivate func pathParameters(of pattern: String) throws(HTTPFailure) -> [String: String] {
+        var values: [String: String] = [:]
+        for (name, value) in self.parameters where name != Parameters.recursiveCaptureKey {
+            guard let decoded = percentDecoded(value) else { throw self.notFound }
+            values[String(name)] = decoded
+        }
+        guard pattern.hasSuffix("**") else { return values }
+        let slash = UInt8(ascii: "/")
+        let depth = pattern.utf8.count { $0 == slash }
+        let parts = self.exchange.path.utf8.split(separator: slash, maxSplits: depth, omittingEmptySubsequences: false)
+        guard let rest = parts.last, !rest.isEmpty else { throw self.notFound }
+        values["**"] = String(rest)
+        return values
+    }
+}
+
+extension Request {
+    /// Hummingbird skips empty segments, so `/v1/status/` would match `/v1/status`. This writes them as `%`, which
+    /// equals no literal segment and is no valid parameter; only `**` accepts it.
+    fileprivate func markingEmptySegments() -> Request {
+        let path = self.uri.path
+        let slash = UInt8(ascii: "/")
+        guard
+            path.utf8.last == slash
+                || zip(path.utf8, path.utf8.dropFirst()).contains(where: { $0 == slash && $1 == slash })
+        else { return self }
+        var head = self.head
+        head.path =
+            path.split(separator: "/", omittingEmptySubsequences: false).dropFirst().map {
+                $0.isEmpty ? "/%" : "/\($0)"
+            }
+            .joined() + (self.uri.query.map { "?" + $0 } ?? "")
+        return Request(head: head, body: self.body)
+    }
+}

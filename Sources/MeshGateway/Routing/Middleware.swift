@@ -1,0 +1,84 @@
+internal import HTTPTypes
+internal import Hummingbird
+internal import Logging
+internal import MeshCore
+internal import Metrics
+internal import NIOHTTP1
+
+typealias Next = @concurrent (Request, GatewayContext) async throws -> Response
+
+/// Counts and times requests by route.
+struct RequestMetrics: RouterMiddleware {
+    /// Counted when the caller hung up before the response, as nginx does.
+    private static let hungUpStatus = 499
+
+    let registry: PrometheusRegistry
+
+    @concurrent
+    func handle(_ request: Request, context: GatewayContext, next: Next) async throws -> Response {
+        let start = ContinuousClock.now
+        let response = try await next(request, context)
+        let route = context.exchange.label
+        let status = context.exchange.connection?.isClosed == true ? Self.hungUpStatus : response.status.code
+        Counter(
+            label: "meshnode_http_requests", dimensions: [("route", route), ("status", "\(status)")],
+            factory: self.registry
+        ).increment()
+        if !response.head.isEventStream {
+            Metrics.Timer(label: "meshnode_http_request", dimensions: [("route", route)], factory: self.registry)
+                .recordNanoseconds((ContinuousClock.now - start).nanoseconds)
+        }
+        return response
+    }
+}
+
+/// Turns errors into responses with the JSON error body.
+struct ErrorResponses: RouterMiddleware {
+    @concurrent
+    func handle(_ request: Request, context: GatewayContext, next: Next) async throws -> Response {
+        do {
+            return try await next(request, context)
+        } catch let error as HTTPParserError {
+            // The server answers it and closes the connection.
+            throw error
+        } catch {
+            let failure = HTTPFailure(unexpected: error)
+            if failure.status == .internalServerError {
+                context.logger.error(
+                    "request failed", metadata: ["route": "\(context.exchange.label)", "error": "\(error)"])
+            }
+            return failure.response
+        }
+    }
+}
+
+/// Refuses a target that is too long, and any request but a health check on a connection over the limit.
+struct RequestLimits: RouterMiddleware {
+    let limits: HTTPGateway.Limits
+
+    @concurrent
+    func handle(_ request: Request, context: GatewayContext, next: Next) async throws -> Response {
+        let exchange = context.exchange
+        guard exchange.path.utf8.count + (request.uri.query?.utf8.count ?? 0) <= self.limits.targetBytesMax else {
+            throw MeshError(.invalidArgument, "the target has more than \(self.limits.targetBytesMax) bytes")
+        }
+        guard exchange.isHealthCheck || exchange.connection?.takeSlot() ?? true else {
+            throw MeshError(
+                .unavailable, "this listener is at its limit of \(self.limits.connectionsMax) connections",
+                hint: "retry later, ask another node, or raise the node's --max-connections and its open file limit",
+                retryAfter: .seconds(1))
+        }
+        return try await next(request, context)
+    }
+}
+
+/// Requires the listener's token for any request but a health check.
+struct Authentication: RouterMiddleware {
+    let token: BearerToken
+
+    @concurrent
+    func handle(_ request: Request, context: GatewayContext, next: Next) async throws -> Response {
+        if !context.exchange.isHealthCheck { try self.token.check(request.headers) }
+        return try await next(request, context)
+    }
+}

@@ -1,0 +1,57 @@
+internal import HTTPTypes
+internal import HummingbirdCore
+
+/// Routes that belong together. A group is one file, and one entry in the list that `HTTPGateway` is given.
+///
+/// ```swift
+/// struct GreetingRoutes: RouteGroup {
+///     func register(in routes: inout Routes) {
+///         routes.add(.get, "/v1/greetings/{name}", label: "greetings", query: ["language"]) { request in
+///             .json(["text": "Hello, \(request["name"])"])
+///         }
+///     }
+/// }
+/// ```
+public protocol RouteGroup: Sendable {
+    func register(in routes: inout Routes)
+}
+
+/// The routes of a gateway, in the order in which they were added.
+public struct Routes {
+    private(set) var all: [Route] = []
+
+    /// Adds a route. A `GET` route also answers `HEAD`. The handler gets only authorized requests, and may throw a
+    /// `MeshError` or an `HTTPFailure`. For server-sent events it returns `Response.eventStream`.
+    ///
+    /// - Parameters:
+    ///   - path: `{name}` matches one segment, and a final `**` matches the rest. Routes with the same prefix must
+    ///     use the same parameter names.
+    ///   - label: the value of `route` in the HTTP metrics.
+    ///   - query: the query parameters that the route accepts; any other gets 400.
+    mutating func add(
+        _ method: HTTPRequest.Method, _ path: String, label: String, query: [String] = [], options: Route.Options = [],
+        handler: @escaping @Sendable (RoutedRequest) async throws -> Response
+    ) {
+        self.all.append(
+            Route(method: method, path: path, label: label, query: query, options: options, handler: handler))
+    }
+}
+
+/// One method on one path; see `Routes.add`.
+struct Route: Sendable {
+    struct Options: OptionSet {
+        /// The body is read, up to `Limits.bodyBytesMax`, before the handler is called.
+        static let body = Options(rawValue: 1)
+        /// The handler runs to its end even if the caller hangs up. By default its task is cancelled.
+        static let uninterrupted = Options(rawValue: 2)
+
+        let rawValue: UInt8
+    }
+
+    var method: HTTPRequest.Method
+    var path: String
+    var label: String
+    var query: [String]
+    var options: Options
+    var handler: @Sendable (RoutedRequest) async throws -> Response
+}

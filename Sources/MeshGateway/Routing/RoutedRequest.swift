@@ -1,0 +1,90 @@
+internal import HTTPTypes
+internal import MeshAPI
+internal import MeshCore
+
+extension HTTPField.Name {
+    static let messageID = Self("Meshnode-Message-Id") ?? .eTag
+    static let deadline = Self("Meshnode-Deadline-Ms") ?? .eTag
+    static let patience = Self("Meshnode-Patience-Ms") ?? .eTag
+    static let delivery = Self("Meshnode-Delivery") ?? .eTag
+    static let sender = Self("Meshnode-Sender") ?? .eTag
+    static let delay = Self("Meshnode-Delay-Ms") ?? .eTag
+    static let priority = Self("Meshnode-Priority") ?? .eTag
+    static let batch = Self("Meshnode-Batch") ?? .eTag
+    static let idempotencyKey = Self("Idempotency-Key") ?? .eTag
+    static let traceParent = Self("traceparent") ?? .eTag
+    static let lastEventID = Self("Last-Event-ID") ?? .eTag
+}
+
+/// A request whose route is known and whose body, if the route takes one, has been read.
+struct RoutedRequest: Sendable {
+    static let headerValueBytesMax = 128
+    static let deadlineMax: Int64 = 3_600_000
+    /// A year: of a message that nobody waits for.
+    static let waitMax: Int64 = 366 * 86_400_000
+
+    private let parameters: [String: String]
+    var headers: HTTPFields
+    var query: [String: Substring]
+    var body: [UInt8] = []
+
+    /// Unknown parameters are refused: a filter that is spelled wrong must not answer with everything.
+    init(parameters: [String: String], headers: HTTPFields, query: String?, accepted: [String]) throws(MeshError) {
+        self.parameters = parameters
+        self.headers = headers
+        self.query = [:]
+        for pair in (query ?? "").split(separator: "&") {
+            let parts = pair.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false)
+            guard let name = percentDecoded(parts[0]), accepted.contains(name) else {
+                let known = accepted.isEmpty ? "it takes none" : "it takes \(accepted.joined(separator: ", "))"
+                throw MeshError(.invalidArgument, "unknown query parameter '\(parts[0].prefix(64))'", hint: known)
+            }
+            guard let value = percentDecoded(parts.count > 1 ? parts[1] : "") else {
+                throw MeshError(.invalidArgument, "the query parameter '\(name)' is not percent-encoded UTF-8")
+            }
+            self.query[name] = value[...]
+        }
+    }
+
+    /// The decoded path segment that `{name}` matched. `**` gives the rest of the path, still percent-encoded.
+    subscript(name: String) -> String {
+        guard let value = self.parameters[name] else { preconditionFailure("the route has no parameter \(name)") }
+        return value
+    }
+
+    func prefix() throws(MeshError) -> String {
+        let prefix = self.query["prefix"] ?? ""
+        guard prefix.utf8.count <= ActorPath.bytesMax else {
+            throw MeshError(.invalidArgument, "a prefix has at most \(ActorPath.bytesMax) bytes")
+        }
+        return String(prefix)
+    }
+
+    /// A query parameter that is `true` or `false`; false if it is missing.
+    func flag(_ name: String) throws(MeshError) -> Bool {
+        switch self.query[name] {
+        case nil, "false": return false
+        case "true": return true
+        case .some: throw MeshError(.invalidArgument, "\(name) is true or false")
+        }
+    }
+
+    /// A header that holds milliseconds from now.
+    func duration(_ name: HTTPField.Name, max: Int64) throws(MeshError) -> Duration? {
+        guard let text = self.headers[name] else { return nil }
+        guard let milliseconds = Int64(text), 1...max ~= milliseconds else {
+            throw MeshError(.invalidArgument, "\(name.rawName) is a whole number from 1 to \(max)")
+        }
+        return .milliseconds(milliseconds)
+    }
+
+    /// A header that holds one short printable text.
+    func text(_ name: HTTPField.Name) throws(MeshError) -> String? {
+        guard let text = self.headers[name] else { return nil }
+        guard 1...Self.headerValueBytesMax ~= text.utf8.count, text.utf8.allSatisfy({ 0x20..<0x7F ~= $0 }) else {
+            throw MeshError(
+                .invalidArgument, "\(name.rawName) has 1 to \(Self.headerValueBytesMax) printable ASCII characters")
+        }
+        return text
+    }
+}

@@ -1,0 +1,74 @@
+internal import HTTPTypes
+internal import HummingbirdCore
+internal import MeshCore
+internal import NIOCore
+internal import NIOHTTP1
+
+/// The body of one request, with one iterator for reading it and for getting rid of the rest.
+///
+/// Unchecked because the iterator is not `Sendable`: only the task of the request's connection uses a reader.
+final class BodyReader: @unchecked Sendable {
+    private let channel: (any Channel)?
+    private let announcedLength: Int
+    private var iterator: RequestBody.AsyncIterator?
+    private let body: RequestBody
+    /// Nothing of the body is left to read; so from the start if none was announced.
+    private(set) var isFinished: Bool
+
+    init(_ request: Request, _ channel: (any Channel)?) {
+        self.channel = channel
+        self.body = request.body
+        let length = request.headers[.contentLength]
+        self.announcedLength = length.map { Int($0) ?? .max } ?? 0
+        self.isFinished = (length == nil || length == "0") && request.headers[.transferEncoding] == nil
+    }
+
+    /// A peer that is too slow loses its sending half, which ends the wait and leaves the other half for the answer.
+    @concurrent
+    func collect(upTo limit: Int, within timeout: Duration) async throws -> [UInt8] {
+        guard self.announcedLength <= limit else { throw MeshError.bodyTooLarge(limit) }
+        guard !self.isFinished else { return [] }
+        let alarm = self.channel.map { Alarm(on: $0, after: timeout) { $0.close(mode: .input, promise: nil) } }
+        defer { alarm?.cancel() }
+        var bytes: [UInt8] = []
+        do {
+            while let buffer = try await self.next() {
+                guard bytes.count + buffer.readableBytes <= limit else { throw MeshError.bodyTooLarge(limit) }
+                bytes.append(contentsOf: buffer.readableBytesView)
+            }
+        } catch let error as HTTPParserError {
+            guard alarm?.hasFired == true else { throw error }
+        }
+        guard alarm?.hasFired != true else {
+            throw HTTPFailure(
+                .requestTimeout, "deadline_exceeded", "the body did not arrive within \(timeout)",
+                hint: "send it faster, or in smaller parts")
+        }
+        return bytes
+    }
+
+    /// Reads and forgets, within bounds.
+    @concurrent
+    func drain(upTo limit: Int, within timeout: Duration) async {
+        let alarm = self.channel.map { Alarm(on: $0, after: timeout) { $0.close(promise: nil) } }
+        defer { alarm?.cancel() }
+        var count = 0
+        while count < limit, let buffer = try? await self.next() { count += buffer.readableBytes }
+    }
+
+    @concurrent
+    private func next() async throws -> ByteBuffer? {
+        var iterator = self.iterator ?? self.body.makeAsyncIterator()
+        let buffer = try await iterator.next()
+        self.iterator = iterator
+        if buffer == nil { self.isFinished = true }
+        return buffer
+    }
+}
+
+extension MeshError {
+    fileprivate static func bodyTooLarge(_ limit: Int) -> MeshError {
+        MeshError(
+            .tooLarge, "the body has more than \(limit) bytes", hint: "split it, or send where the data lies instead")
+    }
+}

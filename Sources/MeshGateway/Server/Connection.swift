@@ -1,0 +1,86 @@
+internal import NIOCore
+internal import Synchronization
+
+/// One client connection: its slot under the listener's limit, and what happens to its task when it closes.
+final class Connection: Sendable {
+    private struct State {
+        var hasSlot = false
+        var isClosed = false
+        var cancelsOnHangUp = false
+    }
+
+    let channel: any Channel
+    private let listener: Connections
+    private let state = Mutex(State())
+    private let hangUp = AsyncStream.makeStream(of: Void.self)
+
+    init(_ channel: any Channel, of listener: Connections) {
+        self.channel = channel
+        self.listener = listener
+        channel.closeFuture.whenComplete { _ in self.update { $0.isClosed = true } }
+    }
+
+    var isClosed: Bool { self.state.withLock { $0.isClosed } }
+    var hasSlot: Bool { self.state.withLock { $0.hasSlot } }
+
+    /// Whether the work in progress is cancelled if the connection is closed, now or later.
+    var cancelsOnHangUp: Bool {
+        get { self.state.withLock { $0.cancelsOnHangUp } }
+        set { self.update { $0.cancelsOnHangUp = newValue } }
+    }
+
+    /// Takes a slot unless the connection has one. Returns false if the listener is at its limit.
+    func takeSlot() -> Bool {
+        self.state.withLock { state in
+            if !state.hasSlot { state.hasSlot = self.listener.takeSlot() }
+            return state.hasSlot
+        }
+    }
+
+    /// Runs `serve`, and cancels it when the connection is closed while `cancelsOnHangUp` is set.
+    func run(_ serve: @escaping @Sendable () async -> Void) async {
+        self.listener.add(self.channel)
+        defer { self.listener.remove(self.channel, freeingSlot: self.hasSlot) }
+        await withTaskGroup(of: Void.self) { group in
+            group.addTask { await serve() }
+            group.addTask { for await _ in self.hangUp.stream {} }
+            await group.next()
+            group.cancelAll()
+        }
+    }
+
+    private func update(_ change: (inout State) -> Void) {
+        let isCancelled = self.state.withLock { state in
+            change(&state)
+            return state.isClosed && state.cancelsOnHangUp
+        }
+        if isCancelled { self.hangUp.continuation.finish() }
+    }
+}
+
+/// The open connections of one listener, of which a limited number hold a slot.
+final class Connections: Sendable {
+    private let open = Mutex<[ObjectIdentifier: any Channel]>([:])
+    private let freeSlots: Mutex<Int>
+
+    init(slots: Int) { self.freeSlots = Mutex(slots) }
+
+    func closeAll() {
+        for channel in self.open.withLock({ Array($0.values) }) { channel.close(promise: nil) }
+    }
+
+    fileprivate func add(_ channel: any Channel) { self.open.withLock { $0[ObjectIdentifier(channel)] = channel } }
+
+    fileprivate func remove(_ channel: any Channel, freeingSlot: Bool) {
+        self.open.withLock { $0[ObjectIdentifier(channel)] = nil }
+        if freeingSlot { self.freeSlots.withLock { $0 += 1 } }
+    }
+
+    fileprivate func takeSlot() -> Bool {
+        self.freeSlots.withLock { free in
+            guard free > 0 else { return false }
+            free -= 1
+            return true
+        }
+    }
+}

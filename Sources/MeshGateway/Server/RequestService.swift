@@ -1,0 +1,63 @@
+internal import FoundationEssentials
+internal import HTTPTypes
+internal import HummingbirdCore
+internal import Logging
+internal import NIOCore
+
+/// The part of HTTP around the router: `100 Continue`, `HEAD`, writing the response, and ending the connection.
+struct RequestService: Sendable {
+    let router: GatewayRouter
+    let limits: HTTPGateway.Limits
+    let logger: Logger
+
+    /// What the peer is still sending when its answer is already gone; after that the connection is cut.
+    private static let drainedBytesMax = 8 << 20
+    private static let drainTimeout = Duration.seconds(2)
+
+    /// Throwing ends the connection.
+    @concurrent
+    func respond(to request: Request, _ writer: consuming ResponseWriter, on connection: Connection) async throws {
+        defer { connection.cancelsOnHangUp = false }
+        let exchange = Exchange(request, on: connection, logger: self.logger)
+        if request.headers[.expect]?.lowercased() == "100-continue", self.mayRead(request) {
+            try await writer.writeInformationalHead(HTTPResponse(status: .continue))
+        }
+        let answer = try await self.router.respond(to: request, exchange)
+        var response = request.method == .head ? answer.createHeadResponse() : answer
+        response.headers[.date] = httpDate(secondsSince1970: Int(Date.now.timeIntervalSince1970))
+        let isLast = !exchange.body.isFinished || !connection.hasSlot
+        if isLast { response.headers[.connection] = "close" }
+        connection.cancelsOnHangUp = true
+        try await self.write(response, writer, connection.channel)
+        guard isLast else { return }
+        if !exchange.body.isFinished {
+            // Closing while the peer still writes would reset the connection and could take the answer with it.
+            await exchange.body.drain(upTo: Self.drainedBytesMax, within: Self.drainTimeout)
+        }
+        throw ConnectionDone()
+    }
+
+    /// Whether a peer that waits for leave to send its body gets it; otherwise the answer tells it why not.
+    private func mayRead(_ request: Request) -> Bool {
+        let length = request.headers[.contentLength].flatMap { Int($0) } ?? 0
+        return length <= self.limits.bodyBytesMax
+    }
+
+    @concurrent
+    private func write(
+        _ response: Response, _ writer: consuming ResponseWriter, _ channel: any Channel
+    ) async throws {
+        guard response.body.contentLength == nil else {
+            try await writer.write(response: response.head, body: response.body)
+            return
+        }
+        let limit = self.limits.writeTimeout
+        let body = ResponseBody { writer in
+            try await response.body.write(BoundedWriter(writer, on: channel, limit: limit))
+        }
+        try await writer.write(response: response.head, body: body)
+    }
+}
+
+/// Ends a connection on purpose; the server closes the channel of a service that throws.
+private struct ConnectionDone: Error {}
