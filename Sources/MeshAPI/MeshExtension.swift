@@ -11,8 +11,8 @@ public struct MeshExtension: Sendable {
     }
 }
 
-/// A named kind of actor. It serves the paths below `/meshnode/{name}/`, and the paths of definitions whose handler
-/// has this name.
+/// A named kind of actor. It serves the paths below `/meshnode/{name}/`. A hosted kind also serves the paths of Actor
+/// definitions whose handler has this name.
 public struct HandlerKind: Sendable {
     public enum Execution: Sendable {
         /// Turns run on the partition's leader, and take one log entry each.

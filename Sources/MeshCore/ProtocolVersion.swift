@@ -5,7 +5,10 @@
 /// would have skipped log entries that tell it; 3 knew no batches, and told pauses by wall clocks; 4 did not say for how long a
 /// voter is bound, and could not read who does; 5 forgot idempotency keys at other times, took deadlines between partitions for times
 /// of its own clock, and could not read how full a mailbox is.
+///
+/// Version 7 has the layouts of 6, and adds `MeshVersion.extensions`. A node speaks both until its mesh uses those.
 public enum ProtocolVersion {
-    public static let current: UInt8 = 6
-    public static let spoken: ClosedRange<UInt8> = current...current
+    public static let extensions: UInt8 = 7
+    public static let current = Self.extensions
+    public static let spoken: ClosedRange<UInt8> = 6...current
 }

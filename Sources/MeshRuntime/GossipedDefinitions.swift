@@ -9,8 +9,8 @@ final class GossipedDefinitions: DefinitionRegistry {
     private static let frameBytesMax = 512 << 10
     private static let keyPrefix = Array("definition/".utf8)
     private static let spreadTimeout: Duration = .seconds(1)
-    /// Each has at most some 200 KiB, and an entry of the log has room for 2 MiB.
-    private static let entriesPerAdoption = 8
+    /// Each has at most some 320 KiB, and an entry of the log has room for 2 MiB.
+    private static let entriesPerAdoption = 6
 
     private let table = Mutex(DefinitionTable())
     /// What other members advertise.
@@ -55,6 +55,8 @@ final class GossipedDefinitions: DefinitionRegistry {
     func resolve(_ path: ActorPath) -> AppliedDefinition? { self.table.withLock { $0.resolve(path) } }
 
     var snapshot: DefinitionTable { self.table.withLock { $0 } }
+
+    subscript(key: String) -> AppliedDefinition? { self.table.withLock { $0[key] } }
 
     var all: [AppliedDefinition] { self.table.withLock { $0.entries.filter { $0.definition != nil } } }
 

@@ -4,13 +4,18 @@ public import MeshCore
 // What the doors ask besides sending.
 
 extension Runtime {
-    public func definitions() -> [DefinitionView] {
-        self.definitionTable.all.map { self.view(of: $0, change: "active") }
+    /// The definitions of one kind, or of all kinds if `kind` is nil.
+    public func definitions(kind: String? = ActorDefinition.actorKind) -> [DefinitionView] {
+        self.definitionTable.all.filter { kind == nil || $0.definition?.kind == kind }.map {
+            self.view(of: $0, change: "active")
+        }
     }
 
     func view(of applied: AppliedDefinition, change: String) -> DefinitionView {
         DefinitionView(
-            name: applied.name, path: applied.definition?.path.description ?? "", version: applied.version,
+            kind: applied.definition?.kind ?? ActorDefinition.actorKind,
+            name: ActorDefinition.name(inKey: applied.name), path: applied.definition?.path.description ?? "",
+            version: applied.version,
             origin: self.name(of: applied.origin), change: change, source: applied.definition?.source ?? "")
     }
 

@@ -38,6 +38,10 @@ extension Runtime: PeerHandler {
         case .wish(let wish): self.partitions.meta.grant(wish) { reply($0.encoded()) }
         case .deadLetters(let query): self.partitions.answer(query) { reply($0.encoded()) }
         case .logs(let query): reply(self.journal.logs(query).encodedLogs())
+        case .version: reply(self.knownVersion.encoded())
+        case .request(let service, let timeout, let body):
+            self.services.received(request: body, for: service, timeout: timeout, number: number, from: node)
+        case .notice(let service, let body): self.services.received(notice: body, for: service)
         case .drain: reply(DrainAnswer(actors: self.partitions.hosted.drain()).encoded())
         }
     }

@@ -1,6 +1,6 @@
 internal import Glibc
 public import MeshAPI
-internal import MeshCore
+public import MeshCore
 
 extension Runtime {
     /// Returns once the message is committed, or handed to the leader of its partition if it is ephemeral.
@@ -27,6 +27,7 @@ extension Runtime {
     /// To the leader of the path's partition, for as long as the client waits.
     private func submit(_ message: OutgoingMessage, want: Requests.Want) async throws -> Answer {
         try message.validate(isCall: want == .outcome)
+        if !self.gate.isOpen, self.installed.kind(at: message.path) != nil { try await self.requireExtensions() }
         let id = MessageID.drawn()
         let kind = want == .outcome ? Envelope.Kind.ask : message.isBatch ? .batch : .tell
         // A call nobody waits for any more need not run; a sent message waits as long as it must.
@@ -42,7 +43,7 @@ extension Runtime {
                 Message(
                     id: id, sender: message.sender, body: message.body, deadline: expiry,
                     idempotency: message.idempotencyKey.map { Fingerprint(ofKey: $0, path: message.path) }),
-                kind: kind, priority: message.priority),
+                kind: kind, priority: message.priority, trace: message.trace),
             notBefore: self.wallClock(after: message.delay))
         let delivery: MessageRequest.Delivery = message.delivery == .ephemeral ? .ephemeral : .durable
         let answer = await self.attempt(letter, delivery, want, deadline)
@@ -107,7 +108,7 @@ extension Runtime {
     }
 
     /// A member's name, or the beginning of its id.
-    func name(of node: NodeID) -> String { self.directory.name(of: node) ?? node.short }
+    public func name(of node: NodeID) -> String { self.directory.name(of: node) ?? node.short }
 
     private func error(for answer: Answer, to path: ActorPath) -> any Error {
         switch answer {

@@ -61,6 +61,7 @@ extension Runtime {
         }
     }
 
+    /// - Parameter name: the key in the table, such as `wordcount` or `agent/support`.
     public func delete(definition name: String) async throws {
         do {
             let deleted = try await self.change(.delete(definition: name, origin: self.directory.localID), 1)[0]
@@ -74,6 +75,7 @@ extension Runtime {
     private func change(_ command: MetaCommand, _ count: Int) async throws -> [DefinedVersion] {
         let wish = MetaWish.change(command)
         try Self.check(wish)
+        if command.needsExtensions { try await self.requireExtensions() }
         guard case .defined(let versions) = try await self.grant(wish), versions.count == count else {
             throw Self.senseless
         }
@@ -150,11 +152,15 @@ extension Runtime {
     public func giveAway(within patience: Duration) async throws {
         let partitions = self.partitions
         let deadline = MonotonicClock.now + patience
+        // After a success the node stays draining, because it stops next.
+        var isDone = false
+        partitions.hosted.setLeaving(true)
+        defer { if !isDone { partitions.hosted.setLeaving(false) } }
         while self.anybodyElse != nil || partitions.status.contains(where: { $0.leader == nil })
             || !partitions.meta.damages.isEmpty
         {
             let left = await self.replicasLeft()
-            guard left > 0 else { return }
+            guard left > 0 else { break }
             guard MonotonicClock.now < deadline else {
                 throw MeshError(
                     .deadlineExceeded,
@@ -166,6 +172,7 @@ extension Runtime {
             }
             try await Task.sleep(for: Self.pause)
         }
+        isDone = true
     }
 
     /// A damaged replica does not hear that it was removed: only the leader of the meta group can tell.

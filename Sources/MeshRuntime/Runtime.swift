@@ -5,7 +5,7 @@ internal import Synchronization
 
 /// Virtual actors on this node, and the way of a message to an actor on any node.
 ///
-/// Order of use: `init`, `recover`, `attach`, then `run` for as long as the node lives; `shutdown` ends `run`. What arrives
+/// Order of use: `init`, `install`, `recover`, `attach`, then `run` for as long as the node lives; `shutdown` ends `run`. What arrives
 /// before `recover` has ended is refused as unavailable.
 public final class Runtime: Sendable {
     let directory: any MemberDirectory
@@ -15,12 +15,17 @@ public final class Runtime: Sendable {
     let definitionTable: GossipedDefinitions
     let journal: EventJournal
     let partitions: PartitionNode
+    let installed = InstalledExtensions()
+    let services: Services
+    let gate: VersionGate
     let metrics = RuntimeMetrics()
     /// Of other members; who asks too much gets no answer.
     let digestQuestions = AsyncStream.makeStream(of: DigestQuestion.self, bufferingPolicy: .bufferingOldest(8))
     private let link: Link
     private let alarm: Alarm
     private let isAlone = Mutex(true)
+    /// The other members that were reachable at the last change.
+    private let reachable = Mutex<Set<NodeID>>([])
     private let ended = Mutex<(isOver: Bool, waiters: [CheckedContinuation<Void, Never>])>((false, []))
 
     /// `journal` is told of every definition that is created, updated or deleted, here or elsewhere; other members may
@@ -43,9 +48,13 @@ public final class Runtime: Sendable {
         let definitions = GossipedDefinitions(
             storage: storage, directory: directory, requests: requests, logger: logger, send: link.send)
         self.definitionTable = definitions
+        self.gate = VersionGate(storage: storage)
+        let services = Services(directory: directory, installed: self.installed, requests: requests, send: link.send)
+        self.services = services
         let node = PartitionNode(
-            partitions, storage: storage, network: link, definitions: definitions, handlers: handlers,
-            runtime: configuration, metrics: self.metrics, logger: logger
+            partitions, storage: storage, network: link, definitions: definitions, installed: self.installed,
+            handlers: handlers, runtime: configuration, metrics: self.metrics, logger: logger,
+            notify: { services.notify($0) }
         ) { number, answer in requests.answered(number, by: nil, answer) }
         self.partitions = node
         self.definitionTable.observe { [weak node] changes in
@@ -56,6 +65,7 @@ public final class Runtime: Sendable {
 
     /// Reads from storage which definitions and which replicas there are.
     public func recover() async throws {
+        try await self.gate.recover()
         try await self.definitionTable.recover()
         try await self.partitions.recover()
     }
@@ -69,6 +79,8 @@ public final class Runtime: Sendable {
             group.addTask { await self.keepDeadlines() }
             group.addTask { await self.keepDefinitionsEqual() }
             group.addTask { await self.answerDigestQuestions() }
+            group.addTask { await self.services.run() }
+            group.addTask { await self.followVersion() }
             await self.partitions.run()
             group.cancelAll()
         }
@@ -97,6 +109,12 @@ public final class Runtime: Sendable {
     /// digest tells the others whether there is something to compare.
     public func membersChanged() {
         let others = self.directory.placeable.filter { $0 != self.directory.localID }
+        let lost = self.reachable.withLock { reachable in
+            defer { reachable = Set(others) }
+            return reachable.subtracting(others)
+        }
+        // The stream to a dead member may stay open for a long time.
+        for node in lost { self.requests.disconnected(node) }
         let wasAlone = self.isAlone.withLock { isAlone in
             defer { isAlone = others.isEmpty }
             return isAlone

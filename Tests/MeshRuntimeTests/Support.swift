@@ -15,6 +15,7 @@ final class TestMesh: Sendable {
         var delivered: [PeerFrame] = []
         var watchers: [AsyncStream<Void>.Continuation] = []
         var boots: [NodeID: UInt64] = [:]
+        var versions: [NodeID: UInt16] = [:]
     }
     private let state = Mutex(State())
 
@@ -27,6 +28,18 @@ final class TestMesh: Sendable {
         self.state.withLock { state in
             state.boots[node, default: 0] += 1
             return state.boots[node, default: 0]
+        }
+    }
+
+    func boot(of node: NodeID) -> UInt64 { self.state.withLock { $0.boots[node] ?? 0 } }
+
+    /// The version of log entries that a member is said to support.
+    func version(of node: NodeID) -> UInt16 { self.state.withLock { $0.versions[node] ?? MeshVersion.entries } }
+
+    func setVersion(_ version: UInt16, of node: NodeID) {
+        self.state.withLock { state in
+            state.versions[node] = version
+            for watcher in state.watchers { watcher.yield() }
         }
     }
 

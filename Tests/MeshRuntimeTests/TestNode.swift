@@ -25,7 +25,7 @@ final class TestNode: Sendable {
     init(
         _ number: UInt64, in mesh: TestMesh, folder: String, begins: Bool = false, founders: Int? = nil,
         handlers: ScriptedHandlers = ScriptedHandlers(), configuration: RuntimeConfiguration = .patient,
-        limits: LeadLimits = LeadLimits()
+        limits: LeadLimits = LeadLimits(), installing added: MeshExtension = MeshExtension()
     ) async throws {
         let id = NodeID(high: 0, low: number)
         self.id = id
@@ -43,6 +43,7 @@ final class TestNode: Sendable {
             configuration: configuration, partitions: partitions, journal: self.journal,
             logger: Logger(label: "test", factory: { _ in SwiftLogNoOpLogHandler() }))
         self.runtime = runtime
+        runtime.install(added)
         try await runtime.recover()
         mesh.join(self.id, runtime)
         runtime.attach(TestNetwork(hub: mesh, local: self.id))
@@ -58,7 +59,7 @@ final class TestNode: Sendable {
         mesh.members.map {
             MeshMember(
                 id: $0, name: "node\($0.low)", endpoint: Endpoint(ipv4: 0x7f00_0001, port: UInt16($0.low)),
-                health: .alive(since: Instant(nanoseconds: 0)))
+                health: .alive(since: Instant(nanoseconds: 0)), boot: mesh.boot(of: $0), supports: mesh.version(of: $0))
         }
     }
 

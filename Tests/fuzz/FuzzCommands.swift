@@ -11,9 +11,13 @@ import MeshCore
         var payload = input.run()
         // Most inputs would end at the version; a newer one is refused before it gets this far.
         if !payload.isEmpty { payload[0] = CommandBatch.formatVersion }
-        if let batch = try? CommandBatch(decoding: payload) {
+        do throws(WireError) {
+            let batch = try CommandBatch(decoding: payload)
             // Codes of errors that this version does not know are read as another one.
             require((try? CommandBatch(decoding: batch.encoded())) == batch, "a batch came back as another")
+        } catch {
+            // A replica stops at an unknown command, by design.
+            if CommandBatch.isFromNewerNode(payload, failingWith: error) { continue }
         }
         entries.append(
             LogEntry(index: LogIndex(entries.count + 1), term: 1, kind: .command, payload: payload))

@@ -69,13 +69,15 @@ extension TurnAnswer {
     /// As the leader takes it.
     ///
     /// - Parameter wall: of the turn, in milliseconds since 1970.
+    /// - Parameter trace: of the turn's message. Every message that the turn sends inherits it.
     public func result(
-        _ changes: [StateChange], keys: Int, at wall: UInt64, using random: inout some RandomNumberGenerator
+        _ changes: [StateChange], keys: Int, at wall: UInt64, trace: String = "",
+        using random: inout some RandomNumberGenerator
     ) -> TurnResult {
         TurnResult(
             reply: self.reply, changes: changes, keys: keys,
-            letters: self.sendings.map { $0.letter(at: wall, using: &random) },
-            timers: self.timers.map { $0.change(at: wall) })
+            letters: self.sendings.map { $0.letter(at: wall, trace: trace, using: &random) },
+            timers: self.timers.map { $0.change(at: wall) }, events: self.notices.map { $0.encoded() })
     }
 }
 
@@ -89,12 +91,12 @@ extension TurnAnswer.When {
 }
 
 extension TurnAnswer.Sending {
-    fileprivate func letter(at wall: UInt64, using random: inout some RandomNumberGenerator) -> Letter {
+    fileprivate func letter(at wall: UInt64, trace: String, using random: inout some RandomNumberGenerator) -> Letter {
         let start = self.start?.wall(at: wall)
         let deadline = self.life.map { added(wall, $0) } ?? (self.asks ? added(start ?? wall, TurnAnswer.askLife) : nil)
         let message = Message(id: MessageID(using: &random), body: self.body, deadline: deadline)
         let envelope = Envelope(
-            message, kind: self.asks ? .ask : .tell, priority: self.priority, reference: self.reference)
+            message, kind: self.asks ? .ask : .tell, priority: self.priority, reference: self.reference, trace: trace)
         return Letter(self.path, envelope, notBefore: start)
     }
 }

@@ -210,6 +210,9 @@ public struct ActorsView: Codable, Sendable {
 }
 
 public struct DefinitionView: Codable, Sendable {
+    /// `Actor`, or a named kind such as `Agent`.
+    public var kind: String
+    /// Without the prefix of its key.
     public var name: String
     public var path: String
     public var version: UInt64
@@ -220,12 +223,28 @@ public struct DefinitionView: Codable, Sendable {
     /// The definition as YAML, as it was applied.
     public var source: String
 
-    public init(name: String, path: String, version: UInt64, origin: String, change: String, source: String) {
+    public init(
+        kind: String = "Actor", name: String, path: String, version: UInt64, origin: String, change: String,
+        source: String
+    ) {
+        self.kind = kind
         self.name = name
         self.path = path
         self.version = version
         self.origin = origin
         self.change = change
         self.source = source
+    }
+
+    /// A node of the first release sends no `kind`.
+    public init(from decoder: any Decoder) throws {
+        let fields = try decoder.container(keyedBy: CodingKeys.self)
+        self.init(
+            kind: try fields.decodeIfPresent(String.self, forKey: .kind) ?? "Actor",
+            name: try fields.decode(String.self, forKey: .name), path: try fields.decode(String.self, forKey: .path),
+            version: try fields.decode(UInt64.self, forKey: .version),
+            origin: try fields.decode(String.self, forKey: .origin),
+            change: try fields.decode(String.self, forKey: .change),
+            source: try fields.decode(String.self, forKey: .source))
     }
 }

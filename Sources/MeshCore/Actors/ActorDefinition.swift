@@ -20,11 +20,16 @@ public struct ActorDefinition: Hashable, Sendable {
         }
     }
 
-    public enum Handler: Hashable, Sendable { case exec(Exec) }
+    public enum Handler: Hashable, Sendable {
+        case exec(Exec)
+        /// A kind that a layer above the mesh provides. The mesh stores `spec` and never reads it.
+        case named(kind: String, spec: [UInt8])
+    }
 
     public static let mailboxLimitDefault = 10_000
 
-    /// `metadata.name`: `[a-z0-9]([a-z0-9-]*[a-z0-9])?`, at most 63 bytes, unique per mesh.
+    /// `metadata.name`: `[a-z0-9]([a-z0-9-]*[a-z0-9])?`, at most 63 bytes, unique per mesh. A definition of another
+    /// kind than Actor has a prefixed key instead, such as `agent/nlp.summarizer`.
     public var name: String
     public var path: PathPattern
     public var handler: Handler

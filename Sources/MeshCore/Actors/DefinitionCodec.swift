@@ -1,6 +1,6 @@
 // Name, version, origin, kind (0 deleted, 1 exec, 2 exec with sections), then for a definition: path, mailbox limit,
 // source; then for exec: command, timeout in milliseconds, environment, directory; then the sections: how many, and for
-// each its tag and its bytes.
+// each its tag and its bytes. Kinds 3 and 4 are 1 and 2 for a named handler, which has its kind and its spec.
 
 /// What a definition may have and most have not. In order of tags, each once at most; whoever does not know one refuses
 /// the definition, for to leave out what it asks for would be to run another.
@@ -22,13 +22,16 @@ extension WireWriter {
             return
         }
         let sections = definition.sections
+        let plainForm: UInt8 = definition.needsExtensions ? 3 : 1
+        self.write(sections.isEmpty ? plainForm : plainForm + 1)
+        self.write(text: definition.path.description)
+        self.write(UInt32(definition.mailboxLimit))
+        self.write(bytes: definition.source.utf8)
         switch definition.handler {
-        case .exec(let exec):
-            self.write(sections.isEmpty ? 1 : 2 as UInt8)
-            self.write(text: definition.path.description)
-            self.write(UInt32(definition.mailboxLimit))
-            self.write(bytes: definition.source.utf8)
-            self.write(exec)
+        case .exec(let exec): self.write(exec)
+        case .named(let kind, let spec):
+            self.write(shortText: kind)
+            self.write(bytes: spec)
         }
         guard !sections.isEmpty else { return }
         self.write(UInt8(sections.count))
@@ -74,7 +77,7 @@ extension WireReader {
     public mutating func appliedDefinition() throws(WireError) -> AppliedDefinition {
         let start = self.offset
         let name = try self.shortText()
-        guard ActorDefinition.isName(name) else { throw WireError(.invalidValue, at: start) }
+        guard ActorDefinition.isKey(name) else { throw WireError(.invalidValue, at: start) }
         var applied = AppliedDefinition(
             name: name, version: try self.read(), origin: try self.nodeID(), definition: nil)
         guard 1...AppliedDefinition.versionMax ~= applied.version else { throw WireError(.invalidValue, at: start) }
@@ -82,14 +85,18 @@ extension WireReader {
         let form = try self.read(UInt8.self)
         switch form {
         case 0: return applied
-        case 1, 2:
+        case 1...4:
             let pattern = try self.text(limit: 4 * ActorPath.bytesMax)
             guard let path = try? PathPattern(pattern) else { throw WireError(.invalidValue, at: kind + 1) }
             let limit = Int(try self.read(UInt32.self))
             let source = String(decoding: try self.bytes(limit: ActorDefinition.sourceBytesMax), as: UTF8.self)
+            let handler: ActorDefinition.Handler =
+                form <= 2
+                ? .exec(try self.exec())
+                : .named(kind: try self.shortText(), spec: try self.bytes(limit: ActorDefinition.specBytesMax))
             var definition = ActorDefinition(
-                name: name, path: path, handler: .exec(try self.exec()), mailboxLimit: limit, source: source)
-            if form == 2 { try self.sections(of: &definition) }
+                name: name, path: path, handler: handler, mailboxLimit: limit, source: source)
+            if form.isMultiple(of: 2) { try self.sections(of: &definition) }
             guard (try? definition.validate()) != nil else { throw WireError(.invalidValue, at: start) }
             applied.definition = definition
             return applied

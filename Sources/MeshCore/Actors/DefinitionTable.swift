@@ -162,8 +162,10 @@ public struct DefinitionTable: Sendable {
             writer.write(entry.origin)
         }
         self.digest = sipHash24(writer.bytes, key: (0x6d65_7368_6e6f_6465, 2))
+        // No message is routed to a definition with a reserved path.
+        let routed = self.entries.filter { $0.definition?.path.isReserved == false }
         for segments in self.candidates.indices {
-            self.candidates[segments] = self.entries.filter { $0.definition?.path.segments.count == segments }
+            self.candidates[segments] = routed.filter { $0.definition?.path.segments.count == segments }
                 .sorted { $0.precedence < $1.precedence }
         }
     }
@@ -191,10 +193,18 @@ extension ActorDefinition {
         func check(_ condition: Bool, _ complaint: @autoclosure () -> String) throws(MeshError) {
             guard condition else { throw MeshError(.invalidArgument, "definition \(self.name): \(complaint())") }
         }
-        try check(
-            Self.isName(self.name),
-            "the name must be 1 to \(Self.nameBytesMax) of a-z, 0-9 and -, not beginning or ending with -")
-        try check(self.path.segments.first != .literal("meshnode"), "paths under /meshnode/ are reserved")
+        if self.needsExtensions, self.name.utf8.contains(UInt8(ascii: "/")) {
+            try check(
+                Self.isPrefixedKey(self.name),
+                "the name must be 1 to \(Self.nameBytesMax) of A-Z, a-z, 0-9, _, . and -, beginning with a letter or digit"
+            )
+            try check(self.path.isReserved, "its path must be under /meshnode/")
+        } else {
+            try check(
+                Self.isName(self.name),
+                "the name must be 1 to \(Self.nameBytesMax) of a-z, 0-9 and -, not beginning or ending with -")
+            try check(!self.path.isReserved, "paths under /meshnode/ are reserved")
+        }
         try check(
             Self.mailboxLimits.contains(self.mailboxLimit),
             "the mailbox limit must be \(Self.mailboxLimits.lowerBound) to \(Self.mailboxLimits.upperBound)")
@@ -225,6 +235,9 @@ extension ActorDefinition {
             try check(
                 exec.environment.allSatisfy { !$0.key.isEmpty && !$0.key.contains("=") },
                 "the name of a variable is empty or has a =")
+        case .named(let kind, let spec):
+            try check(Self.isDottedName(kind), "'\(kind.prefix(64))' is not the name of a kind")
+            try check(spec.count <= Self.specBytesMax, "its spec has more than \(Self.specBytesMax) bytes")
         }
     }
 

@@ -18,10 +18,15 @@ public struct PathPattern: Hashable, Sendable, CustomStringConvertible {
         }
     }
 
+    var isReserved: Bool { self.segments.first == .literal("meshnode") }
+
     /// Number of literal segments before the first placeholder; the longest wins among patterns that match.
     public var literalPrefix: Int {
         self.segments.prefix { if case .literal = $0 { true } else { false } }.count
     }
+
+    /// The pattern that matches only this path.
+    public init(_ path: ActorPath) { self.segments = path.segments.map { .literal(String($0)) } }
 
     public init(_ text: some StringProtocol) throws(ActorPathError) {
         guard text.utf8.first == UInt8(ascii: "/") else {

@@ -25,11 +25,15 @@ public protocol GroupLead: SendableMetatype {
 
     /// Whether the request can be turned away when too many wait: its sender is told, and comes again.
     static func mayRefuse(_ request: Request) -> Bool
+
+    /// Whether a change of leader would now end work in progress. Moving replicas waits for such work.
+    func wouldLoseWork(over state: State, at wall: UInt64) -> Bool
 }
 
 extension GroupLead {
     public static func mayRefuse(_ request: Request) -> Bool { true }
     public var hasGathered: Bool { true }
+    public func wouldLoseWork(over state: State, at wall: UInt64) -> Bool { false }
 }
 
 public enum LeadInput<Outcome: Sendable, Request: Sendable>: Sendable {

@@ -5,7 +5,7 @@ public struct ActorKind: Hashable, Sendable {
     public var isInline: Bool
     /// Messages waiting; past it a sender gets `overloaded`.
     public var mailboxLimit: Int
-    /// A host that has said nothing of a turn for so long loses the activation.
+    /// A host that has said nothing of a turn for so long loses the activation. It may be `noTurnLimit`.
     public var turnLimit: Duration
     public var retry: RetryPolicy
     /// It takes more than the leader's word to begin an activation: a place is asked for.
@@ -14,10 +14,17 @@ public struct ActorKind: Hashable, Sendable {
     public var isMobile: Bool
     /// Two kinds with different revisions differ in something that a running activation must not mix.
     public var revision: UInt64
+    /// An activation without messages ends after this time; nil means `LeadLimits.idleAfter`.
+    public var idleAfter: Duration?
+    /// Nil for programs, which share the node's limit on processes.
+    public var pool: ActivationPool?
+
+    public static let noTurnLimit = Duration.seconds(366 * 86_400)
 
     public init(
         isInline: Bool, mailboxLimit: Int = ActorDefinition.mailboxLimitDefault, turnLimit: Duration = .seconds(30),
-        retry: RetryPolicy = .standard, isPlaced: Bool = false, isMobile: Bool = false, revision: UInt64 = 0
+        retry: RetryPolicy = .standard, isPlaced: Bool = false, isMobile: Bool = false, revision: UInt64 = 0,
+        idleAfter: Duration? = nil, pool: ActivationPool? = nil
     ) {
         self.isInline = isInline
         self.mailboxLimit = mailboxLimit
@@ -26,6 +33,20 @@ public struct ActorKind: Hashable, Sendable {
         self.isPlaced = isPlaced
         self.isMobile = isMobile
         self.revision = revision
+        self.idleAfter = idleAfter
+        self.pool = pool
+    }
+}
+
+/// Activations that run inside a node's process and share a limit there. Any member may host them.
+public struct ActivationPool: Hashable, Sendable {
+    public var name: String
+    /// How many of them one node holds.
+    public var capacity: Int
+
+    public init(name: String, capacity: Int) {
+        self.name = name
+        self.capacity = capacity
     }
 }
 

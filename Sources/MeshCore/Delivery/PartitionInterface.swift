@@ -25,6 +25,8 @@ public enum PartitionRequest: Sendable {
     /// Finish the turns in flight, until then at most, and begin no other. If it is the last time, the node ends then, and with
     /// it the programs that it runs.
     case drain(by: Instant, isLast: Bool = false)
+    /// Like `drain`, for a handover that can wait: a turn that outlasts the deadline goes on, and the lead answers `declined`.
+    case drainIfIdle(by: Instant)
     case resume
 
     public enum Placed: Hashable, Sendable {
@@ -53,6 +55,8 @@ public enum PartitionOutput: Sendable {
     case noted(LeadNote)
     /// No turn is in flight: leadership can be handed over.
     case drained
+    /// `drainIfIdle` met a long turn, and this lead goes on serving.
+    case declined
 }
 
 public enum PartitionAnswer: Hashable, Sendable {

@@ -312,18 +312,19 @@ extension PartitionLead {
         if slot.idleSince == nil { self.slots[path]?.idleSince = now }
         guard !slot.isInIdleQueue else { return }
         self.slots[path]?.isInIdleQueue = true
-        self.idle.add(path, due: now + self.limits.idleAfter)
+        self.idle.add(path, due: now + (slot.kind.idleAfter ?? self.limits.idleAfter))
     }
 
     mutating func endIdle(at now: Instant, into effects: inout Effects) {
         while let path = self.idle.popDue(at: now) {
             self.slots[path]?.isInIdleQueue = false
             guard let since = self.slots[path]?.idleSince else { continue }
-            if since + self.limits.idleAfter <= now {
+            let due = since + (self.slots[path]?.kind.idleAfter ?? self.limits.idleAfter)
+            if due <= now {
                 self.release(path, into: &effects)
             } else {
                 self.slots[path]?.isInIdleQueue = true
-                self.idle.add(path, due: since + self.limits.idleAfter)
+                self.idle.add(path, due: due)
             }
         }
     }

@@ -16,7 +16,9 @@ extension PartitionLead {
         }
         self.askForRound(into: &effects)
         self.planTimers(in: context)
-        self.reportDrained(at: context.now, into: &effects)
+        if !self.sparesTurns || self.awaitTurns(over: state, in: context, into: &effects) {
+            self.reportDrained(at: context.now, into: &effects)
+        }
         // An entry that is under way is as good as a tick.
         let mayTick = self.proposals.isEmpty && self.gathered.isEmpty && self.needsTick(state)
         self.tickAt = mayTick ? self.proposedAt + self.limits.tickInterval : nil

@@ -47,6 +47,8 @@ extension PartitionLead {
     /// From now on its host is looked after, for as long as one turn follows the other.
     mutating func watch(_ activation: inout Activation) {
         guard !activation.isWatched, let running = activation.running else { return }
+        // The entry would stay in the queue long after its activation has ended.
+        if activation.kind.turnLimit == ActorKind.noTurnLimit, activation.host.node == self.host.node { return }
         activation.isWatched = true
         self.hostWatch.add(activation.id, due: running.nextLook)
     }

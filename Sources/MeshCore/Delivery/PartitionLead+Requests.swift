@@ -240,7 +240,7 @@ extension PartitionLead {
                 .deliveryAnswer(
                     DeliveryAnswer(destination: self.partition, stream: delivery.delivery.stream, verdict: .later),
                     to: route))
-        case .drain: effects.put(.drained)
+        case .drain, .drainIfIdle: effects.put(.drained)
         case .turn, .renewed, .missing, .disowned, .hostGone, .placed, .kindsChanged, .delivered, .resume: break
         }
     }

@@ -92,10 +92,14 @@ extension PartitionLead {
 
     mutating func drain(by deadline: Instant, isLast: Bool) {
         self.phase = .draining(by: deadline, isDone: false)
+        self.sparesTurns = false
         if isLast { self.endsAt = deadline }
     }
 
-    mutating func resume() { self.phase = .serving }
+    mutating func resume() {
+        self.phase = .serving
+        self.sparesTurns = false
+    }
 
     mutating func reportDrained(at now: Instant, into effects: inout Effects) {
         self.releaseLast(at: now, into: &effects)

@@ -315,6 +315,7 @@ extension TurnResult {
         let letter = 128 + 2 * path.description.utf8.count
         return self.changes.reduce(0) { $0 + $1.key.count + 16 }
             + self.letters.reduce(0) { $0 + letter + $1.path.description.utf8.count + $1.envelope.reference.utf8.count }
+            + self.letters.reduce(0) { $0 + $1.envelope.trace.utf8.count }
             + self.timers.count * 512
     }
 }

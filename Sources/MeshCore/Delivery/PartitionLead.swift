@@ -42,6 +42,8 @@ public struct PartitionLead: GroupLead {
     var phase = Phase.following
     /// This node ends then.
     var endsAt: Instant?
+    /// The drain in progress is given up rather than ending a turn.
+    var sparesTurns = false
     var term: Term = 0
     /// The last entry of earlier leaders: what was granted up to here they granted.
     var inherited: LogIndex = 0
@@ -168,6 +170,7 @@ public struct PartitionLead: GroupLead {
         case .deadLetters(let command, let requester):
             self.gather(.deadLetters(command, requester), for: requester, into: &effects)
         case .drain(let deadline, let isLast): self.drain(by: deadline, isLast: isLast)
+        case .drainIfIdle(let deadline): self.drainIfIdle(by: deadline)
         case .resume: self.resume()
         }
     }
@@ -176,7 +179,9 @@ public struct PartitionLead: GroupLead {
     public static func mayRefuse(_ request: PartitionRequest) -> Bool {
         switch request {
         case .message, .refused, .openSession, .deadLetters, .delivery: true
-        case .turn, .renewed, .missing, .disowned, .hostGone, .placed, .kindsChanged, .delivered, .drain, .resume: false
+        case .turn, .renewed, .missing, .disowned, .hostGone, .placed, .kindsChanged, .delivered, .drain, .drainIfIdle,
+            .resume:
+            false
         }
     }
 

@@ -34,11 +34,11 @@ extension Membership {
         return min(self.local.protocols.upperBound, self.table[index].protocolMax)
     }
 
-    /// Begins a frame: the version, then messages to its end.
+    /// Begins a frame: the version, then messages to its end. The receiver may be unknown, so it is the oldest version.
     func openFrame(_ effects: inout Effects) -> WireWriter {
         var writer = WireWriter()
         swap(&writer.bytes, &effects.bytes)
-        writer.write(self.local.protocols.upperBound)
+        writer.write(self.local.protocols.lowerBound)
         return writer
     }
 

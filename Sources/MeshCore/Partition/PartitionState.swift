@@ -141,11 +141,16 @@ public struct PartitionState: ReplicatedState {
     }
 
     private mutating func takeBatch(of entry: LogEntry) -> Result<CommandBatch, WireError> {
-        precondition(
-            CommandBatch.isSupported(entry.payload),
-            "entry \(entry.index) was written by a newer meshnode; a replica that skips it holds another state")
-        if let known = self.decoded.removeValue(forKey: entry.index) { return known }
-        return Result { () throws(WireError) in try CommandBatch(decoding: entry.payload) }
+        let batch =
+            self.decoded.removeValue(forKey: entry.index)
+            ?? Result { () throws(WireError) in try CommandBatch(decoding: entry.payload) }
+        if case .failure(let error) = batch, CommandBatch.isFromNewerNode(entry.payload, failingWith: error) {
+            // Unlike a precondition, this prints its message in an optimized build too.
+            fatalError(
+                "entry \(entry.index) of partition \(self.partition.index) was written by a newer meshnode (\(error)); "
+                    + "upgrade this node")
+        }
+        return batch
     }
 }
 

@@ -65,4 +65,10 @@ public protocol PeerHandler: Sendable {
     func received(_ frame: PeerFrame, from node: NodeID)
     /// Frames queued or sent before may be lost; answers to them will not come on that stream.
     func disconnected(_ node: NodeID)
+    /// The protocol versions that a peer may speak. Streams to other peers are refused, and closed if they are open.
+    var protocols: ClosedRange<UInt8> { get }
+}
+
+extension PeerHandler {
+    public var protocols: ClosedRange<UInt8> { ProtocolVersion.spoken }
 }

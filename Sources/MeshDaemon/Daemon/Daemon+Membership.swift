@@ -81,11 +81,14 @@ extension Daemon {
         }
     }
 
-    /// Placing replicas is in no hurry: it looks at the members every second.
+    /// Tells the runtime of the members every second, and sooner when one has joined.
     func tellOfMembers() async {
         while !Task.isCancelled {
+            let count = self.network.placeable.count
             self.runtime.membersChanged(await self.network.members().map { MeshMember($0, at: .now()) })
-            try? await Task.sleep(for: .seconds(1))
+            for _ in 0..<4 where self.network.placeable.count <= count {
+                try? await Task.sleep(for: .milliseconds(250))
+            }
         }
     }
 

@@ -24,12 +24,7 @@ public enum BuiltIn: String, Hashable, Sendable, CaseIterable {
     /// Whether the turn of a call changes nothing whatever the actor remembers, so that it needs no place in the log.
     public func onlyReads(_ letter: Letter) -> Bool {
         guard letter.envelope.kind == .ask, letter.envelope.message.idempotency == nil else { return false }
-        switch self {
-        case .echo: return true
-        case .counter, .register, .schedule:
-            return Command(letter.envelope.message.body).map { $0.verb == "read" && $0.isTrue } ?? false
-        case .queue: return false
-        }
+        return self.onlyReads(letter.envelope.message.body)
     }
 
     /// One turn: a function of the message, of the time that it is given and of what the actor remembers, of no clock and no
@@ -45,6 +40,22 @@ public enum BuiltIn: String, Hashable, Sendable, CaseIterable {
         case .register: TurnAnswer(try registerTurn(body, &state))
         case .queue: TurnAnswer(try queueTurn(body, &state))
         case .schedule: try scheduleTurn(envelope, at: wall, &state)
+        }
+    }
+}
+
+extension BuiltIn: InlineActor {
+    public func turn(
+        _ envelope: Envelope, path: ActorPath, at wall: UInt64, state: inout ActorState
+    ) throws(MeshError) -> TurnAnswer {
+        try self.turn(envelope, at: wall, state: &state)
+    }
+
+    public func onlyReads(_ body: [UInt8]) -> Bool {
+        switch self {
+        case .echo: true
+        case .counter, .register, .schedule: Command(body).map { $0.verb == "read" && $0.isTrue } ?? false
+        case .queue: false
         }
     }
 }

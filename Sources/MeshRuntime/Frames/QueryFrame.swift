@@ -17,6 +17,11 @@ enum QueryFrame: Hashable, Sendable {
     case deadLetters(DeadLetterQuery)
     /// The member is being drained: how many of the actors that were placed there are left?
     case drain
+    /// The version of log entries that the mesh writes. Only members that support extensions are asked.
+    case version
+    /// For a `MeshService`. These two are sent only once the mesh uses extensions.
+    case request(service: String, timeout: Duration, body: [UInt8])
+    case notice(service: String, body: [UInt8])
 
     func encoded() -> [UInt8] {
         var writer = WireWriter()
@@ -39,6 +44,16 @@ enum QueryFrame: Hashable, Sendable {
             writer.write(7 as UInt8)
             query.write(to: &writer)
         case .drain: writer.write(8 as UInt8)
+        case .version: writer.write(9 as UInt8)
+        case .request(let service, let timeout, let body):
+            writer.write(10 as UInt8)
+            writer.write(shortText: service)
+            writer.write(UInt64(clamping: timeout.nanoseconds / 1_000_000))
+            writer.bytes += body
+        case .notice(let service, let body):
+            writer.write(11 as UInt8)
+            writer.write(shortText: service)
+            writer.bytes += body
         }
         return writer.bytes
     }
@@ -54,6 +69,12 @@ enum QueryFrame: Hashable, Sendable {
         case 6: self = .wish(try MetaWish.read(from: &reader))
         case 7: self = .deadLetters(try DeadLetterQuery.read(from: &reader))
         case 8: self = .drain
+        case 9: self = .version
+        case 10:
+            self = .request(
+                service: try reader.shortText(), timeout: try reader.milliseconds(),
+                body: try reader.array(reader.remaining))
+        case 11: self = .notice(service: try reader.shortText(), body: try reader.array(reader.remaining))
         default: throw WireError(.unknownKind, at: 0)
         }
         try reader.end()

@@ -9,7 +9,8 @@ public struct ActivationPlacer: Sendable {
     public typealias Key = Residences.Key
 
     public enum Input: Sendable {
-        case ask(PlacementQuery, ActorPlacement, GroupID)
+        /// `isPooled`: any member may host it, also without requirements; see `ActivationPool`.
+        case ask(PlacementQuery, ActorPlacement, GroupID, isPooled: Bool = false)
         /// A host has heard the question.
         case starting(ActivationID, Key, from: NodeID)
         case placed(ActivationID, PartitionRequest.Placed, Key, from: NodeID)
@@ -27,6 +28,7 @@ public struct ActivationPlacer: Sendable {
     private struct Question: Sendable {
         var query: PlacementQuery
         var placement: ActorPlacement
+        var isPooled: Bool
         var asked: NodeID?
         var askedAt: Instant
         /// The one that was asked has said that it is at it.
@@ -35,6 +37,8 @@ public struct ActivationPlacer: Sendable {
         var refusals: [NodeID: String] = [:]
         var unstartable: String?
         var since: Instant
+
+        var isTiedToLeader: Bool { self.placement.isEmpty && !self.isPooled }
     }
 
     /// A program that cannot be started at so many members will hardly start at the others.
@@ -57,15 +61,15 @@ public struct ActivationPlacer: Sendable {
 
     public mutating func step(_ input: Input, at now: Instant, into effects: inout [Effect]) {
         switch input {
-        case .ask(let query, let placement, let group):
+        case .ask(let query, let placement, let group, let isPooled):
             let key = Key(group: group, path: query.path)
-            var question = Question(query: query, placement: placement, askedAt: now, since: now)
+            var question = Question(query: query, placement: placement, isPooled: isPooled, askedAt: now, since: now)
             // Under another definition another member may be the one.
             if let before = self.questions[key], before.query.revision == query.revision, let asked = before.asked {
                 question.refusals = before.refusals
                 question.unstartable = before.unstartable
                 // There is nobody else than this node for an actor without requirements.
-                if placement.isEmpty || before.isHeard && now < before.askedAt + Self.startMax {
+                if question.isTiedToLeader || before.isHeard && now < before.askedAt + Self.startMax {
                     question.asked = asked
                     question.askedAt = before.askedAt
                 } else {
@@ -101,12 +105,37 @@ public struct ActivationPlacer: Sendable {
     }
 
     private func best(for question: Question) -> NodeID? {
-        guard !question.placement.isEmpty else {
+        guard !question.isTiedToLeader else {
             return question.refusals[self.local] == nil ? self.local : nil
         }
         guard question.unstartable == nil || question.refusals.count < Self.startsMax else { return nil }
-        let choice = self.choice(for: question.query.path, question.placement, refusals: question.refusals)
+        if question.isPooled { return self.bestInPool(for: question) }
+        let choice = self.choice(for: question)
         return self.stays(question, choice) ?? choice.chosen?.node
+    }
+
+    /// The holder comes first and is not judged again, because it may be in a turn. The leader's own node comes next
+    /// unless the actor has preferences: its turns then need no network.
+    private func bestInPool(for question: Question) -> NodeID? {
+        if let holder = question.query.holder, self.living[holder.node] == holder.boot,
+            question.refusals[holder.node] == nil
+        {
+            return holder.node
+        }
+        // A node that is draining or full refuses by itself.
+        if question.placement.isEmpty, question.refusals[self.local] == nil { return self.local }
+        let choice = self.choice(for: question)
+        if question.placement.prefers.isEmpty,
+            case .fits? = choice.judgements.first(where: { $0.node == self.local })?.finding
+        {
+            return self.local
+        }
+        return choice.chosen?.node
+    }
+
+    private func choice(for question: Question) -> HostChoice {
+        self.choice(
+            for: question.query.path, question.placement, isPooled: question.isPooled, refusals: question.refusals)
     }
 
     /// Who has the actor keeps it for as long as he fulfils what it requires, whatever the others score.
@@ -123,11 +152,10 @@ public struct ActivationPlacer: Sendable {
 
     private func refusal(of question: Question) -> PartitionRequest.Placed {
         if let reason = question.unstartable { return .unstartable(reason) }
-        guard !question.placement.isEmpty else {
+        guard !question.isTiedToLeader else {
             return .nowhere(missing: "its leader's node will not have it: \(question.refusals[self.local] ?? "")")
         }
-        let choice = self.choice(for: question.query.path, question.placement, refusals: question.refusals)
-        return .nowhere(missing: choice.missing)
+        return .nowhere(missing: self.choice(for: question).missing)
     }
 
     private mutating func placed(
@@ -156,8 +184,7 @@ public struct ActivationPlacer: Sendable {
     private func reason(toLeave question: Question, for host: Host) -> String {
         guard let holder = question.query.holder, holder != host else { return "" }
         guard holder.node != host.node else { return "" }
-        let choice = self.choice(for: question.query.path, question.placement, refusals: question.refusals)
-        switch choice.judgements.first(where: { $0.node == holder.node })?.finding {
+        switch self.choice(for: question).judgements.first(where: { $0.node == holder.node })?.finding {
         case .barred(let obstacle)?: return "\(obstacle)"
         case .lacks(let verdict)?: return verdict.explanation
         case .fits?: return "it was started anew"
@@ -169,11 +196,11 @@ public struct ActivationPlacer: Sendable {
 
     /// What is thought of every member as a host of this actor.
     public func choice(
-        for path: ActorPath, _ placement: ActorPlacement, refusals: [NodeID: String] = [:]
+        for path: ActorPath, _ placement: ActorPlacement, isPooled: Bool = false, refusals: [NodeID: String] = [:]
     ) -> HostChoice {
         let zone = self.members.first { $0.id == self.local }?.zone ?? ""
         // Without requirements nobody else is considered.
-        let considered = placement.isEmpty ? self.members.filter { $0.id == self.local } : self.members
+        let considered = placement.isEmpty && !isPooled ? self.members.filter { $0.id == self.local } : self.members
         let candidates = considered.map { member in
             Candidate(
                 id: member.id, advertising: member.facts(isLocal: member.id == self.local),

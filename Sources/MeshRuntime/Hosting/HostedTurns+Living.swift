@@ -33,10 +33,8 @@ extension HostedTurns {
     private func live(_ key: Key) async {
         defer { self.step(.ended, of: key) }
         do {
-            guard case .defined(_, let definition) = try self.kinds.target(of: key.path) else {
-                throw HandlerStartError("\(key.path) is no program's")
-            }
-            try await self.handlers.withHandler(for: key.path, definition: definition) { handler in
+            let (definition, handlers) = try self.kinds.hosting(of: key.path)
+            try await (handlers ?? self.handlers).withHandler(for: key.path, definition: definition) { handler in
                 self.step(.started, of: key)
                 await withDiscardingTaskGroup { group in
                     group.addTask { await self.watch(handler, key) }
@@ -84,9 +82,12 @@ extension HostedTurns {
             let answer = try await handler.handle(order.envelope, path: order.path, state: &changed)
             let changes = changed.takeChanges()
             var random = SystemRandomNumberGenerator()
-            let result = answer.result(changes, keys: changed.count, at: self.clock().wall, using: &random)
+            let result = answer.result(
+                changes, keys: changed.count, at: self.clock().wall, trace: order.envelope.trace, using: &random)
             // Its leader would never hear of it, and have it run again.
-            if let excess = result.excess { return .report(.failed(.invalidResult, excess)) }
+            if let excess = result.excess ?? changed.excess(after: state, at: order.path) {
+                return .report(.failed(.invalidResult, excess))
+            }
             state = changed
             return .report(.finished(result))
         } catch {

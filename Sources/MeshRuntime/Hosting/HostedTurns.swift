@@ -108,6 +108,12 @@ final class HostedTurns: Sendable {
     /// What could not be started may be able to now.
     func definitionsChanged() { self.state.withLock { $0.residences.definitionsChanged() } }
 
+    /// This node is drained, or is about to leave or stop.
+    var isDraining: Bool { self.state.withLock { $0.residences.isDraining(at: self.clock().now) } }
+
+    /// Each call with `true` is followed by one with `false` if the node stays after all.
+    func setLeaving(_ isLeaving: Bool) { self.state.withLock { $0.residences.departures += isLeaving ? 1 : -1 } }
+
     /// Begins nothing more for anybody; turns that are under way may end.
     func retire() { self.change { $0.retire(into: &$1) } }
 

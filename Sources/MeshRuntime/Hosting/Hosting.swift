@@ -1,3 +1,4 @@
+internal import MeshAPI
 internal import MeshCore
 internal import Synchronization
 
@@ -33,12 +34,9 @@ final class Hosting: Sendable {
     // MARK: What leads want
 
     func place(_ query: PlacementQuery, of group: GroupID) {
-        self.step(.ask(query, self.placement(of: query.path) ?? ActorPlacement(), group))
-    }
-
-    private func placement(of path: ActorPath) -> ActorPlacement? {
-        guard case .defined(_, let definition)? = try? self.kinds.target(of: path) else { return nil }
-        return definition.placement
+        let hosting = try? self.kinds.hosting(of: query.path)
+        let placement = hosting?.definition.placement ?? ActorPlacement()
+        self.step(.ask(query, placement, group, isPooled: hosting?.handlers != nil))
     }
 
     func run(_ order: TurnOrder, on host: Host, of group: GroupID) {
@@ -77,8 +75,8 @@ final class Hosting: Sendable {
 
     /// What is thought of the members as hosts of this actor, by this node.
     func choice(for path: ActorPath) -> HostChoice? {
-        guard let placement = self.placement(of: path) else { return nil }
-        return self.placer.withLock { $0.choice(for: path, placement) }
+        guard let (definition, handlers) = try? self.kinds.hosting(of: path) else { return nil }
+        return self.placer.withLock { $0.choice(for: path, definition.placement, isPooled: handlers != nil) }
     }
 
     private func step(_ input: ActivationPlacer.Input) {

@@ -11,7 +11,9 @@ public enum HostingInput: Sendable {
         case .place(let query):
             let kind = try? kinds.kind(of: query.path)
             self = .residence(
-                .place(query, revision: kind?.revision, isMobile: kind?.isMobile == true, from: node), query.path)
+                .place(
+                    query, revision: kind?.revision, isMobile: kind?.isMobile == true, pool: kind?.pool,
+                    idleAfter: kind?.idleAfter, from: node), query.path)
         case .state(let id, let path, let entries): self = .residence(.state(id, entries), path)
         case .run(let order, let keys): self = .residence(.run(order, keys: keys, from: node), order.path)
         case .check(let id, let path, let order): self = .residence(.check(id, order: order, from: node), path)

@@ -1,7 +1,7 @@
 internal import MeshAPI
 internal import MeshCore
 
-/// Activations of built-in actors: their turns are short and wait for nothing, so they run within the turn of their shard.
+/// Activations of built-in and other inline actors: their turns are short and wait for nothing, so they run within the turn of their shard.
 struct InlineTurns: Sendable {
     private struct Key: Hashable, Sendable {
         var group: GroupID
@@ -14,7 +14,7 @@ struct InlineTurns: Sendable {
 
     /// - Parameter wall: milliseconds since 1970.
     mutating func run(
-        _ order: TurnOrder, _ builtIn: BuiltIn, of group: GroupID, at wall: UInt64
+        _ order: TurnOrder, _ actor: any InlineActor, of group: GroupID, at wall: UInt64
     ) -> PartitionRequest {
         let key = Key(group: group, activation: order.activation)
         // The first order brings what the actor remembers; without it nobody here knows.
@@ -22,12 +22,17 @@ struct InlineTurns: Sendable {
             return .disowned(order.activation)
         }
         self.states[key] = state
+        let before = state
         let end: TurnReport.End
         do throws(MeshError) {
-            let answer = try builtIn.turn(order.envelope, at: wall, state: &state)
+            let answer = try actor.turn(order.envelope, path: order.path, at: wall, state: &state)
+            if let excess = state.excess(after: before, at: order.path) {
+                return .turn(TurnReport(order.activation, number: order.number, .failed(.invalidResult, excess)))
+            }
             let changes = state.takeChanges()
             var random = SystemRandomNumberGenerator()
-            end = .finished(answer.result(changes, keys: state.count, at: wall, using: &random))
+            end = .finished(
+                answer.result(changes, keys: state.count, at: wall, trace: order.envelope.trace, using: &random))
             self.states[key] = state
         } catch {
             // What it did to its copy of the state is forgotten with it.

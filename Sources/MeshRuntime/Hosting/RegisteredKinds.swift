@@ -1,35 +1,86 @@
+internal import MeshAPI
 internal import MeshCore
 
-/// Who answers at a path, for the leads of partitions: built-in actors, and what definitions say.
+/// Who answers at a path, for the leads of partitions: built-in actors, installed kinds, and what definitions say.
 struct RegisteredKinds: ActorKinds {
     /// What a turn may take longer than its program may, before the lead gives up its host.
     private static let slack = Duration.seconds(10)
 
     let definitions: any DefinitionRegistry
+    let installed: InstalledExtensions
 
     func kind(of path: ActorPath) throws(MeshError) -> ActorKind {
         switch try self.target(of: path) {
         case .builtIn: return ActorKind(isInline: true)
+        case .installed(let kind): return ActorKind(kind)
         case .defined(let applied, let definition):
-            let limit =
+            var kind =
                 switch definition.handler {
-                case .exec(let exec): exec.timeout
+                case .exec(let exec):
+                    ActorKind(
+                        isInline: false, turnLimit: exec.timeout + Self.slack, isPlaced: true,
+                        isMobile: !definition.placement.isEmpty)
+                case .named(let name, _): ActorKind(try self.hostedKind(named: name, at: path).kind)
                 }
-            return ActorKind(
-                isInline: false, mailboxLimit: definition.mailboxLimit, turnLimit: limit + Self.slack,
-                retry: definition.retry ?? .standard, isPlaced: true,
-                isMobile: !definition.placement.isEmpty, revision: Self.revision(of: applied))
+            kind.mailboxLimit = definition.mailboxLimit
+            kind.retry = definition.retry ?? .standard
+            kind.revision = Self.revision(of: applied)
+            return kind
         }
     }
 
-    /// A reserved path belongs to a built-in actor or to nobody.
+    /// Nil if the turns of this path run on a host.
+    func inlineActor(at path: ActorPath) -> (any InlineActor)? {
+        if let builtIn = BuiltIn(path) { return builtIn }
+        guard case .inline(let actor)? = self.installed.kind(at: path)?.execution else { return nil }
+        return actor
+    }
+
+    /// Whether a call needs no entry in the log.
+    func onlyReads(_ letter: Letter) -> Bool {
+        letter.envelope.kind == .ask && letter.envelope.message.idempotency == nil
+            && self.inlineActor(at: letter.path)?.onlyReads(letter.envelope.message.body) == true
+    }
+
+    /// The definition of a hosted actor, and its handlers unless it is a program. An installed kind gets a
+    /// synthesized definition.
+    func hosting(of path: ActorPath) throws(MeshError) -> (definition: ActorDefinition, handlers: (any ActorHandlers)?)
+    {
+        switch try self.target(of: path) {
+        case .defined(_, let definition):
+            guard case .named(let name, _) = definition.handler else { return (definition, nil) }
+            return (definition, try self.hostedKind(named: name, at: path).handlers)
+        case .installed(let kind):
+            guard case .hosted(let handlers, _, let placement) = kind.execution else { break }
+            let definition = ActorDefinition(
+                name: "meshnode/\(kind.name)", path: PathPattern(path), handler: .named(kind: kind.name, spec: []),
+                mailboxLimit: kind.mailboxLimit, placement: placement(path), source: "")
+            return (definition, handlers)
+        case .builtIn: break
+        }
+        throw MeshError(.internalError, "\(path) runs on its partition's leader, not on a host")
+    }
+
+    private func hostedKind(
+        named name: String, at path: ActorPath
+    ) throws(MeshError) -> (kind: HandlerKind, handlers: any ActorHandlers) {
+        guard let kind = self.installed.kind(named: name), case .hosted(let handlers, _, _) = kind.execution else {
+            throw MeshError(
+                .notFound, "the definition of \(path) names the handler \(name), which this node does not have",
+                hint: "correct the definition, or upgrade this node")
+        }
+        return (kind, handlers)
+    }
+
+    /// A reserved path belongs to a built-in actor, to an installed kind or to nobody.
     func target(of path: ActorPath) throws(MeshError) -> ActorTarget {
         if path.isReserved {
-            guard let builtIn = BuiltIn(path) else {
+            if let builtIn = BuiltIn(path) { return .builtIn(builtIn) }
+            guard let kind = self.installed.kind(at: path) else {
                 throw MeshError(
                     .notFound, "there is no built-in actor at \(path)", hint: "built in are \(BuiltIn.known)")
             }
-            return .builtIn(builtIn)
+            return .installed(kind)
         }
         guard let applied = self.definitions.resolve(path), let definition = applied.definition else {
             throw MeshError(
@@ -41,5 +92,19 @@ struct RegisteredKinds: ActorKinds {
 
     private static func revision(of applied: AppliedDefinition) -> UInt64 {
         sipHash24(Array(applied.name.utf8), key: (applied.version, mix(applied.origin.high, applied.origin.low)))
+    }
+}
+
+extension ActorKind {
+    /// Its revision is constant, so that no change of a definition interrupts a turn.
+    fileprivate init(_ kind: HandlerKind) {
+        switch kind.execution {
+        case .inline: self.init(isInline: true, mailboxLimit: kind.mailboxLimit, idleAfter: kind.idleTimeout)
+        case .hosted(_, let activationsMax, _):
+            self.init(
+                isInline: false, mailboxLimit: kind.mailboxLimit, turnLimit: Self.noTurnLimit, isPlaced: true,
+                isMobile: true, idleAfter: kind.idleTimeout,
+                pool: ActivationPool(name: kind.name, capacity: activationsMax))
+        }
     }
 }

@@ -46,7 +46,8 @@ extension Residences {
         }
         if self.isKnown(order, key, into: &effects) { return }
         // Only what is under way comes to its end.
-        guard !self.isClosed, !(residence.isMobile && self.isDrained(at: now)) else {
+        guard !self.isClosed, !self.turnsAway(isMobile: residence.isMobile, isPooled: residence.pool != nil, at: now)
+        else {
             let report = TurnReport(id, number: order.number, .notBegun)
             return effects.append(.tell(.report(report), key.group, to: lead))
         }

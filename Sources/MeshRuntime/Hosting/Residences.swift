@@ -18,7 +18,10 @@ public struct Residences: Sendable {
 
     public enum Input: Sendable {
         /// `revision`: of the definition that this node knows. `isMobile`: it need not run where its leader is.
-        case place(PlacementQuery, revision: UInt64?, isMobile: Bool = false, from: NodeID)
+        /// `pool` and `idleAfter` are those of its `ActorKind`.
+        case place(
+            PlacementQuery, revision: UInt64?, isMobile: Bool = false, pool: ActivationPool? = nil,
+            idleAfter: Duration? = nil, from: NodeID)
         case state(ActivationID, [StorageEntry])
         case run(TurnOrder, keys: Int?, from: NodeID)
         case check(ActivationID, order: UInt64, from: NodeID)
@@ -55,6 +58,16 @@ public struct Residences: Sendable {
         /// Of the definition that this node knows; nil if it knows none.
         var revision: UInt64?
         var isMobile: Bool
+        var pool: ActivationPool?
+        var idleAfter: Duration?
+    }
+
+    /// The residences of one pool, or those of all programs.
+    private struct Occupancy: Sendable {
+        var count = 0
+        /// Those that can be evicted.
+        var idle: Set<Key> = []
+        var line = RoomLine()
     }
 
     /// One program, from the question for a place to its end.
@@ -69,6 +82,10 @@ public struct Residences: Sendable {
         var lastOrder: UInt64 = 0
         let revision: UInt64
         let isMobile: Bool
+        /// The name of its pool; nil for a program.
+        let pool: String?
+        /// After this much idle time no leader knows it any more.
+        let forgottenAfter: Duration
         var phase = Phase.starting
         /// Waits for it to run; or for its successor, if it is ending.
         var question: Question?
@@ -103,10 +120,12 @@ public struct Residences: Sendable {
 
     /// Failures that are remembered: those that are past count as none.
     private static let failuresMax = 4_096
+    private static let evictionSample = 16
     /// A place that was asked for and is not used is given up.
     private static let unusedAfter = Duration.seconds(10)
-    /// More than a leader lets an activation idle: no leader knows it any more.
-    private static let forgottenAfter = Duration.seconds(360)
+    /// How long a leader lets an activation idle unless its kind says otherwise, and how much longer a host keeps it.
+    private static let idleAfter = Duration.seconds(300)
+    private static let idleMargin = Duration.seconds(60)
 
     /// After so many turns, or so long, a program that always has something to do gives its room to one that waits.
     private static let turnsPerRoom = 64
@@ -120,7 +139,9 @@ public struct Residences: Sendable {
     let configuration: RuntimeConfiguration
     var residences: [Key: Residence] = [:]
     private var failures: [Key: Failure] = [:]
-    private var line = RoomLine()
+    private var occupancy: [String?: Occupancy] = [:]
+    /// Attempts to leave or stop that are in progress.
+    var departures = 0
     private(set) var isClosed = false
     private var drainedUntil = Instant(nanoseconds: 0)
 
@@ -136,8 +157,9 @@ public struct Residences: Sendable {
 
     public mutating func step(_ input: Input, of key: Key, at now: Instant, into effects: inout [Effect]) {
         switch input {
-        case .place(let query, let revision, let isMobile, let lead):
-            let question = Question(query: query, lead: lead, revision: revision, isMobile: isMobile)
+        case .place(let query, let revision, let isMobile, let pool, let idleAfter, let lead):
+            let question = Question(
+                query: query, lead: lead, revision: revision, isMobile: isMobile, pool: pool, idleAfter: idleAfter)
             self.place(question, key, at: now, into: &effects)
         case .state(let id, let entries): self.arrived(entries, of: id, key)
         case .run(let order, let keys, let lead): self.run(order, keys, key, from: lead, at: now, into: &effects)
@@ -151,6 +173,16 @@ public struct Residences: Sendable {
         case .gone: self.gone(key, at: now, into: &effects)
         case .ended: self.ended(key, at: now, into: &effects)
         case .wake: self.wake(key, at: now, into: &effects)
+        }
+        self.noteIdleness(of: key)
+    }
+
+    private mutating func noteIdleness(of key: Key) {
+        guard let residence = self.residences[key] else { return }
+        if residence.phase == .idle, residence.activation != nil {
+            self.occupancy[residence.pool]?.idle.insert(key)
+        } else {
+            self.occupancy[residence.pool]?.idle.remove(key)
         }
     }
 
@@ -174,7 +206,13 @@ public struct Residences: Sendable {
         }
     }
 
-    func isDrained(at now: Instant) -> Bool { now < self.drainedUntil }
+    func isDraining(at now: Instant) -> Bool { now < self.drainedUntil || self.departures > 0 }
+
+    /// Whether such an actor gets no further turn here. Handlers in pools end their turns early when the node is
+    /// draining, so they must not be started again.
+    func turnsAway(isMobile: Bool, isPooled: Bool, at now: Instant) -> Bool {
+        isPooled ? self.isDraining(at: now) : isMobile && now < self.drainedUntil
+    }
 
     /// All go now. Leaders are told of turns that are broken off: those messages have ended no host.
     public mutating func close(into effects: inout [Effect]) {
@@ -209,7 +247,8 @@ public struct Residences: Sendable {
         // Leaders without a replica of the meta group do not know of a drain, and a successor has to ask what is here.
         let isInherited =
             self.residences[key].map { $0.isUp && ($0.placedFor.term < id.term || $0.activation == nil) } ?? false
-        guard !question.isMobile || !self.isDrained(at: now) || isInherited else {
+        guard isInherited || !self.turnsAway(isMobile: question.isMobile, isPooled: question.pool != nil, at: now)
+        else {
             return tell(.placed(id, key.path, .nowhere(missing: "\(Candidate.Obstacle.draining)")))
         }
         guard question.query.revision == question.revision else {
@@ -224,14 +263,19 @@ public struct Residences: Sendable {
         if let failure = self.failures[key], failure.until > now {
             return tell(.placed(id, key.path, .unstartable(failure.reason)))
         }
-        let free = self.configuration.workersMax - self.residences.count
-        guard self.line.admits(key, free: free, at: now) else {
+        let pool = question.pool?.name
+        let capacity = question.pool?.capacity ?? self.configuration.workersMax
+        var free = capacity - (self.occupancy[pool]?.count ?? 0)
+        // An activation in a pool ends at once, so its successor need not wait and ask again.
+        if pool != nil, free <= 0, self.evictIdle(of: pool, into: &effects) { free = 1 }
+        guard self.occupancy[pool, default: Occupancy()].line.admits(key, free: free, at: now) else {
             let reason =
                 free > 0
                 ? "no room: what is free there is kept for actors that asked earlier"
-                : "no room: \(self.configuration.workersMax) programs run there, as many as may"
+                : "no room: \(capacity) \(pool.map { "\($0) actors" } ?? "programs") run there, as many as may"
             tell(.placed(id, key.path, .nowhere(missing: reason)))
-            return self.evictIdle(into: &effects)
+            self.evictIdle(of: pool, into: &effects)
+            return
         }
         self.begin(question, key, at: now, into: &effects)
     }
@@ -239,8 +283,10 @@ public struct Residences: Sendable {
     private mutating func begin(_ question: Question, _ key: Key, at now: Instant, into effects: inout [Effect]) {
         self.residences[key] = Residence(
             lead: question.lead, placedFor: question.query.id, revision: question.query.revision,
-            isMobile: question.isMobile, question: question,
+            isMobile: question.isMobile, pool: question.pool?.name,
+            forgottenAfter: (question.idleAfter ?? Self.idleAfter) + Self.idleMargin, question: question,
             idleSince: now, upSince: now)
+        self.occupancy[question.pool?.name, default: Occupancy()].count += 1
         effects.append(.tell(.starting(question.query.id, key.path), key.group, to: question.lead))
         effects.append(.start(key))
     }
@@ -267,19 +313,24 @@ public struct Residences: Sendable {
         effects.append(.tell(.starting(id, key.path), key.group, to: question.lead))
     }
 
-    /// Whoever asked is told that there is no room, and asks again.
-    private mutating func evictIdle(into effects: inout [Effect]) {
-        let idle = self.residences.filter { $0.value.phase == .idle && $0.value.activation != nil }
-        let oldest = idle.min {
-            ($0.value.idleSince, $0.key.group, $0.key.path) < ($1.value.idleSince, $1.key.group, $1.key.path)
+    /// Ends the residence that has been idle longest, and returns whether there was one. A pool may be large, so only
+    /// a sample of it is compared.
+    @discardableResult
+    private mutating func evictIdle(of pool: String?, into effects: inout [Effect]) -> Bool {
+        let sample = self.occupancy[pool]?.idle.prefix(pool == nil ? .max : Self.evictionSample).compactMap { key in
+            self.residences[key].map { (key: key, since: $0.idleSince) }
         }
-        if let key = oldest?.key { self.end(key, into: &effects) }
+        let oldest = sample?.min { ($0.since, $0.key.group, $0.key.path) < ($1.since, $1.key.group, $1.key.path) }
+        guard let oldest else { return false }
+        self.end(oldest.key, into: &effects)
+        return true
     }
 
     /// Somebody waits for room, and this one has had its own for long enough.
     func owesRoom(_ key: Key, at now: Instant) -> Bool {
         if self.configuration.buggify.forces(.programEvicted, at: now) { return true }
-        guard let residence = self.residences[key], self.line.isWaiting(at: now) else { return false }
+        guard let residence = self.residences[key], self.occupancy[residence.pool]?.line.isWaiting(at: now) == true
+        else { return false }
         return residence.turns >= Self.turnsPerRoom || residence.upSince + Self.timePerRoom <= now
     }
 
@@ -290,6 +341,7 @@ public struct Residences: Sendable {
         self.residences[key]?.phase = .ending
         self.residences[key]?.activation = nil
         self.residences[key]?.next = nil
+        self.noteIdleness(of: key)
         effects.append(.end(key))
     }
 
@@ -335,9 +387,10 @@ public struct Residences: Sendable {
     }
 
     private mutating func ended(_ key: Key, at now: Instant, into effects: inout [Effect]) {
-        guard let residence = self.residences.removeValue(forKey: key), let question = residence.question else {
-            return
-        }
+        guard let residence = self.residences.removeValue(forKey: key) else { return }
+        self.occupancy[residence.pool]?.count -= 1
+        self.occupancy[residence.pool]?.idle.remove(key)
+        guard let question = residence.question else { return }
         guard !self.isClosed else {
             let placed = HostFrame.placed(question.query.id, key.path, .nowhere(missing: "it is shutting down"))
             return effects.append(.tell(placed, key.group, to: question.lead))
@@ -354,7 +407,7 @@ public struct Residences: Sendable {
     /// When something is to be done about a program that nothing happens with.
     func due(_ key: Key) -> Instant? {
         guard let residence = self.residences[key], residence.phase == .idle else { return nil }
-        return residence.idleSince + (residence.activation == nil ? Self.unusedAfter : Self.forgottenAfter)
+        return residence.idleSince + (residence.activation == nil ? Self.unusedAfter : residence.forgottenAfter)
     }
 
     private mutating func wake(_ key: Key, at now: Instant, into effects: inout [Effect]) {

@@ -18,11 +18,14 @@ public struct MeshMember: Hashable, Sendable {
     public var isLeaving: Bool
     /// It says that its disk is nearly full.
     public var isFull: Bool
+    /// The highest version of log entries that it understands.
+    public var supports: UInt16
 
     public init(
         id: NodeID, name: String, endpoint: Endpoint, zone: String = "", health: PlacementView.Member.Health,
         boot: UInt64 = 0, version: String = "", labels: [Label] = [], capabilities: [Label] = [],
-        roundTrip: Duration? = nil, isLeaving: Bool = false, isFull: Bool = false
+        roundTrip: Duration? = nil, isLeaving: Bool = false, isFull: Bool = false,
+        supports: UInt16 = MeshVersion.entries
     ) {
         self.id = id
         self.name = name
@@ -36,6 +39,7 @@ public struct MeshMember: Hashable, Sendable {
         self.roundTrip = roundTrip
         self.isLeaving = isLeaving
         self.isFull = isFull
+        self.supports = supports
     }
 
     public var isAlive: Bool { if case .alive = self.health { true } else { false } }
@@ -65,6 +69,7 @@ extension MeshMember {
             version: member.description.version, labels: member.description.tags, capabilities: member.capabilities,
             roundTrip: member.roundTrip,
             isLeaving: member.capabilities.contains { $0.key == AdvertisedField.leaving },
-            isFull: member.capabilities.contains { $0.key == AdvertisedField.full })
+            isFull: member.capabilities.contains { $0.key == AdvertisedField.full },
+            supports: MeshVersion.supported(by: member.description.protocols))
     }
 }

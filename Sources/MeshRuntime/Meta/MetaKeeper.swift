@@ -21,6 +21,10 @@ public struct MetaKeeper: Sendable {
     /// Time alone changes a plan too: whoever is back is trusted with leading after ten seconds.
     private static let planCountsFor = Duration.seconds(2)
 
+    /// A leader that has not handed over in this time has a long turn. It is asked again after the pause.
+    private static let handoverTimeout = Duration.milliseconds(1_500)
+    private static let handoverPause = Duration.seconds(5)
+
     private struct Report: Sendable {
         var group: GroupReport
         var at: Instant
@@ -44,6 +48,10 @@ public struct MetaKeeper: Sendable {
     private var settledAt: LogIndex?
     /// Partitions that will be moved later, for want of room or of a quorum.
     private var waiting: Set<Partition> = []
+    /// Since when the leaders of these partitions have been asked to hand over.
+    private var askedSince: [Partition: Instant] = [:]
+    /// Partitions whose leaders did not hand over, and until when they are left alone.
+    private var busyUntil: [Partition: Instant] = [:]
 
     public init(local: NodeID, placement: Placement, replicas: Int = MeshSettings().replicas) {
         self.local = local
@@ -68,10 +76,12 @@ public struct MetaKeeper: Sendable {
             duties.commands = [
                 .found(partitions: self.placement.partitions, Self.admitted(own)), .setReplicas(self.replicas),
             ]
+            duties.commands += self.versionRaise(state, members, at: now)
             return duties
         }
         self.noteMissing(state, members, at: now)
         duties.commands = self.admissions(state, members) + self.departures(state, members)
+        if duties.commands.isEmpty { duties.commands = self.versionRaise(state, members, at: now) }
         duties.metaVoters = self.metaVoters(state, members, now: voters, at: now)
         if state.member(self.local)?.isDraining == true {
             duties.heir = voters.first { node in
@@ -84,6 +94,7 @@ public struct MetaKeeper: Sendable {
         for step in plan.steps {
             if case .transfer(let heir) = step.action { self.heirs[step.partition] = heir }
         }
+        self.noteBusyPartitions(at: now)
         self.settledAt = duties.commands.isEmpty && plan.changes.isEmpty ? state.version : nil
         self.waiting = plan.waiting
         // A plan is made on one version of the state: what changes it comes first, and the plan with the next look.
@@ -148,18 +159,46 @@ public struct MetaKeeper: Sendable {
 
     private static func admitted(_ member: MeshMember) -> AdmittedMember {
         AdmittedMember(
-            id: member.id, name: clipped(member.name, toBytes: AdmittedMember.textBytesMax), endpoint: member.endpoint)
+            id: member.id, name: clipped(member.name, toBytes: AdmittedMember.textBytesMax), endpoint: member.endpoint,
+            supports: member.supports)
     }
 
-    /// Whoever holds the token and is here, and everybody whose name or place has changed.
+    /// Whoever holds the token and is here, and everybody whose name, place or version has changed.
     private func admissions(_ state: MetaState, _ members: [MeshMember]) -> [MetaCommand] {
         let fresh = members.filter { member in
-            guard member.isAlive else { return false }
+            guard member.isAlive, member.supports >= state.entryVersion else { return false }
             guard let known = state.member(member.id) else { return true }
             let told = Self.admitted(member)
-            return !known.isEvicted && (known.name, known.endpoint) != (told.name, told.endpoint)
+            return !known.isEvicted
+                && (known.name, known.endpoint, known.supports) != (told.name, told.endpoint, told.supports)
         }
         return fresh.prefix(MetaEntry.commandsMax / 2).map { .admit(Self.admitted($0)) }
+    }
+
+    /// Raises the version of log entries once every member supports it; empty until then.
+    ///
+    /// An older member that has left or was replaced, and holds no replica, would block that for ever. It is recorded as
+    /// upgraded, which is safe: after the raise its streams are refused unless it is.
+    private func versionRaise(_ state: MetaState, _ members: [MeshMember], at now: Instant) -> [MetaCommand] {
+        let version = MeshVersion.entries
+        guard state.entryVersion < version, members.allSatisfy({ $0.isDead || $0.supports >= version }) else {
+            return []
+        }
+        var commands: [MetaCommand] = []
+        for var old in state.members where !old.isEvicted && old.supports < version {
+            guard let since = self.deadSince(old.id, members),
+                old.isLeaving || now >= since + state.settings.replaceAfter,
+                !state.placement.contains(where: { $0.replicas.contains(old.id) })
+            else { return [] }
+            old.supports = version
+            commands.append(.admit(old))
+        }
+        return Array((commands + [.raiseVersion(version)]).prefix(MetaEntry.commandsMax / 2))
+    }
+
+    private func deadSince(_ node: NodeID, _ members: [MeshMember]) -> Instant? {
+        if case .dead(let since)? = members.first(where: { $0.id == node })?.health { return since }
+        return self.missing[node]
     }
 
     /// Who goes says so by gossip for as long as it gives away what it has, and no longer says it when it is back.
@@ -177,9 +216,7 @@ public struct MetaKeeper: Sendable {
     ) -> [NodeID] {
         func mayStay(_ node: NodeID) -> Bool {
             guard let known = state.member(node), !known.isEvicted, !known.isLeaving else { return false }
-            var deadSince = self.missing[node]
-            if case .dead(let since)? = members.first(where: { $0.id == node })?.health { deadSince = since }
-            return deadSince.map { now < $0 + state.settings.replaceAfter } ?? true
+            return self.deadSince(node, members).map { now < $0 + state.settings.replaceAfter } ?? true
         }
         let staying = state.members.filter { mayStay($0.id) }
         let able = staying.filter { !$0.isDraining }.map(\.id)
@@ -204,6 +241,17 @@ public struct MetaKeeper: Sendable {
         for node in known { self.missing[node] = nil }
     }
 
+    /// Few handovers are ordered at a time, so those that are declined must make room for others.
+    private mutating func noteBusyPartitions(at now: Instant) {
+        self.busyUntil = self.busyUntil.filter { now < $0.value }
+        self.askedSince = self.askedSince.filter { self.heirs[$0.key] != nil }
+        for partition in self.heirs.keys {
+            let since = self.askedSince[partition] ?? now
+            self.askedSince[partition] = since
+            if now >= since + Self.handoverTimeout { self.busyUntil[partition] = now + Self.handoverPause }
+        }
+    }
+
     private mutating func plan(_ view: PlacementView) -> PlacementPlan {
         if let (old, plan) = self.planned, view.now < old.now + Self.planCountsFor, view.members == old.members,
             view.groups == old.groups, view.replicasWanted == old.replicasWanted, view.replaceAfter == old.replaceAfter
@@ -225,9 +273,12 @@ public struct MetaKeeper: Sendable {
             )
         } group: { partition in
             self.report(of: partition, at: now).map { report in
-                PlacementView.Group(
+                var group = PlacementView.Group(
                     partition: partition, replicas: report.replicas, leader: report.leader,
                     caughtUp: report.caughtUp, byteCount: Int(clamping: report.byteCount))
+                group.isBusy = self.busyUntil[partition] != nil
+                group.isNew = report.byteCount == 0
+                return group
             }
         }
     }

@@ -84,7 +84,11 @@ final class MetaService: ShardService {
         for member in others { self.send(.stopping(boot: self.boot), to: member.id) }
     }
 
-    func members(_ members: [MeshMember]) { self.step(.members(members)) }
+    func members(_ members: [MeshMember]) {
+        let hasNewMember = self.state.withLock { $0.members.count < members.count }
+        self.step(.members(members))
+        if hasNewMember { self.lookSoon() }
+    }
 
     var authority: PlacementController.Authority? { self.driver.withLock { $0 }?.inspect { $0.authority } }
     /// The state of the meta group as this node has it; nil if it has none.
@@ -138,9 +142,19 @@ final class MetaService: ShardService {
     /// Now and then, on the executor of the meta group, between its turns.
     private func look() {
         guard !self.state.withLock({ $0.isStopped }) else { return }
-        defer {
-            self.executor.execute(at: self.clock().now + PlacementController.interval) { [weak self] in self?.look() }
+        self.lookOnce()
+        self.executor.execute(at: self.clock().now + PlacementController.interval) { [weak self] in self?.look() }
+    }
+
+    /// An extra look of the meta group's leader, so that admitting, placing and ordering do not wait an interval each.
+    private func lookSoon() {
+        guard self.leader == self.local else { return }
+        self.executor.execute { [weak self] in
+            if self?.state.withLock({ $0.isStopped }) == false { self?.lookOnce() }
         }
+    }
+
+    private func lookOnce() {
         self.logNewDamage()
         guard self.isFounded else { return self.seekFounding() }
         let reports = self.surroundings.lanes.flatMap { $0.driver.inspect { $0.reports } }
@@ -215,6 +229,7 @@ final class MetaService: ShardService {
             switch output {
             case .applied(let id, _, let outcomes):
                 self.ended(id, outcomes.first.map { .applied($0) } ?? .notDone)
+                if outcomes.contains(.done) { self.lookSoon() }
                 for case .refused(let error) in outcomes {
                     self.logger.warning("the mesh refuses what its keeper wanted", metadata: ["reason": "\(error)"])
                 }

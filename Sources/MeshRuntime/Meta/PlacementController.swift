@@ -152,6 +152,10 @@ public struct PlacementController: Sendable {
             self.hasPlacedMeta = true
             effects.append(.submit(.place(FirstGroups.meta, duties.metaVoters)))
         }
+        // Before the orders: a node that is drained hands over whatever turns are in progress.
+        for member in self.members where !member.isDead && meta.member(member.id)?.isDraining == true {
+            effects.append(.remindOfDrain(member.id))
+        }
         self.obey(self.keeper.orders(for: reports, meta), into: &effects)
         for (node, orders) in self.keeper.news(meta, at: moment.now).sorted(by: { $0.key < $1.key })
         where node != self.local {
@@ -164,9 +168,6 @@ public struct PlacementController: Sendable {
             let (number, input) = self.request(duties.commands, at: moment.wall)
             self.proposal = number
             effects.append(.submit(input))
-        }
-        for member in self.members where !member.isDead && meta.member(member.id)?.isDraining == true {
-            effects.append(.remindOfDrain(member.id))
         }
     }
 
@@ -239,12 +240,15 @@ extension Shard where Lead == PartitionLead {
                 replica.raft.isReady
             else { return nil }
             let totals = replica.state.totals
+            // Zero says that the partition is new: its log holds little more than changes of replicas.
+            let least: UInt64 = totals.applied < 64 ? 0 : 1
             return GroupReport(
                 partition: partition, leader: replica.raft.id, replicas: replica.raft.replicas,
                 caughtUp: replica.raft.replicas.learners.filter { replica.raft.hasCaughtUp($0) },
                 // Roughly what a new replica is sent, in steps, so that not every message makes a report; actors' values are
                 // not counted.
-                byteCount: ((totals.messageBytes + totals.timerBytes + UInt64(replica.raft.log.bytes)) >> 20) << 20)
+                byteCount: max(
+                    least, ((totals.messageBytes + totals.timerBytes + UInt64(replica.raft.log.bytes)) >> 20) << 20))
         }
     }
 }

@@ -18,6 +18,7 @@ extension PartitionNode {
 
     /// Turns end and leadership goes to others, for at most so long; then everybody who waits is told.
     public func shutdown(grace: Duration) async {
+        self.hosted.setLeaving(true)
         self.meta.stop()
         self.surroundings.stopHandingBack()
         let begun = self.configuration.clock().now

@@ -94,34 +94,32 @@ extension PartitionNode {
     }
 
     /// Actors of the partitions led here whose path begins with `prefix`: those with messages or an activation, and those that
-    /// remember something.
+    /// remember something. Actors of installed kinds are left out unless the prefix names their kind.
     func list(prefix: String, node: String, limit: Int, done: @escaping @Sendable ([ActorView]) -> Void) {
+        let hidden = self.hosted.kinds.installed.hiddenPrefixes(listing: prefix)
         var busy: [ActorView] = []
         var groups: [(group: GroupID, driver: PartitionSurroundings.Driver)] = []
         for lane in self.surroundings.lanes {
             let (views, led) = lane.driver.inspect { shard in
-                (shard.led.flatMap { self.views(of: $0, prefix, node) }, shard.led.map(\.group))
+                (shard.led.flatMap { self.views(of: $0, prefix, hiding: hidden, node) }, shard.led.map(\.group))
             }
             busy += views
             groups += led.map { ($0, lane.driver) }
         }
         let gathering = Gathering(busy, groups: groups.count, limit: limit, done: done)
         guard !groups.isEmpty else { return gathering.finish() }
-        let start = PartitionKeys.actorsAtRest(prefix)
-        let read = StateRead.range(prefix: start, start: start, limit: limit, bytesMax: 1 << 20)
         for (group, driver) in groups {
-            driver.read([read], of: group) { answer in
-                guard case .read(_, let lists) = answer else { return gathering.add([]) }
-                gathering.add((lists.first ?? []).compactMap { self.view(of: $0, node) })
-            }
+            let scan = RestingActors(group: group, driver: driver, prefix: prefix, hiding: hidden, limit: limit)
+            scan.read { entries in gathering.add(entries.compactMap { self.view(of: $0, node) }) }
         }
     }
 
     private func views(
-        of replica: GroupReplica<PartitionLead>, _ prefix: String, _ node: String
+        of replica: GroupReplica<PartitionLead>, _ prefix: String, hiding hidden: [String], _ node: String
     ) -> [ActorView] {
-        Set(replica.state.busyActors + replica.lead.activePaths).filter { $0.description.hasPrefix(prefix) }.map {
-            path in
+        Set(replica.state.busyActors + replica.lead.activePaths).filter { path in
+            path.description.hasPrefix(prefix) && !hidden.contains(where: path.description.hasPrefix)
+        }.map { path in
             let record = replica.state.actor(path)
             let activity = replica.lead.activity(of: path)
             let state = activity?.obstacle != nil ? "failed" : activity?.isLive == true ? "active" : "idle"

@@ -67,17 +67,20 @@ public final class PartitionNode: Sendable {
     private let malformed = Atomic<Int>(0)
     let logger: Logger
 
+    /// - Parameter notify: takes the events of committed turns.
     /// - Parameter answer: takes what becomes of requests, under the numbers that they were made with.
     init(
         _ configuration: Configuration, storage: any Storage & GroupStorage, network: any PeerNetwork,
-        definitions: any DefinitionRegistry, handlers: any ActorHandlers, runtime: RuntimeConfiguration,
-        metrics: RuntimeMetrics, logger: Logger, answer: @escaping @Sendable (UInt64, Answer) -> Void
+        definitions: any DefinitionRegistry, installed: InstalledExtensions, handlers: any ActorHandlers,
+        runtime: RuntimeConfiguration,
+        metrics: RuntimeMetrics, logger: Logger, notify: @escaping @Sendable ([UInt8]) -> Void,
+        answer: @escaping @Sendable (UInt64, Answer) -> Void
     ) {
         let results = CommandResults()
         let surroundings = PartitionSurroundings(
-            network: network, logger: logger, clock: configuration.clock, answer: answer,
+            network: network, logger: logger, clock: configuration.clock, answer: answer, notify: notify,
             done: { results.done($0, $1) })
-        let kinds = RegisteredKinds(definitions: definitions)
+        let kinds = RegisteredKinds(definitions: definitions, installed: installed)
         var configuration = configuration
         configuration.executors = configuration.executors.map { HandoffExecutor($0) }
         self.configuration = configuration
@@ -148,7 +151,8 @@ public final class PartitionNode: Sendable {
             let service = PartitionService(
                 PartitionRouter(
                     local: configuration.local, index: index, of: count, seed: configuration.seed &+ UInt64(index)),
-                local: configuration.local, executor: executor, surroundings: surroundings, clock: configuration.clock)
+                local: configuration.local, executor: executor, surroundings: surroundings, kinds: kinds,
+                clock: configuration.clock)
             let driver = ShardDriver<PartitionLead>(
                 {
                     Shard(
@@ -256,7 +260,7 @@ public final class PartitionNode: Sendable {
             .request(
                 PartitionRouter.Request(
                     number: number, partition: partition, letter: letter, delivery: delivery, deadline: deadline,
-                    isRead: BuiltIn(letter.path)?.onlyReads(letter) ?? false)), here: true)
+                    isRead: self.hosted.kinds.onlyReads(letter))), here: true)
     }
 
     /// Nobody waits for that request to the path any more.

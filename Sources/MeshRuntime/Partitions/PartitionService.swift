@@ -1,3 +1,4 @@
+internal import MeshAPI
 internal import MeshCore
 internal import Synchronization
 
@@ -19,15 +20,17 @@ final class PartitionService: ShardService {
     private let executor: any ShardExecutor
     private let clock: @Sendable () -> Moment
     private let surroundings: PartitionSurroundings
+    private let kinds: RegisteredKinds
 
     init(
         _ router: sending PartitionRouter, local: NodeID, executor: any ShardExecutor,
-        surroundings: PartitionSurroundings, clock: @escaping @Sendable () -> Moment
+        surroundings: PartitionSurroundings, kinds: RegisteredKinds, clock: @escaping @Sendable () -> Moment
     ) {
         self.local = local
         self.state = Mutex(State(router: router))
         self.executor = executor
         self.surroundings = surroundings
+        self.kinds = kinds
         self.clock = clock
     }
 
@@ -97,15 +100,15 @@ final class PartitionService: ShardService {
             case .answer(let requester, let answer):
                 if let local = self.answer(requester, answer) { answers.append(local) }
             case .run(let order, let host):
-                guard let builtIn = BuiltIn(order.path) else {
+                guard let actor = self.kinds.inlineActor(at: order.path) else {
                     self.surroundings.hosting?.run(order, on: host, of: group)
                     continue
                 }
                 let wall = self.clock().wall
-                let report = self.state.withLock { $0.inline.run(order, builtIn, of: group, at: wall) }
+                let report = self.state.withLock { $0.inline.run(order, actor, of: group, at: wall) }
                 inputs.append(.request(group, report))
             case .release(let activation, let path, let host):
-                if BuiltIn(path) != nil {
+                if self.kinds.inlineActor(at: path) != nil {
                     self.state.withLock { $0.inline.release(activation, of: group) }
                 } else {
                     self.surroundings.hosting?.send(.release(activation, path), of: group, to: host.node)
@@ -119,8 +122,8 @@ final class PartitionService: ShardService {
             case .deliveryAnswer(let answer, let route): self.answer(answer, to: route)
             case .drained: self.surroundings.drained(group)
             case .noted(let note): self.surroundings.note(note)
-            // Nobody listens to what actors tell yet.
-            case .events: break
+            case .declined: self.surroundings.declined(group)
+            case .events(_, let events): for event in events { self.surroundings.notify(event) }
             }
         }
         self.route(answers)
@@ -162,7 +165,7 @@ final class PartitionService: ShardService {
                     DeliveryAnswer(destination: partition, stream: delivery.delivery.stream, verdict: .later), to: route
                 )
             // So that the end of the handover is told.
-            case .drain: self.surroundings.drained(group)
+            case .drain, .drainIfIdle: self.surroundings.drained(group)
             default: break
             }
         }

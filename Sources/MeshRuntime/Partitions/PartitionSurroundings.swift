@@ -36,7 +36,8 @@ final class PartitionSurroundings: Sendable {
         var untaken: [GroupID: (tries: Int, since: Instant)] = [:]
     }
 
-    /// For turns that are under way when leadership is to go to another; what takes longer begins anew there.
+    /// For turns that are under way when leadership is to go to another. A longer turn postpones the handover, unless
+    /// that is urgent; then the turn begins anew at the next leader.
     private static let handoverGrace = Duration.milliseconds(100)
     private static let offersMax = 3
     private static let offerPause = Duration.milliseconds(200)
@@ -53,19 +54,22 @@ final class PartitionSurroundings: Sendable {
     private let clock: @Sendable () -> Moment
     /// To a door of this node.
     let answer: @Sendable (UInt64, Answer) -> Void
+    /// Takes an event of a committed turn.
+    let notify: @Sendable ([UInt8]) -> Void
     /// A command to a group is done.
     private let commandDone: @Sendable (UInt64, GroupCommandResult) -> Void
     private let logger: Logger
 
     init(
         network: any PeerNetwork, logger: Logger, clock: @escaping @Sendable () -> Moment,
-        answer: @escaping @Sendable (UInt64, Answer) -> Void,
+        answer: @escaping @Sendable (UInt64, Answer) -> Void, notify: @escaping @Sendable ([UInt8]) -> Void,
         done: @escaping @Sendable (UInt64, GroupCommandResult) -> Void
     ) {
         self.network = network
         self.logger = logger
         self.clock = clock
         self.answer = answer
+        self.notify = notify
         self.commandDone = done
     }
 
@@ -121,8 +125,13 @@ final class PartitionSurroundings: Sendable {
         guard let partition = FirstGroups.partition(of: group), let lane = self.lane(of: partition) else { return }
         let isNew = self.parts.withLock { $0.heirs.updateValue(heir, forKey: group) == nil }
         let end = self.clock().now + Self.handoverGrace
-        if isNew { lane.driver.submit(.request(group, .drain(by: end))) }
+        guard isNew else { return }
+        let isUrgent = self.isRefusing.load(ordering: .acquiring) || self.hosting?.hosted.isDraining == true
+        lane.driver.submit(.request(group, isUrgent ? .drain(by: end) : .drainIfIdle(by: end)))
     }
+
+    /// The lead keeps its partition for a long turn. The meta group's leader asks again later.
+    func declined(_ group: GroupID) { self.parts.withLock { $0.heirs[group] = nil } }
 
     /// The node is about to stop: what is handed over is not taken back if nobody takes it.
     func stopHandingBack() { self.parts.withLock { $0.isStopping = true } }

@@ -166,6 +166,7 @@ extension GroupReplica {
             }, hasCaughtUp: { self.raft.hasCaughtUp($0) })
         switch step {
         case .change(let change): self.step(.change(Self.number(0, .plan), change), at: moment, into: &turn)
+        case .transfer where self.lead.wouldLoseWork(over: self.state, at: moment.wall): break
         case .transfer(let target): self.step(.transfer(Self.number(0, .plan), to: target), at: moment, into: &turn)
         case nil
         where Set(self.raft.replicas.voters.map(\.node)) == Set(self.wanted)

@@ -41,6 +41,7 @@ extension ClusterSimulation {
                 self.route(.deliver(delivery, to: destination, isUnheard: isUnheard), of: destination, on: host)
             case .deliveryAnswer(let answer, let route): self.answer(answer, to: route, process, from: host)
             case .drained: self.drained(group, process)
+            case .declined: preconditionFailure("the simulator never asks for a handover that may be declined")
             case .events, .noted: break
             }
         }

@@ -58,7 +58,7 @@ final class Streams: StreamOwner {
         var notBefore: Instant
     }
 
-    private(set) var context: StreamContext
+    private var base: StreamContext
     let outboxes: Outboxes
     let counters = StreamCounters()
     private let loop: any EventLoop
@@ -85,7 +85,7 @@ final class Streams: StreamOwner {
         context: StreamContext, outboxes: Outboxes, loop: any EventLoop, directory: Directory, handler: any PeerHandler,
         admission: any Admission, events: StreamEvents, refusals: Refusals, logger: Logger
     ) {
-        self.context = context
+        self.base = context
         self.outboxes = outboxes
         self.loop = loop
         self.directory = directory
@@ -96,7 +96,13 @@ final class Streams: StreamOwner {
         self.logger = logger
     }
 
-    func replace(keys: MeshKeys) { self.context.keys = keys }
+    var context: StreamContext {
+        var context = self.base
+        context.hello.protocols = self.handler.protocols
+        return context
+    }
+
+    func replace(keys: MeshKeys) { self.base.keys = keys }
 
     // MARK: opening
 
@@ -368,7 +374,10 @@ final class Streams: StreamOwner {
         let now = Instant.now()
         for (id, connection) in self.open.sorted(by: { $0.key < $1.key }) {
             let isKept = self.kept.contains(id)
-            if connection.isWantedByPeer, now - connection.lastReceived >= Self.silentAfter {
+            if connection.peer?.hello.protocols.overlaps(self.handler.protocols) == false {
+                self.refusals.count(.stream(.unsupportedVersion), at: now, connection.remoteAddress)
+                connection.closeOnPurpose()
+            } else if connection.isWantedByPeer, now - connection.lastReceived >= Self.silentAfter {
                 self.refusals.count(.stream(.silent), at: now, connection.remoteAddress)
                 connection.close(.broken)
             } else if !isKept, !connection.isWantedByPeer, now - connection.lastUsed >= Self.idleAfter {

@@ -25,6 +25,7 @@ public struct ExecHandlers: ActorHandlers {
         let exec =
             switch definition.handler {
             case .exec(let exec): exec
+            case .named(let kind, _): throw HandlerStartError("the handler of \(path) is a \(kind), not a program")
             }
         do {
             _ = try await Subprocess.run(

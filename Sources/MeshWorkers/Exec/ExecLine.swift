@@ -13,13 +13,14 @@ public enum ExecLine {
         var timer: String?
         var inReplyTo: String?
         var reference: String?
+        var traceparent: String?
         /// Body as text, where it is no JSON but UTF-8.
         var body: String?
         /// Body that is neither.
         var base64: String?
 
         enum CodingKeys: String, CodingKey {
-            case v, id, kind, path, sender, timer, body
+            case v, id, kind, path, sender, timer, traceparent, body
             case inReplyTo = "in_reply_to"
             case reference = "ref"
             case base64 = "body_base64"
@@ -35,6 +36,7 @@ public enum ExecLine {
             self.timer = envelope.kind == .timer ? message.sender : nil
             self.inReplyTo = envelope.inReplyTo?.description
             self.reference = envelope.reference.isEmpty ? nil : envelope.reference
+            self.traceparent = envelope.trace.isEmpty ? nil : envelope.trace
         }
     }
 

@@ -99,6 +99,7 @@ final class LeadGroup {
     var notes: [LeadNote] = []
     var confirmations: [(node: Int, number: UInt64)] = []
     var drained = 0
+    var declined = 0
     var refusesProposals = false
     /// Reads of the disk that wait, if they are held.
     var heldReads: [(node: Int, number: UInt64, reads: [StateRead])] = []
@@ -309,6 +310,7 @@ final class LeadGroup {
         case .events(_, let events): self.events += events
         case .noted(let note): self.notes.append(note)
         case .drained: self.drained += 1
+        case .declined: self.declined += 1
         }
     }
 

@@ -106,9 +106,20 @@ import Testing
         #expect(try partition.apply(enqueue(1)) == .enqueue(.accepted(normal(0))))
     }
 
-    @Test("entries of a newer version are known as such before they are taken") func newer() {
-        #expect(CommandBatch.isSupported(self.batch([]).encoded()))
-        #expect(!CommandBatch.isSupported([CommandBatch.formatVersion + 1]))
+    @Test("a replica stops at an entry of a newer version") func newerVersion() async {
+        await #expect(processExitsWith: .failure) {
+            var partition = TestPartition()
+            _ = try? partition.replica.apply([partition.log.other(.command, [CommandBatch.formatVersion + 1])])
+        }
+    }
+
+    @Test("a replica stops at an unknown command instead of skipping it") func unknownCommand() async {
+        await #expect(processExitsWith: .failure) {
+            var partition = TestPartition()
+            // A valid header that announces one command, and a tag that no version has.
+            let header = [CommandBatch.formatVersion] + [UInt8](repeating: 1, count: CommandBatch.headerBytes - 3)
+            _ = try? partition.replica.apply([partition.log.other(.command, header + [0, 1, 200])])
+        }
     }
 
     @Test("an entry that is applied twice or out of order ends the process") func twice() async {

@@ -39,10 +39,10 @@ extension CommandBatch {
         try reader.end()
     }
 
-    /// Whether this node knows the version of a payload: who does not must not take the entry, for it would skip what others
-    /// apply.
-    public static func isSupported(_ payload: [UInt8]) -> Bool {
-        payload.first.map { $0 <= self.formatVersion } ?? true
+    /// Whether a payload that failed to decode may come from a newer node: it has a higher version or an unknown command.
+    /// A replica must not skip such an entry, because other replicas apply it.
+    public static func isFromNewerNode(_ payload: [UInt8], failingWith error: WireError) -> Bool {
+        error.code == .unknownKind || payload.first.map { $0 > self.formatVersion } ?? false
     }
 }
 

@@ -48,7 +48,14 @@ public typealias WallMilliseconds = UInt64
 
 public enum MeshVersion {
     /// The highest version of log entries that this program understands.
-    public static let entries: UInt16 = 1
+    public static let entries = Self.extensions
+    /// Adds named definitions, prefixed definition keys, and the frames of services.
+    public static let extensions: UInt16 = 2
+
+    /// The highest version of log entries that a node with these protocol versions understands.
+    public static func supported(by protocols: ClosedRange<UInt8>) -> UInt16 {
+        protocols.upperBound >= ProtocolVersion.extensions ? Self.extensions : 1
+    }
 }
 
 /// What the mesh as a whole was told.

@@ -143,7 +143,7 @@ extension WireReader {
         case 8:
             let origin = try self.nodeID()
             let name = try self.shortText()
-            guard ActorDefinition.isName(name) else { throw WireError(.invalidValue, at: place) }
+            guard ActorDefinition.isKey(name) else { throw WireError(.invalidValue, at: place) }
             return .delete(definition: name, origin: origin)
         case 9: return .adopt(try self.appliedDefinitions())
         case 10:

@@ -27,6 +27,19 @@ public enum MetaCommand: Hashable, Sendable {
 }
 
 extension MetaCommand {
+    /// Whether only members that support `MeshVersion.extensions` can read it.
+    public var needsExtensions: Bool {
+        switch self {
+        case .define(let definitions, _): definitions.contains(where: \.needsExtensions)
+        case .delete(let key, _): ActorDefinition.isPrefixedKey(key)
+        case .adopt(let entries):
+            entries.contains { ActorDefinition.isPrefixedKey($0.name) || $0.definition?.needsExtensions == true }
+        case .found, .admit, .evict, .drain, .leave, .cancelDrain, .place, .setReplicas, .setReplaceAfter,
+            .raiseVersion:
+            false
+        }
+    }
+
     /// Says what no entry could hold, before it is proposed; what the state refuses is another matter.
     public func validate() throws(MeshError) {
         func check(_ condition: Bool, _ complaint: @autoclosure () -> String, hint: String = "") throws(MeshError) {
@@ -54,7 +67,7 @@ extension MetaCommand {
                 hint: "split the file")
             for definition in definitions { try definition.validate() }
         case .delete(let name, _):
-            try check(ActorDefinition.isName(name), "'\(name.prefix(64))' is not the name of a definition")
+            try check(ActorDefinition.isKey(name), "'\(name.prefix(64))' is not the name of a definition")
         case .adopt(let definitions):
             try check(definitions.count <= Self.definitionsMax, "\(definitions.count) definitions at once")
         case .setReplicas(let count):

@@ -74,7 +74,8 @@ public struct MetaState: ReplicatedState {
         let decoded: MetaEntry
         do { decoded = try MetaEntry(decoding: entry.payload) } catch {
             // To go on without it would be to differ from the replicas that understand it.
-            preconditionFailure("the meta group's entry \(entry.position) is committed and cannot be read: \(error)")
+            fatalError(
+                "the meta group's entry \(entry.position) is committed and cannot be read: \(error); upgrade this node")
         }
         return decoded.commands.map { command in
             do throws(MeshError) {

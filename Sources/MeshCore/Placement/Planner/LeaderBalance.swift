@@ -34,7 +34,7 @@ struct LeaderBalance {
         var balance = LoadBalance(shares: shares, loads: loads)
         balance.even { giver, taker in
             guard able[giver], able[taker] else { return false }
-            for place in self.groups.indices where leaders[place] == giver {
+            for place in self.groups.indices where leaders[place] == giver && !self.groups[place].isBusy {
                 let group = self.groups[place]
                 guard let heir = group.replicas.voters.first(where: { $0.node == members[taker].id }) else { continue }
                 leaders[place] = nil

@@ -1,0 +1,26 @@
+public import MeshAPI
+public import MeshCore
+
+extension Runtime: MeshClient {
+    /// Adds handler kinds and services to this node. Call it before `recover`.
+    public func install(_ added: MeshExtension) { self.installed.install(added) }
+
+    public var localNode: NodeID { self.directory.localID }
+
+    public var isDraining: Bool { self.partitions.hosted.isDraining }
+
+    public func request(
+        _ body: [UInt8], of service: String, on node: NodeID, timeout: Duration
+    ) async throws -> [UInt8] {
+        if node != self.localNode { try await self.requireExtensions() }
+        return try await self.services.request(body, of: service, on: node, timeout: timeout)
+    }
+
+    public func definition(named name: String) -> ActorDefinition? { self.definitionTable[name]?.definition }
+
+    public func definitions(ofKind kind: String) -> [ActorDefinition] {
+        self.definitionTable.all.compactMap(\.definition).filter { definition in
+            if case .named(kind, _) = definition.handler { true } else { false }
+        }
+    }
+}
