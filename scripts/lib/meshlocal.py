@@ -134,9 +134,9 @@ class Node:
         parts = [path.read_text(errors="replace").splitlines()[-lines:] for path in (self.output, self.log)]
         return "\n".join(f"    {self.name}| {line}" for part in parts for line in part)
 
-    def wait_until(self, what, condition, seconds=PATIENCE):
+    def wait_until(self, what, condition, seconds=PATIENCE, poll=POLL):
         try:
-            return wait_until(what, condition, seconds)
+            return wait_until(what, condition, seconds, poll)
         except Failure as failure:
             raise Failure(f"{failure}\n{self.tail()}") from None
 
@@ -290,7 +290,8 @@ class Mesh:
                 and {replica["node"] for replica in partition["replicas"]} <= names
                 for partition in view["partitions"])
 
-        nodes[0].wait_until(f"every partition has {count} voters", spread, seconds)
+        # One listing costs a debug build 20 ms of CPU time, which the replicas need.
+        nodes[0].wait_until(f"every partition has {count} voters", spread, seconds, poll=0.1)
 
     def spawn(self, *arguments, node):
         """Starts a command against a node, such as `event follow`."""
