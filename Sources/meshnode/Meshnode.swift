@@ -9,14 +9,33 @@ struct Meshnode: AsyncParsableCommand {
         commandName: "meshnode",
         abstract: "A mesh of machines that runs durable actors.",
         version: version,
-        subcommands: [
-            StartCommand.self, StatusCommand.self, MembersCommand.self, CapabilitiesCommand.self, DoctorCommand.self,
-            LeaveCommand.self, DrainCommand.self, SettingsCommand.self, KeysCommand.self, TokenCommand.self,
-            DataCommand.self,
-            ApplyCommand.self, GetCommand.self, DeleteCommand.self, SendCommand.self, CallCommand.self,
-            ScheduleCommand.self, ActorsCommand.self, PartitionsCommand.self, ExplainCommand.self,
-            DeadLettersCommand.self, InitCommand.self, EventCommand.self, LogsCommand.self, ConfigCommand.self,
-            VersionCommand.self, CompletionCommand.self, ReadGPUsCommand.self, GuardCommand.self,
+        subcommands: [ReadGPUsCommand.self, GuardCommand.self],
+        groupedSubcommands: [
+            CommandGroup(
+                name: "Everyday",
+                subcommands: [
+                    DevCommand.self, ApplyCommand.self, GetCommand.self, DeleteCommand.self, StatusCommand.self,
+                    LogsCommand.self,
+                ]),
+            CommandGroup(
+                name: "Actor",
+                subcommands: [
+                    SendCommand.self, CallCommand.self, ActorsCommand.self, ExplainCommand.self, ScheduleCommand.self,
+                    DeadLettersCommand.self,
+                ]),
+            CommandGroup(
+                name: "Mesh",
+                subcommands: [
+                    StartCommand.self, TokenCommand.self, InitCommand.self, MembersCommand.self, SettingsCommand.self,
+                    DrainCommand.self, LeaveCommand.self, KeysCommand.self, EventCommand.self,
+                ]),
+            CommandGroup(
+                name: "Diagnostic",
+                subcommands: [
+                    DoctorCommand.self, CapabilitiesCommand.self, PartitionsCommand.self, DataCommand.self,
+                    ConfigCommand.self,
+                ]),
+            CommandGroup(name: "Other", subcommands: [VersionCommand.self, CompletionCommand.self]),
         ])
 
     static let version = Daemon.version

@@ -8,7 +8,7 @@ import unittest
 ROOT = pathlib.Path(__file__).resolve().parent.parent.parent
 sys.path.insert(0, str(ROOT / "scripts" / "lib"))
 
-from meshlocal import PATIENCE, Failure, Mesh, Node, UnixConnection, wait_until  # noqa: E402,F401 (re-exported)
+from meshlocal import MARK, PATIENCE, Failure, Mesh, Node, Spawned, UnixConnection, wait_until  # noqa: E402,F401 (re-exported)
 
 
 class MeshCase(unittest.TestCase):

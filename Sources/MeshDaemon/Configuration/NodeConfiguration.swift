@@ -44,6 +44,8 @@ public struct NodeConfiguration: Sendable {
     public var replicas = MeshSettings().replicas
     /// What the database may keep in memory.
     public var memory = ByteCountText(RocksStorage.memoryDefault)
+    /// A directory whose definitions the node applies and watches.
+    public var definitions: String?
     public var logFormat = LogFormat.text
     public var logLevel = Logger.Level.info
     /// Seeds; empty to create a mesh or to resume one.

@@ -98,6 +98,11 @@ public struct Setting: Sendable {
         } show: {
             $0.memory.description
         },
+        .one("definitions", "DIR", "Apply the definitions in this directory, and again when its files change.") {
+            $0.definitions = try folder($1)
+        } show: {
+            $0.definitions ?? ""
+        },
         .one("log-format", "text|json", "Default text.") {
             $0.logFormat = try choice($1)
         } show: {

@@ -3,14 +3,14 @@ internal import MeshCore
 internal import MeshTransport
 
 /// `addresses.json`: what was bound, for programs that let the system choose ports.
-struct Addresses: Codable {
+package struct Addresses: Codable, Sendable {
     /// Where this node listens, UDP and TCP.
-    var bind: String
+    package var bind: String
     /// Where others reach it.
     var advertise: String
-    var http: String?
+    package var http: String?
     var socket: String
-    var pid: Int32
+    package var pid: Int32
 
     init(_ addresses: MeshNetwork.Addresses, http: String?, socket: String) {
         self.bind = addresses.bound.description

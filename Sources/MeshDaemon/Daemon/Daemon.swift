@@ -160,6 +160,9 @@ package struct Daemon: Sendable {
         if let manager = self.manager {
             parts.append(self.part("service manager") { await self.keepInformed(manager) })
         }
+        if let directory = self.configuration.definitions {
+            parts.append(self.part("definitions") { await self.keepApplying(directory) })
+        }
         let departure = ServiceGroupConfiguration.ServiceConfiguration(
             service: Departure(daemon: self), successTerminationBehavior: .gracefullyShutdownGroup)
         try await ServiceGroup(configuration: .init(services: parts + [departure], logger: self.logger)).run()

@@ -2,7 +2,7 @@ internal import Glibc
 
 // Threads for calls that may never return: a file system or a driver that hangs holds its caller in the kernel.
 
-func startThread(_ body: @escaping @Sendable () -> Void) {
+package func startThread(_ body: @escaping @Sendable () -> Void) {
     final class Box: Sendable {
         let body: @Sendable () -> Void
         init(_ body: @escaping @Sendable () -> Void) { self.body = body }

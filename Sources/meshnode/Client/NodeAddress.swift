@@ -41,7 +41,7 @@ struct NodeAddress: Sendable {
         }
     }
 
-    /// `--node` (or MESHNODE_NODE) beats the socket in the data folder.
+    /// `--node` (or MESHNODE_NODE) beats the socket in the data folder. A dev mesh is used only if nothing is named.
     init(node: String?, data: String?, tokenFile: String?, environment: [String: String]) throws {
         let folder = data ?? environment["MESHNODE_DATA"] ?? defaultDataFolder(home: environment["HOME"])
         if let node = node ?? environment["MESHNODE_NODE"], !node.isEmpty {
@@ -50,7 +50,9 @@ struct NodeAddress: Sendable {
             self.token = try Self.token(tokenFile, of: self.base, folder: folder, environment: environment)
             return
         }
-        let socket = folder + "/api.sock"
+        let isNamed = data != nil || environment["MESHNODE_DATA"] != nil
+        let devNode = isNamed ? nil : DevRegistry(environment: environment).fallbackNode
+        let socket = (devNode?.directory ?? folder) + "/api.sock"
         guard socket.utf8.count <= HTTPGateway.Address.pathBytesMax else {
             throw CommandFailure("the path \(socket) is too long for a socket", hint: "use --node URL", status: .usage)
         }

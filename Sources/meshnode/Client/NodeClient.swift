@@ -71,11 +71,12 @@ struct NodeClient: Sendable {
     }
 
     func decoded<Value: Decodable>(
-        _ type: Value.Type, _ path: String, method: String = "GET", body: [UInt8]? = nil,
+        _ type: Value.Type, _ path: String, method: String = "GET", headers: [(String, String)] = [],
+        body: [UInt8]? = nil,
         timeout: Duration = NodeClient.timeoutDefault
     ) async throws -> (value: Value, bytes: [UInt8]) {
         let bytes = try await self.request(
-            method, path, headers: [("Accept", "application/json")], body: body, timeout: timeout
+            method, path, headers: [("Accept", "application/json")] + headers, body: body, timeout: timeout
         ).body
         do { return (try JSONDecoder().decode(type, from: Data(bytes)), bytes) } catch {
             throw CommandFailure(
@@ -178,8 +179,8 @@ struct NodeClient: Sendable {
             return CommandFailure(
                 "no node answers at \(self.address.description)",
                 hint:
-                    "start one with 'meshnode start', or name its data folder with --data (--data-dir where that is the "
-                    + "body) or its URL with --node",
+                    "start one with 'meshnode start' or 'meshnode dev', or name its data folder with --data (--data-dir "
+                    + "where that is the body) or its URL with --node",
                 status: .unreachable)
         case _ where mayHaveActed:
             var failure = CommandFailure(

@@ -2,6 +2,7 @@ internal import ArgumentParser
 internal import FoundationEssentials
 internal import MeshAPI
 internal import MeshCore
+internal import MeshDaemon
 internal import MeshDocuments
 
 private struct Definitions: Codable { var definitions: [DefinitionView] }
@@ -12,23 +13,62 @@ struct ApplyCommand: FolderCommand {
 
     @OptionGroup var client: ClientOptions
     @OptionGroup var folder: FolderOptions
-    @Option(name: .shortAndLong, help: ArgumentHelp("The definitions; - is standard input.", valueName: "FILE"))
-    var file: String
+    @Option(
+        name: [.short, .customLong("file")],
+        help: ArgumentHelp(
+            "A file, a directory (its *.yaml, *.yml and *.json, recursively), or - for standard input. Repeatable.",
+            valueName: "PATH"), completion: .file())
+    var files: [String]
+    @Flag(help: "Validate at the node and print what would change, but change nothing.") var dryRun = false
 
     func run() async throws {
-        let bytes = try readInput(self.file, limit: DocumentParser.bytesMax)
-        // Read here first: a mistake names the file, and no node is needed to find it.
-        do { _ = try DefinitionReader.read(bytes) } catch {
-            throw CommandFailure(
-                "\(self.file == "-" ? "standard input" : self.file): \(error.message)", hint: error.hint)
-        }
+        let files = try self.readFiles()
         try await self.withNode { node in
-            let (view, answer) = try await node.decoded(
-                Definitions.self, "/v1/definitions", method: "POST", body: bytes)
+            let (definitions, answer) = try await node.apply(files, isDryRun: self.dryRun)
             try self.output.show(answer) {
-                for definition in view.definitions { printLine(printable("\(definition.name) \(definition.change)")) }
+                for definition in definitions {
+                    printLine(printable("\(definition.name) \(definition.change)") + (self.dryRun ? " (dry run)" : ""))
+                }
             }
         }
+    }
+
+    private func readFiles() throws -> DefinitionFiles {
+        var files: [DefinitionFiles.File] = []
+        for path in self.files {
+            guard path != "-", DefinitionDirectory.exists(at: path) else {
+                let bytes = try readInput(path, limit: DocumentParser.bytesMax)
+                files.append(try DefinitionFiles.File(name: path == "-" ? "standard input" : path, bytes: bytes))
+                continue
+            }
+            let found = try DefinitionDirectory.read(path).files
+            guard !found.isEmpty else {
+                throw CommandFailure(
+                    "there are no definitions in \(path)", hint: "their files end with .yaml, .yml or .json",
+                    status: .usage)
+            }
+            files += found
+        }
+        // A file may be named twice, for example alone and with its directory.
+        var seen: Set<String> = []
+        return DefinitionFiles(
+            files.filter { seen.insert(URL(filePath: $0.name).resolvingSymlinksInPath().path).inserted })
+    }
+}
+
+extension NodeClient {
+    /// Applies all files or none. They are read here first, so that finding a mistake needs no node.
+    func apply(
+        _ files: DefinitionFiles, isDryRun: Bool = false
+    ) async throws -> (definitions: [DefinitionView], answer: [UInt8]) {
+        _ = try files.read()
+        // A single file is sent as it is, which nodes of earlier versions accept too.
+        let isSingle = files.files.count == 1
+        let (view, answer) = try await self.decoded(
+            Definitions.self, "/v1/definitions" + (isDryRun ? "?dry_run=true" : ""), method: "POST",
+            headers: isSingle ? [] : [("Content-Type", DefinitionFiles.contentType)],
+            body: isSingle ? Array(files.files[0].text.utf8) : JSON.encode(files))
+        return (view.definitions, answer)
     }
 }
 

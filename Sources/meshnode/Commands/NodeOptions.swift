@@ -19,6 +19,7 @@ struct NodeOptions: ParsableArguments {
     @Option(help: .of("nvml")) var nvml: String?
     @Option(help: .of("replicas")) var replicas: String?
     @Option(help: .of("memory")) var memory: String?
+    @Option(help: .of("definitions")) var definitions: String?
     @Option(help: .of("log-format")) var logFormat: String?
     @Option(help: .of("log-level")) var logLevel: String?
     @Option(help: .of("join")) var join: [String] = []
@@ -37,6 +38,7 @@ struct NodeOptions: ParsableArguments {
             "memory": self.memory.map { [$0] }, "log-format": self.logFormat.map { [$0] },
             "log-level": self.logLevel.map { [$0] }, "join": self.join, "token-file": self.tokenFile.map { [$0] },
             "token": self.token.map { [$0] }, "max-connections": self.maxConnections.map { [$0] },
+            "definitions": self.definitions.map { [$0] },
         ].compactMapValues { $0 }
     }
 

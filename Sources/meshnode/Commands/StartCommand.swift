@@ -12,6 +12,8 @@ struct StartCommand: AsyncParsableCommand {
             """)
 
     @OptionGroup var options: NodeOptions
+    /// For the nodes of `meshnode dev`, which must not outlive it.
+    @Flag(help: .private) var stopWhenInputCloses = false
 
     func run() async throws {
         var configuration = try self.options.resolve()
@@ -22,6 +24,19 @@ struct StartCommand: AsyncParsableCommand {
             let bytes = try readInput(file, limit: 64 << 10)
             configuration.token = String(decoding: bytes, as: UTF8.self)
                 .split(whereSeparator: \.isWhitespace).joined()
+        }
+        if let directory = configuration.definitions, !DefinitionDirectory.exists(at: directory) {
+            throw CommandFailure(
+                "there is no directory \(directory)", hint: "create it, or name another with --definitions",
+                status: .usage)
+        }
+        if self.stopWhenInputCloses {
+            startThread {
+                // Without requested events, `poll` returns only when the other end is closed.
+                var input = pollfd(fd: STDIN_FILENO, events: 0, revents: 0)
+                while unsafe poll(&input, 1, -1) < 0, errno == EINTR {}
+                kill(getpid(), SIGTERM)
+            }
         }
         // Children that the daemon starts, and their children, would inherit it.
         _ = unsafe unsetenv("MESHNODE_TOKEN")

@@ -1,0 +1,32 @@
+internal import Logging
+internal import MeshAPI
+internal import MeshCore
+internal import MeshRuntime
+
+extension Daemon {
+    /// For `--definitions`: applies the directory once the node is in its mesh, and again when files change.
+    func keepApplying(_ directory: String) async {
+        while self.state.phase != .ready || self.folder.isFounder {
+            guard (try? await Task.sleep(for: .milliseconds(50))) != nil else { return }
+        }
+        let logger = Logger(label: "apply")
+        await DefinitionWatcher(directory: directory, interval: .milliseconds(500)).run { files in
+            try await self.runtime.apply(files.read())
+        } report: { result in
+            switch result {
+            case .success(let definitions):
+                let changes = definitions.filter { $0.change != "unchanged" }.map { "\($0.name) \($0.change)" }
+                logger.info(
+                    "definitions applied",
+                    metadata: [
+                        "directory": "\(directory)", "count": "\(definitions.count)",
+                        "changes": "\(changes.isEmpty ? "none" : changes.joined(separator: ", "))",
+                    ])
+            case .failure(let error):
+                logger.error(
+                    "definitions not applied; the previous ones stay",
+                    metadata: ["directory": "\(directory)", "error": "\(error.message)", "hint": "\(error.hint)"])
+            }
+        }
+    }
+}

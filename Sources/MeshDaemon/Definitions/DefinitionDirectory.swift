@@ -1,0 +1,89 @@
+internal import FoundationEssentials
+internal import Glibc
+package import MeshAPI
+package import MeshCore
+internal import MeshDocuments
+
+/// Finds the definition files below a directory: `*.yaml`, `*.yml` and `*.json`, depth first and sorted by name.
+///
+/// It skips hidden entries, editors' files, installed packages, and files without a document. Symbolic links are
+/// followed, because Kubernetes mounts a ConfigMap as links.
+package struct DefinitionDirectory {
+    private static let extensions = [".yaml", ".yml", ".json"]
+    private static let entriesMax = 20_000
+
+    private let root: String
+    private var files: [DefinitionFiles.File] = []
+    /// Device and inode of what was read, so that links cause neither cycles nor duplicates.
+    private var visited: Set<[UInt]> = []
+    private var entryCount = 0
+    private var byteCount = 0
+
+    package static func exists(at path: String) -> Bool { status(of: path)?.type == S_IFDIR }
+
+    package static func read(_ path: String) throws -> DefinitionFiles {
+        var directory = DefinitionDirectory(root: path)
+        if let status = status(of: path) { directory.visited.insert(status.identity) }
+        try directory.walk(path)
+        return DefinitionFiles(directory.files)
+    }
+
+    private mutating func walk(_ directory: String) throws {
+        guard unsafe access(directory, R_OK | X_OK) == 0 else { throw fileFailure("read the directory", directory) }
+        let names = try FileManager.default.contentsOfDirectory(atPath: directory).sorted()
+        self.entryCount += names.count
+        guard self.entryCount <= Self.entriesMax else {
+            throw MeshError(
+                .tooLarge, "\(self.root) has more than \(Self.entriesMax) files and directories",
+                hint: "keep the definitions in a directory of their own")
+        }
+        for name in names where !name.hasPrefix(".") && !name.hasPrefix("#") {
+            let path = directory == "." ? name : directory + (directory.hasSuffix("/") ? "" : "/") + name
+            guard let status = status(of: path) else { continue }
+            if status.type == S_IFDIR {
+                let holdsPackages =
+                    name == "node_modules" || FileManager.default.fileExists(atPath: path + "/pyvenv.cfg")
+                if !holdsPackages, self.visited.insert(status.identity).inserted { try self.walk(path) }
+            } else if status.type == S_IFREG, Self.extensions.contains(where: name.hasSuffix) {
+                if self.visited.insert(status.identity).inserted { try self.add(path, size: status.size) }
+            }
+        }
+    }
+
+    private mutating func add(_ path: String, size: Int) throws {
+        self.byteCount += size
+        guard self.byteCount <= DocumentParser.bytesMax else {
+            throw MeshError(
+                .tooLarge,
+                "\(path): with this file, \(self.root) has more than \(DocumentParser.bytesMax) bytes to apply",
+                hint: "move files that are not definitions elsewhere, or apply the directory in parts")
+        }
+        guard let bytes = try FileIO.read(path, limit: DocumentParser.bytesMax) else { return }
+        let file = try DefinitionFiles.File(name: path, bytes: bytes)
+        let isBlank = file.text.split(whereSeparator: \.isNewline).allSatisfy { line in
+            let text = line.drop(while: \.isWhitespace)
+            return text.isEmpty || text.hasPrefix("#") || text == "---"
+        }
+        if !isBlank { self.files.append(file) }
+    }
+}
+
+private func status(of path: String) -> (type: mode_t, identity: [UInt], size: Int)? {
+    var status = stat()
+    guard unsafe stat(path, &status) == 0 else { return nil }  // both pointers last for the call
+    return (status.st_mode & S_IFMT, [UInt(status.st_dev), UInt(status.st_ino)], Int(status.st_size))
+}
+
+extension DefinitionFiles {
+    /// Reads the definitions without a node. An error names file, line and column.
+    package func read() throws(MeshError) -> [ActorDefinition] { try self.definitions(using: DefinitionReader.read) }
+}
+
+extension DefinitionFiles.File {
+    package init(name: String, bytes: [UInt8]) throws(MeshError) {
+        guard let text = String(validating: bytes, as: UTF8.self) else {
+            throw MeshError(.invalidArgument, "\(name): not UTF-8", hint: "save the file as UTF-8")
+        }
+        self.init(name: name, text: text)
+    }
+}

@@ -1,0 +1,40 @@
+internal import FoundationEssentials
+internal import MeshAPI
+internal import MeshCore
+
+/// What `meshnode dev` prints.
+enum DevText {
+    static func changes(
+        _ result: Result<[DefinitionView], MeshError>, in directory: String, listsUnchanged: Bool
+    ) -> [String] {
+        switch result {
+        case .failure(let error):
+            let label = Style.bad.applied(to: "not applied:", color: Terminal.hasColor)
+            return ["\(label) \(printable(error.message))"] + (error.hint.isEmpty ? [] : ["  " + printable(error.hint)])
+        case .success(let definitions) where definitions.isEmpty:
+            return ["No definitions in \(printable(directory)) yet; save a .yaml file there"]
+        case .success(let definitions):
+            let shown = definitions.filter { listsUnchanged || $0.change != "unchanged" }
+            return shown.isEmpty ? ["no definition changed"] : shown.map { printable("\($0.name) \($0.change)") }
+        }
+    }
+
+    static func nextSteps(for node: DevNode, definitions: [DefinitionView]) -> [String] {
+        let environment = ProcessInfo.processInfo.environment
+        var commands: [String] = []
+        if environment["MESHNODE_NODE"] != nil { commands.append("unset MESHNODE_NODE") }
+        // Commands prefer a node that is named or in the default data directory.
+        if environment["MESHNODE_DATA"] != nil || DevRegistry(environment: environment).fallbackNode == nil {
+            commands.append("export MESHNODE_DATA='\(node.directory.replacing("'", with: #"'\''"#))'")
+        }
+        commands += definitions.prefix(1).map(self.example) + ["meshnode status", "meshnode logs -f --all"]
+        return ["", "Ready. Saved files are applied, and Ctrl-C stops the mesh. In another terminal, try:"]
+            + commands.map { "  " + printable($0) } + [""]
+    }
+
+    /// A command that uses a definition.
+    private static func example(of definition: DefinitionView) -> String {
+        let path = definition.path.split(separator: "/").map { $0.hasPrefix("{") ? "/demo" : "/\($0)" }.joined()
+        return "meshnode call \(path) --data '{}'"
+    }
+}
