@@ -52,9 +52,9 @@ extension Runtime {
     }
 
     /// What `apply` would return, judged by this node's copy of the definitions. Changes nothing.
-    public func preview(_ definitions: [ActorDefinition]) throws -> [DefinitionView] {
+    public func preview(_ definitions: [ActorDefinition]) async throws -> [DefinitionView] {
         let origin = self.directory.localID
-        try Self.check(.change(.define(definitions, origin: origin)))
+        try await self.check(.define(definitions, origin: origin))
         var table = self.definitionTable.snapshot
         return try table.apply(definitions, origin: origin).map {
             self.view(of: $0.applied, change: $0.change.rawValue)
@@ -73,16 +73,15 @@ extension Runtime {
     }
 
     private func change(_ command: MetaCommand, _ count: Int) async throws -> [DefinedVersion] {
-        let wish = MetaWish.change(command)
-        try Self.check(wish)
-        if command.needsExtensions { try await self.requireExtensions() }
-        guard case .defined(let versions) = try await self.grant(wish), versions.count == count else {
+        try await self.check(command)
+        guard case .defined(let versions) = try await self.grant(.change(command)), versions.count == count else {
             throw Self.senseless
         }
         return versions
     }
 
-    private static func check(_ wish: MetaWish) throws {
+    private func check(_ command: MetaCommand) async throws {
+        let wish = MetaWish.change(command)
         try wish.validate()
         let size = QueryFrame.wish(wish).encoded().count
         guard size <= ConsensusFrame.payloadBytesMax - Self.overhead else {
@@ -90,6 +89,7 @@ extension Runtime {
                 .tooLarge, "these definitions have \(size >> 10) KiB together, more than an entry of the log holds",
                 hint: "apply them in parts")
         }
+        if command.needsExtensions { try await self.requireExtensions() }
     }
 
     private static let senseless = MeshError(

@@ -53,6 +53,8 @@ public struct NodeConfiguration: Sendable {
     /// The join token, from the flag, the environment or the file of `tokenFile`; not yet parsed.
     public var token: String?
     public var tokenFile: String?
+    /// For turns in flight and for handing over partitions when the node stops. It has no setting.
+    public var turnsGrace = Duration.seconds(10)
     /// Where each value came from, by the setting's name; what is missing is a default.
     public var origins: [String: Origin] = [:]
 

@@ -18,9 +18,6 @@ internal import UnixSignals
 package struct Daemon: Sendable {
     package static let version = "0.1.0"
 
-    /// For turns in flight when the node leaves.
-    private static let turnsGrace = Duration.seconds(10)
-
     /// Closer together, two signals are one wish.
     private static let signalsApart = Duration.milliseconds(500)
     /// For all of leaving, until the process ends; past it the process is ended, which loses nothing that was acknowledged.
@@ -203,7 +200,7 @@ package struct Daemon: Sendable {
     private func depart() async {
         self.state.enter(.leaving)
         self.manager?.isStopping()
-        await self.runtime.shutdown(grace: Self.turnsGrace)
+        await self.runtime.shutdown(grace: self.configuration.turnsGrace)
         await self.network.leave()
         self.journal.close()
     }

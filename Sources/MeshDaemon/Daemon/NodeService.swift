@@ -182,9 +182,9 @@ struct NodeService: NodeControl {
         return try await self.runtime.apply(definitions)
     }
 
-    func preview(_ definitions: [ActorDefinition]) throws -> [DefinitionView] {
+    func preview(_ definitions: [ActorDefinition]) async throws -> [DefinitionView] {
         try self.requireReady()
-        return try self.runtime.preview(definitions)
+        return try await self.runtime.preview(definitions)
     }
 
     func delete(definition name: String) async throws {

@@ -31,6 +31,8 @@ struct StartCommand: AsyncParsableCommand {
                 status: .usage)
         }
         if self.stopWhenInputCloses {
+            // The nodes of a dev mesh stop together, so waiting for another to take over is in vain.
+            configuration.turnsGrace = .seconds(2)
             startThread {
                 // Without requested events, `poll` returns only when the other end is closed.
                 var input = pollfd(fd: STDIN_FILENO, events: 0, revents: 0)
