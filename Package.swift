@@ -23,7 +23,7 @@ let settings: [SwiftSetting] =
         .enableExperimentalFeature("Lifetimes"),
     ]
 
-/// A third of a simulation is spent in Swift's runtime, and calls into a shared library cost more (docs/decisions/0044).
+/// A third of a simulation is spent in Swift's runtime, and calls into a shared library cost more (docs/internals/contributing.md).
 let staticRuntime: [LinkerSetting] =
     [.unsafeFlags(["-static-stdlib", "-use-ld=lld"])]
     + ["_FoundationCShims", "_FoundationCollections", "swiftSynchronization"].map { .linkedLibrary($0) }

@@ -3,7 +3,7 @@
 #   docker build -f cluster/Dockerfile --target run -t meshnode .                         builds from source
 #   docker build -f cluster/Dockerfile --target run -t meshnode --build-arg BINARY=host . takes cluster/.image/ as it is
 #
-# scripts/testbed does either. docs/testbed.md tells how to build where there is no registry.
+# scripts/testbed does either. docs/guides/testbed.md tells how to build where there is no registry.
 ARG BUILD_IMAGE=swift:6.3-bookworm
 ARG RUN_IMAGE=debian:bookworm-slim
 # `build` or `host`; BuildKit leaves the other stage out.

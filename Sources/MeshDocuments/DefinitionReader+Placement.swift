@@ -1,6 +1,6 @@
 public import MeshCore
 
-// `spec.requires` and `spec.prefers`: which members may host an actor, and which rather than others (docs/placement.md).
+// `spec.requires` and `spec.prefers`: which members may host an actor, and which rather than others (docs/guides/placement.md).
 
 extension DefinitionReader {
     static func placement(_ spec: Fields, in part: DocumentParser.Part) throws(DocumentError) -> ActorPlacement {

@@ -1,6 +1,6 @@
 internal import MeshCore
 
-// `spec.retry`: what becomes of messages whose turn failed (docs/exec.md).
+// `spec.retry`: what becomes of messages whose turn failed (docs/reference/definitions.md).
 
 extension DefinitionReader {
     static func retry(_ document: Document) throws(DocumentError) -> RetryPolicy {

@@ -8,7 +8,7 @@ struct CheckCommand: ParsableCommand {
         commandName: "check",
         abstract: "Check a history: linearizable registers and queues, counters, delivery, outboxes.",
         discussion: """
-            The format, JSON lines, is in docs/simulation.md. Exit status: 0 all holds, 1 something is violated (the lines \
+            The format, JSON lines, is in docs/internals/testing.md. Exit status: 0 all holds, 1 something is violated (the lines \
             that show it are printed), 2 the history cannot be read, 3 a question was too hard for --steps.
             """)
 

@@ -114,7 +114,7 @@ extension GroupAnswer.Result {
     var opened: LogPosition? { if case .snapshot(.opened(_, let position)) = self { position } else { nil } }
 }
 
-/// A state as docs/storage.md says that a snapshot carries it.
+/// A state as docs/internals/storage.md says that a snapshot carries it.
 func snapshotStream(
     of group: GroupID, at position: LogPosition, chain: UInt64 = 5, _ values: [[UInt8]: [UInt8]]
 ) -> [UInt8] {

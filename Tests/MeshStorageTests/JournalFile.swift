@@ -2,7 +2,7 @@ import Foundation
 import MeshCore
 import MeshStorage
 
-/// A segment of the journal, read as docs/storage.md describes it, to be damaged on purpose.
+/// A segment of the journal, read as docs/internals/storage.md describes it, to be damaged on purpose.
 struct JournalFile {
     struct NotFound: Error {}
 

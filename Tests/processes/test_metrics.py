@@ -63,10 +63,10 @@ class Metrics(MeshCase):
                 self.assertIn(name, samples, f"{place}: {expression}")
                 seen += 1
         self.assertGreater(seen, 40)
-        documented = set(re.findall(r"`((?:meshnode|process)_[a-z0-9_]+)", (ROOT / "docs" / "operations.md").read_text()))
+        documented = set(re.findall(r"`((?:meshnode|process)_[a-z0-9_]+)", (ROOT / "docs" / "reference" / "metrics.md").read_text()))
         absent = {name for name in documented - set(types) if not name.startswith("meshnode_gpu_")}
-        self.assertEqual(absent, set(), "docs/operations.md; those of GPUs are there where a GPU is")
-        self.assertEqual(set(types) - documented, set(), "not in docs/operations.md")
+        self.assertEqual(absent, set(), "docs/reference/metrics.md; those of GPUs are there where a GPU is")
+        self.assertEqual(set(types) - documented, set(), "not in docs/reference/metrics.md")
 
     def test_what_is_measured_is_so(self):
         alpha = self.mesh.create("alpha")

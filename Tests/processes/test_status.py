@@ -12,7 +12,7 @@ from support import PATIENCE, ROOT, MeshCase
 
 def status_schema():
     """Readers of status must ignore what they do not know; we must not send what the schema does not tell."""
-    schema = json.loads((ROOT / "docs" / "status.schema.json").read_text())
+    schema = json.loads((ROOT / "docs" / "reference" / "status.schema.json").read_text())
     return close(schema)
 
 

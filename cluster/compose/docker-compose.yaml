@@ -2,7 +2,7 @@
 #
 # scripts/testbed builds the image and brings this up; by hand, from this folder, it is `docker compose up -d`.
 # No node is the first: all get the same token and each other's names, and the mesh is whoever finds each other
-# (docs/decisions/0008). A node that finds nobody waits; none ever makes a mesh of its own.
+# (docs/guides/operating.md). A node that finds nobody waits; none ever makes a mesh of its own.
 
 x-environment: &environment
   MESHNODE_DATA: /data

@@ -1,6 +1,6 @@
 public import MeshCore
 
-// What a turn shall send and which timers it sets, as JSON (docs/exec.md, docs/http-api.md).
+// What a turn shall send and which timers it sets, as JSON (docs/guides/actors.md, docs/reference/http.md).
 
 extension TurnAnswer.Sending {
     private static let referenceBytesMax = 64

@@ -1,7 +1,7 @@
 // The names are those of the JSON, which is snake_case and stable.
 // swift-format-ignore-file: AlwaysUseLowerCamelCase
 
-/// What `status` answers. The JSON is stable; its schema is `docs/status.schema.json`.
+/// What `status` answers. The JSON is stable; its schema is `docs/reference/status.schema.json`.
 public struct StatusView: Codable, Sendable {
     public var mesh: MeshView
     public var node: NodeView

@@ -49,7 +49,7 @@ extension Raft {
     }
 
     /// A learner gets no entries before the no-op is committed. As the only survivor with an entry of this term it would refuse a
-    /// candidate that holds its promotion and needs its vote, and could not campaign itself (docs/decisions/0045).
+    /// candidate that holds its promotion and needs its vote, and could not campaign itself (docs/internals/consensus.md).
     private func awaitsNoop(_ place: Int) -> Bool {
         guard self.commit < self.leadership?.noop ?? 0, let id = self.leadership?.followers[place].id else {
             return false

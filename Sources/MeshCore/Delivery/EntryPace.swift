@@ -1,5 +1,5 @@
 /// When a leader proposes its next entry, and how many commands that takes: one entry with many costs every replica much less than many
-/// with one (docs/decisions/0035).
+/// with one (docs/internals/partitions.md).
 ///
 /// While several commands are on their way the next entry fills. When they have arrived it waits for their senders, who were
 /// answered together and come back together: the first would have an entry of its own. A single command on its way is not waited for.

@@ -1,6 +1,6 @@
 internal import DequeModule
 
-// Messages whose deadline passes before their turn, and what becomes of their idempotency keys (docs/decisions/0042).
+// Messages whose deadline passes before their turn, and what becomes of their idempotency keys (docs/internals/partitions.md).
 extension PartitionLead {
     /// What is past its deadline is not run. Returns the message that is next then.
     mutating func dropExpired(

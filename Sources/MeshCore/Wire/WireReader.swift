@@ -98,7 +98,7 @@ extension [UInt8] {
     /// A copy of bytes that are valid during the call.
     ///
     /// Not inlined, and the only place that copies so: where nobody uses the copy, the optimizer of Swift 6.3 frees its
-    /// buffer before the bytes are copied into it (docs/decisions/0007).
+    /// buffer before the bytes are copied into it (docs/internals/contributing.md).
     @inline(never)
     @unsafe public init(copying bytes: UnsafeRawBufferPointer) { unsafe self = Array(bytes) }
 }

@@ -47,7 +47,7 @@ extension Daemon {
             fits.count == labels.count
                 ? nil
                 : "only \(fits.count) of \(labels.count) capabilities are advertised; without room is "
-                    + "\(labels[fits.count].key) and what follows it in docs/capabilities.md")
+                    + "\(labels[fits.count].key) and what follows it in docs/reference/capabilities.md")
         do { try self.network.advertise(Array(fits)) } catch {
             self.state.withholds("capabilities are not advertised: \(error.message)")
         }

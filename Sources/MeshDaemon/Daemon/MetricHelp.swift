@@ -1,4 +1,4 @@
-/// What each metric means: its HELP line. docs/operations.md lists them too, and a test compares.
+/// What each metric means: its HELP line. docs/reference/metrics.md lists them too, and a test compares.
 enum MetricHelp {
     static let all: [(name: String, help: String)] = [
         ("meshnode_build_info", "The version that runs, as a label; always 1."),

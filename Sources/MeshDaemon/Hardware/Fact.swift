@@ -1,7 +1,7 @@
 internal import MeshAPI
 internal import MeshCore
 
-/// One capability as it was read, under its key (`docs/capabilities.md`).
+/// One capability as it was read, under its key (`docs/reference/capabilities.md`).
 struct Fact: Hashable, Sendable {
     enum Value: Hashable, Sendable {
         /// Told whenever it is another one.

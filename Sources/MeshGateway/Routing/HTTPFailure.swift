@@ -77,7 +77,7 @@ struct HTTPFailure: Error, Sendable {
 }
 
 extension MeshError.Code {
-    /// The status of an answer with this code; `docs/http-api.md` has the table.
+    /// The status of an answer with this code; `docs/reference/http.md` has the table.
     var status: HTTPResponse.Status {
         switch self {
         case .invalidArgument: .badRequest

@@ -2,7 +2,7 @@ public import MeshAPI
 public import MeshCore
 
 /// Actors that every node has, at `/meshnode/{kind}/{key}`: for trying the mesh out, and for checking it, since of a
-/// counter, a register and a queue it is known what they may answer (docs/simulation.md); and schedules, which are of use.
+/// counter, a register and a queue it is known what they may answer (docs/internals/testing.md); and schedules, which are of use.
 public enum BuiltIn: String, Hashable, Sendable, CaseIterable {
     case echo, counter, register, queue, schedule
 

@@ -161,7 +161,7 @@ extension ClusterSimulation {
         }
     }
 
-    /// Noticed only if everybody has met a boot that the copy will count again (docs/simulation.md says what is not).
+    /// Noticed only if everybody has met a boot that the copy will count again (docs/internals/testing.md says what is not).
     private mutating func restore(_ host: Int) {
         guard let copy = self.hosts[host].copy, self.hosts[host].process == nil else { return }
         let isNoticed = self.hosts.indices.allSatisfy { other in

@@ -245,7 +245,7 @@ struct HostDisk: Sendable {
     mutating func loseSynced() -> [Int] {
         var lost: [Int] = []
         for place in self.groups.indices {
-            // Promises that no watermark has seen are not covered (docs/storage.md).
+            // Promises that no watermark has seen are not covered (docs/internals/storage.md).
             guard let group = self.groups[place], var earlier = group.earlier, earlier.writes < group.durable.writes
             else { continue }
             self.groups[place]?.watermark = group.durable

@@ -74,7 +74,7 @@ struct ReplicaDisk: Sendable {
 
     /// The disk forgets what it had said was safe. False if it would not be noticed.
     mutating func loseSynced() -> Bool {
-        // Promises that no watermark has seen are not covered (docs/storage.md).
+        // Promises that no watermark has seen are not covered (docs/internals/storage.md).
         self.watermark = self.durable.mark
         guard self.earlier.writes < self.watermark.writes else { return false }
         self.earlier.loseUnflushed()

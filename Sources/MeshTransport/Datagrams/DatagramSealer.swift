@@ -1,7 +1,7 @@
 internal import CSodium
 public import MeshCore
 
-/// Seals and opens datagrams with XChaCha20-Poly1305. `docs/protocol.md`, section 2, has the bytes.
+/// Seals and opens datagrams with XChaCha20-Poly1305. `docs/internals/protocol.md`, section 2, has the bytes.
 ///
 /// Both directions work in buffers that live as long as the sealer, so a packet costs no allocation.
 public struct DatagramSealer: ~Copyable {

@@ -116,7 +116,7 @@ private struct Preface {
     }
 }
 
-/// The side that connected. Packets in, packets out; `docs/protocol.md`, section 4.
+/// The side that connected. Packets in, packets out; `docs/internals/protocol.md`, section 4.
 public struct InitiatorHandshake: Sendable {
     private let context: StreamContext
     private let key: MeshKey

@@ -5,7 +5,7 @@ public import MeshCore
 internal import Subprocess
 internal import SystemPackage
 
-/// Runs actors as programs: one process per activation, one line of JSON per message and per answer (`docs/exec.md`).
+/// Runs actors as programs: one process per activation, one line of JSON per message and per answer (`docs/guides/actors.md`).
 public struct ExecHandlers: ActorHandlers {
     /// What the daemon knows and a program must not.
     private static let secretVariables = ["MESHNODE_TOKEN", "MESHNODE_ADMIN_TOKEN"]

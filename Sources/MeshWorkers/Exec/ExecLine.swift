@@ -2,7 +2,7 @@ internal import FoundationEssentials
 public import MeshAPI
 public import MeshCore
 
-/// The lines of the `exec` protocol, version 1 (`docs/exec.md`).
+/// The lines of the `exec` protocol, version 1 (`docs/guides/actors.md`).
 public enum ExecLine {
     private struct Head: Encodable {
         var v = 1

@@ -4,7 +4,7 @@ import Testing
 
 /// Rules of consensus left out on purpose: a simulator that finds none of these proves nothing by finding nothing.
 ///
-/// Each is looked for from a seed near the first that finds it (docs/simulation.md has the table), so that this takes
+/// Each is looked for from a seed near the first that finds it, so that this takes
 /// seconds.
 @Suite("The checks of consensus find a rule left out")
 struct ConsensusMutationTests {

@@ -6,7 +6,7 @@ public enum Subject: Hashable, Sendable {
     case version
     /// To the member, from where the actor's partition is led.
     case roundTrip
-    /// A capability under its key: one of `docs/capabilities.md` or an operator's own.
+    /// A capability under its key: one of `docs/reference/capabilities.md` or an operator's own.
     case capability(String)
     /// Of one GPU of the member, or one instance of a split one: the rest of the key behind `gpu.N.`. Whatever a
     /// requirement says of a GPU, it says of the same.

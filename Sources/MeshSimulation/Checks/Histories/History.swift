@@ -2,7 +2,7 @@ internal import MeshAPI
 
 /// What clients saw of a mesh, from a simulation or from real processes: what each asked and was answered, and when.
 ///
-/// The format, JSON lines, is in docs/simulation.md.
+/// The format, JSON lines, is in docs/internals/testing.md.
 public struct History: Sendable {
     public enum Outcome: String, Hashable, Sendable { case ok, failed, unknown }
 
