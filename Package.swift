@@ -70,23 +70,19 @@ func tests(_ name: String, _ dependencies: [Target.Dependency]) -> Target {
         name: name + "Tests", dependencies: dependencies, swiftSettings: settings + [.unsafeFlags(["-Onone"])])
 }
 
-/// What users get, and whatever needs an HTTP client, whose TLS takes as long to compile as much of the rest.
+/// What users get, and the tests that a fuzzing build leaves out.
 let programs: [Target] = [
-    module("MeshModels", ["MeshAPI", "MeshDocuments", httpClient, http1] + nio),
-    module(
-        "MeshAgents",
-        ["MeshCore", "MeshAPI", "MeshDocuments", "MeshModels", "MeshWorkers", httpClient, http1, logging] + nio),
     module(
         "MeshDaemon",
         [
             "MeshCore", "MeshAPI", "MeshDocuments", "MeshTransport", "MeshStorage", "MeshRuntime", "MeshWorkers",
-            "MeshGateway", "CNVML", signals, lifecycle, logging, metrics,
+            "MeshModels", "MeshAgents", "MeshGateway", "CNVML", signals, lifecycle, logging, metrics,
         ] + nio),
     program(
         "meshnode",
         [
             "MeshCore", "MeshAPI", "MeshDocuments", "MeshTransport", "MeshStorage", "MeshWorkers", "MeshGateway",
-            "MeshDaemon", arguments, signals, httpClient, subprocess, systemPackage, logging,
+            "MeshAgents", "MeshDaemon", arguments, signals, httpClient, subprocess, systemPackage, logging,
         ] + nio),
     program("meshsim", ["MeshCore", "MeshSimulation", arguments], linking: staticRuntime),
     program(
@@ -100,7 +96,8 @@ let programs: [Target] = [
     tests(
         "meshnode",
         [
-            "meshnode", "MeshDaemon", "MeshAPI", "MeshDocuments", "MeshCore", "MeshStorage", "MeshTransport",
+            "meshnode", "MeshDaemon", "MeshAgents", "MeshAPI", "MeshDocuments", "MeshCore", "MeshStorage",
+            "MeshTransport",
             arguments, logging, subprocess,
         ]),
 ]
@@ -111,7 +108,7 @@ let fuzzers: [Target] = [
         name: "meshfuzz",
         dependencies: [
             "MeshCore", "MeshTransport", "MeshStorage", "MeshRuntime", "MeshGateway", "MeshAPI", "MeshDocuments",
-            logging,
+            "MeshAgents", logging,
         ] + http + nio,
         path: "Tests/fuzz", exclude: ["corpus"], swiftSettings: settings + [.enableExperimentalFeature("Extern")],
         linkerSettings: [.unsafeFlags(["-sanitize=fuzzer"])])
@@ -162,7 +159,11 @@ let package = Package(
         module("MeshDocuments", ["MeshAPI", "MeshCore", "CYAML"]),
         module("MeshRuntime", ["MeshAPI", "MeshCore", logging, metrics] + collections),
         module("MeshWorkers", ["MeshAPI", "MeshCore", logging, subprocess, systemPackage] + collections),
-        module("MeshGateway", ["MeshAPI", "MeshCore", logging, metrics] + http + nio),
+        module("MeshModels", ["MeshAPI", "MeshDocuments", httpClient, http1] + nio),
+        module(
+            "MeshAgents",
+            ["MeshCore", "MeshAPI", "MeshDocuments", "MeshModels", "MeshWorkers", httpClient, http1, logging] + nio),
+        module("MeshGateway", ["MeshAgents", "MeshModels", "MeshAPI", "MeshCore", logging, metrics] + http + nio),
         module("MeshSimulation", ["MeshAPI", "MeshCore", "MeshRuntime"] + collections),
 
         tests("MeshCore", ["MeshCore"]),

@@ -3,7 +3,7 @@ public import MeshCore
 /// The texts of several definition files, which are applied together: all or none.
 public struct DefinitionFiles: Hashable, Sendable, Codable {
     public struct File: Hashable, Sendable, Codable {
-        /// Used in error messages only.
+        /// Used in error messages only; empty for a request's plain body.
         public var name: String
         public var text: String
 
@@ -38,16 +38,28 @@ public struct DefinitionFiles: Hashable, Sendable, Codable {
         for file in self.files {
             let definitions: [ActorDefinition]
             do { definitions = try read(Array(file.text.utf8)) } catch {
-                throw MeshError(error.code, "\(file.name): \(error.message)", hint: error.hint)
+                throw file.name.isEmpty
+                    ? error : MeshError(error.code, "\(file.name): \(error.message)", hint: error.hint)
             }
             for definition in definitions {
                 guard let first = origins.updateValue(file.name, forKey: definition.name) else { continue }
                 throw MeshError(
-                    .invalidArgument, "\(file.name): '\(definition.name)' is already defined in \(first)",
+                    .invalidArgument,
+                    "\(file.name): '\(ActorDefinition.name(inKey: definition.name))' is already defined in \(first)",
                     hint: "rename or remove one of the two")
             }
             all += definitions
         }
         return all
+    }
+}
+
+extension DefinitionFiles.File {
+    public init(name: String, bytes: [UInt8]) throws(MeshError) {
+        guard let text = String(validating: bytes, as: UTF8.self) else {
+            throw MeshError(
+                .invalidArgument, name.isEmpty ? "not UTF-8" : "\(name): not UTF-8", hint: "save the file as UTF-8")
+        }
+        self.init(name: name, text: text)
     }
 }

@@ -39,6 +39,7 @@ public protocol NodeControl: Sendable {
     func deadLetter(_ id: DeadLetterID) async throws -> (letter: DeadLetterView, body: [UInt8])
     func act(_ action: DeadLetterAction, on selection: DeadLetterSelection) async throws -> DeadLetterResultView
 
+    /// Of all kinds.
     func definitions() async -> [DefinitionView]
     /// All or none; returns what changed.
     func apply(_ definitions: [ActorDefinition]) async throws -> [DefinitionView]

@@ -4,8 +4,12 @@ public import MeshCore
 public enum DefinitionReader {
     static let apiVersion = "meshnode/v1"
 
+    /// Makes the definition of a kind other than `Actor`.
+    public typealias KindReader = (DocumentParser.Part) throws(DocumentError) -> ActorDefinition
+
     /// Where and what is wrong is in the message.
-    public static func read(_ bytes: [UInt8]) throws(MeshError) -> [ActorDefinition] {
+    public static func read(_ bytes: [UInt8], kinds: [String: KindReader] = [:]) throws(MeshError) -> [ActorDefinition]
+    {
         do throws(DocumentError) {
             let parts = try DocumentParser.parse(bytes)
             guard !parts.isEmpty else {
@@ -16,10 +20,12 @@ public enum DefinitionReader {
             var definitions: [ActorDefinition] = []
             var places: [String: Document.Place] = [:]
             for part in parts {
-                let definition = try self.definition(part)
+                let definition = try self.definition(part, kinds: kinds)
+                // What has no single place, such as the size of it all.
+                do { try definition.validate() } catch { throw DocumentError(error.message, at: part.document.place) }
                 if let first = places[definition.name] {
                     throw DocumentError(
-                        "the name '\(definition.name)' is taken by the definition at line \(first.line)",
+                        "the name '\(ActorDefinition.name(inKey: definition.name))' is taken by the definition at line \(first.line)",
                         at: part.document.place)
                 }
                 places[definition.name] = part.document.place
@@ -31,23 +37,24 @@ public enum DefinitionReader {
         }
     }
 
-    private static func definition(_ part: DocumentParser.Part) throws(DocumentError) -> ActorDefinition {
+    private static func definition(
+        _ part: DocumentParser.Part, kinds: [String: KindReader]
+    ) throws(DocumentError) -> ActorDefinition {
         let top = try part.document.fields(
             of: "a definition", known: ["apiVersion", "kind", "metadata", "spec"])
+        if case .scalar(let kind)? = top.optional("kind")?.content, let read = kinds[kind] { return try read(part) }
+        _ = try top.required("apiVersion")
+        try self.check(top.required("kind"), "kind", among: ["Actor"] + kinds.keys.sorted())
         try self.check(top.required("apiVersion"), "apiVersion", among: [self.apiVersion])
-        try self.check(top.required("kind"), "kind", among: ["Actor"])
         let metadata = try top.required("metadata").fields(of: "metadata", known: ["name"])
         let spec = try top.required("spec").fields(
             of: "spec", known: ["path", "handler", "mailbox", "retry", "requires", "prefers"])
-        let definition = ActorDefinition(
+        return ActorDefinition(
             name: try self.name(metadata.required("name")), path: try self.path(spec.required("path")),
             handler: try self.handler(spec.required("handler")),
             mailboxLimit: try self.mailboxLimit(spec.optional("mailbox")),
             retry: try spec.optional("retry").map(self.retry), placement: try self.placement(spec, in: part),
             source: part.text)
-        // What has no single place, such as the size of it all.
-        do { try definition.validate() } catch { throw DocumentError(error.message, at: part.document.place) }
-        return definition
     }
 
     private static func check(

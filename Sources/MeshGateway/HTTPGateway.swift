@@ -8,7 +8,7 @@ internal import NIOPosix
 internal import Synchronization
 
 /// Reads the documents of `POST /v1/definitions`; throws where and what is wrong.
-public typealias DefinitionDecoder = @Sendable ([UInt8]) throws(MeshError) -> [ActorDefinition]
+public typealias DefinitionDecoder = @Sendable (DefinitionFiles) throws(MeshError) -> [ActorDefinition]
 
 /// The HTTP door of a node: JSON over HTTP/1.1, on a Unix socket for the local user and on TCP with a token.
 public struct HTTPGateway: Sendable {

@@ -7,14 +7,15 @@ internal import MeshDaemon
 struct Meshnode: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "meshnode",
-        abstract: "A mesh of machines that runs durable actors.",
+        abstract: "Runs AI agents and other durable actors on a mesh of machines.",
         version: version,
         subcommands: [ReadGPUsCommand.self, GuardCommand.self],
         groupedSubcommands: [
             CommandGroup(
                 name: "Everyday",
                 subcommands: [
-                    DevCommand.self, ApplyCommand.self, GetCommand.self, DeleteCommand.self, StatusCommand.self,
+                    DevCommand.self, RunCommand.self, ChatCommand.self, AgentsCommand.self, RunsCommand.self,
+                    ApplyCommand.self, GetCommand.self, DeleteCommand.self, StatusCommand.self,
                     LogsCommand.self,
                 ]),
             CommandGroup(

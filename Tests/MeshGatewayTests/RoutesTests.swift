@@ -137,9 +137,11 @@ struct RoutesTests {
             name: "wordcount", path: try PathPattern("/text/{key}"),
             handler: .exec(.init(command: ["cat"])), source: "kind: Actor\n")
         try await GatewayFixture.run(
-            definitions: { bytes throws(MeshError) in
-                guard bytes == Array("yaml".utf8) else { throw MeshError(.invalidArgument, "line 1, column 1: no") }
-                return [definition]
+            definitions: { files throws(MeshError) in
+                try files.definitions { bytes throws(MeshError) in
+                    guard bytes == Array("yaml".utf8) else { throw MeshError(.invalidArgument, "line 1, column 1: no") }
+                    return [definition]
+                }
             },
             { gateway async throws in
                 let refused = try await gateway.request("POST", "/v1/definitions", body: Array("other".utf8))

@@ -1,8 +1,8 @@
 import HTTPTypes
 import HummingbirdCore
 import Logging
+import MeshAgents
 import MeshCore
-import MeshDocuments
 import NIOCore
 import NIOPosix
 
@@ -44,7 +44,7 @@ private func answer(_ head: HTTPRequest, body: [UInt8]) {
     let request = Request(head: head, body: RequestBody(buffer: ByteBuffer(bytes: body)))
     let metrics = PrometheusRegistry()
     let routes = adminRoutes(
-        of: ScriptedNode(), definitions: { bytes throws(MeshError) in try DefinitionReader.read(bytes) },
+        of: ScriptedNode(), definitions: { files throws(MeshError) in try AgentDefinitions.read(files) },
         metrics: metrics)
     let router = GatewayRouter(routes, token: nil, limits: HTTPGateway.Limits(), metrics: metrics)
     let status = MultiThreadedEventLoopGroup.singleton.any().makeFutureWithTask {

@@ -222,6 +222,8 @@ public struct DefinitionView: Codable, Sendable {
     public var change: String
     /// The definition as YAML, as it was applied.
     public var source: String
+    /// What is doubtful about a definition that was just applied; nil if nothing is.
+    public var warnings: [String]?
 
     public init(
         kind: String = "Actor", name: String, path: String, version: UInt64, origin: String, change: String,
@@ -246,5 +248,6 @@ public struct DefinitionView: Codable, Sendable {
             origin: try fields.decode(String.self, forKey: .origin),
             change: try fields.decode(String.self, forKey: .change),
             source: try fields.decode(String.self, forKey: .source))
+        self.warnings = try fields.decodeIfPresent([String].self, forKey: .warnings)
     }
 }

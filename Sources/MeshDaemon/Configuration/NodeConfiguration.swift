@@ -33,6 +33,10 @@ public struct NodeConfiguration: Sendable {
     public var http: HostPort? = HostPort(host: "127.0.0.1", port: Self.httpPortDefault)
     /// Of each HTTP listener; the open file limit may lower it.
     public var maxConnections = 10_000
+    /// Runs that execute on this node at once; the open file limit may lower it.
+    public var maxRuns = 10_000
+    /// Of the runs that are started through this node, from their end.
+    public var runRetention = Duration.seconds(7 * 86_400)
     public var profile = Profile.lan
     public var zone = ""
     /// Sorted by key, keys unique; so are the capabilities.

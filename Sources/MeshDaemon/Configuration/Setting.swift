@@ -54,9 +54,23 @@ public struct Setting: Sendable {
             "max-connections", "COUNT",
             "HTTP connections per listener, at most a quarter of the open file limit. Default 10000."
         ) {
-            $0.maxConnections = try connections($1)
+            $0.maxConnections = try count($1)
         } show: {
             String($0.maxConnections)
+        },
+        .one(
+            "max-runs", "COUNT",
+            "Runs that this node executes at once, at most a quarter of the open file limit. Default 10000."
+        ) {
+            $0.maxRuns = try count($1)
+        } show: {
+            String($0.maxRuns)
+        },
+        .one("run-retention", "DURATION", "How long finished runs that this node started are kept. Default 168h.") {
+            $0.runRetention = try retention($1)
+        } show: {
+            $0.runRetention.components.seconds % 3_600 == 0
+                ? "\($0.runRetention.components.seconds / 3_600)h" : "\($0.runRetention.components.seconds)s"
         },
         .one("profile", "lan|local|wan", "Timing of the failure detector. Default lan.") {
             $0.profile = try choice($1)
@@ -178,11 +192,18 @@ private func replicas(_ text: String) throws(InvalidValue) -> Int {
     return count
 }
 
-private func connections(_ text: String) throws(InvalidValue) -> Int {
+private func count(_ text: String) throws(InvalidValue) -> Int {
     guard let count = Int(text), 1...1_000_000 ~= count else {
         throw InvalidValue("'\(text.prefix(64))' is not a whole number from 1 to 1000000")
     }
     return count
+}
+
+/// A caller must be able to read its run before the run expires.
+private func retention(_ text: String) throws(InvalidValue) -> Duration {
+    let duration = try Duration(parsing: text)
+    guard duration >= .seconds(1) else { throw InvalidValue("'\(text.prefix(64))' is shorter than 1s") }
+    return duration
 }
 
 private func memory(_ text: String) throws(InvalidValue) -> ByteCountText {

@@ -2,6 +2,7 @@ internal import FoundationEssentials
 internal import Glibc
 internal import Logging
 internal import MeshAPI
+internal import MeshAgents
 internal import MeshCore
 internal import MeshDocuments
 internal import MeshGateway
@@ -64,7 +65,7 @@ package struct Daemon: Sendable {
         try await Self.checkPorts(of: configuration)
         let manager = ServiceManager(takingFrom: ProcessInfo.processInfo.environment)
         let daemon = try Daemon(configuration, folder, manager, journal, configure)
-        try await daemon.serve(metrics)
+        try await daemon.withAgents { try await daemon.serve($0, metrics) }
         // First who could still write.
         await daemon.loops.close()
         daemon.storage.close()
@@ -129,14 +130,14 @@ package struct Daemon: Sendable {
 
     // MARK: life
 
-    private func serve(_ metrics: PrometheusRegistry) async throws {
+    private func serve(_ agents: AgentService, _ metrics: PrometheusRegistry) async throws {
         let signals = await UnixSignalsSequence(trapping: .sigterm, .sigint)
         let reloads = await UnixSignalsSequence(trapping: .sighup)
         try await self.boots.recover()
         try await self.runtime.recover()
         self.runtime.attach(self.network)
         let addresses = try await self.network.start(handler: self.runtime)
-        let gateway = try self.gateway(metrics, addresses)
+        let gateway = try self.gateway(agents, metrics, addresses)
         let (bound, whenBound) = AsyncStream.makeStream(of: [HTTPGateway.Address].self)
 
         // After the departure, the parts are stopped from the last to the first.
@@ -207,7 +208,9 @@ package struct Daemon: Sendable {
 
     // MARK: parts
 
-    private func gateway(_ metrics: PrometheusRegistry, _ addresses: MeshNetwork.Addresses) throws -> HTTPGateway {
+    private func gateway(_ agents: AgentService, _ metrics: PrometheusRegistry, _ addresses: MeshNetwork.Addresses)
+        throws -> HTTPGateway
+    {
         let admin = try self.folder.adminToken { randomBytes(32).map(hexadecimal).joined() }
         var listeners = [HTTPGateway.Listener(.unix(path: self.folder.apiSocket), token: nil)]
         if let http = self.configuration.http {
@@ -225,7 +228,8 @@ package struct Daemon: Sendable {
         limits.connectionsMax = self.configuration.maxConnections
         limits.fit(openFilesMax: Int(getdtablesize()))
         return HTTPGateway(
-            control: service, listeners: listeners, definitions: DefinitionReader.read, metrics: metrics,
+            control: service, listeners: listeners, definitions: MeshDefinitions(runtime: self.runtime).read,
+            routes: [AgentRoutes(agents), RunRoutes(agents)], metrics: metrics,
             limits: limits, logger: Logger(label: "http"))
     }
 

@@ -175,16 +175,16 @@ struct NodeService: NodeControl {
         return try await self.runtime.act(action, on: selection)
     }
 
-    func definitions() async -> [DefinitionView] { self.runtime.definitions() }
+    func definitions() async -> [DefinitionView] { self.runtime.definitions(kind: nil) }
 
     func apply(_ definitions: [ActorDefinition]) async throws -> [DefinitionView] {
         try self.requireReady()
-        return try await self.runtime.apply(definitions)
+        return try await MeshDefinitions(runtime: self.runtime).apply(definitions)
     }
 
     func preview(_ definitions: [ActorDefinition]) async throws -> [DefinitionView] {
         try self.requireReady()
-        return try await self.runtime.preview(definitions)
+        return try await MeshDefinitions(runtime: self.runtime).preview(definitions)
     }
 
     func delete(definition name: String) async throws {

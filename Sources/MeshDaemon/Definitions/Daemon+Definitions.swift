@@ -10,8 +10,9 @@ extension Daemon {
             guard (try? await Task.sleep(for: .milliseconds(50))) != nil else { return }
         }
         let logger = Logger(label: "apply")
+        let mesh = MeshDefinitions(runtime: self.runtime)
         await DefinitionWatcher(directory: directory, interval: .milliseconds(500)).run { files in
-            try await self.runtime.apply(files.read())
+            try await mesh.apply(mesh.read(files))
         } report: { result in
             switch result {
             case .success(let definitions):
@@ -22,6 +23,11 @@ extension Daemon {
                         "directory": "\(directory)", "count": "\(definitions.count)",
                         "changes": "\(changes.isEmpty ? "none" : changes.joined(separator: ", "))",
                     ])
+                for definition in definitions {
+                    for warning in definition.warnings ?? [] {
+                        logger.warning("\(warning)", metadata: ["definition": "\(definition.name)"])
+                    }
+                }
             case .failure(let error):
                 logger.error(
                     "definitions not applied; the previous ones stay",

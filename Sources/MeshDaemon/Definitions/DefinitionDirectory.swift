@@ -1,6 +1,7 @@
 internal import FoundationEssentials
 internal import Glibc
 package import MeshAPI
+internal import MeshAgents
 package import MeshCore
 internal import MeshDocuments
 
@@ -76,14 +77,5 @@ private func status(of path: String) -> (type: mode_t, identity: [UInt], size: I
 
 extension DefinitionFiles {
     /// Reads the definitions without a node. An error names file, line and column.
-    package func read() throws(MeshError) -> [ActorDefinition] { try self.definitions(using: DefinitionReader.read) }
-}
-
-extension DefinitionFiles.File {
-    package init(name: String, bytes: [UInt8]) throws(MeshError) {
-        guard let text = String(validating: bytes, as: UTF8.self) else {
-            throw MeshError(.invalidArgument, "\(name): not UTF-8", hint: "save the file as UTF-8")
-        }
-        self.init(name: name, text: text)
-    }
+    package func read() throws(MeshError) -> [ActorDefinition] { try AgentDefinitions.read(self) }
 }

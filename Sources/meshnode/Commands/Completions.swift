@@ -1,6 +1,7 @@
 internal import ArgumentParser
 internal import FoundationEssentials
 internal import MeshAPI
+internal import MeshAgents
 
 // Words that only the node knows. A shell waits for them, so whatever fails completes to nothing, soon.
 
@@ -9,6 +10,11 @@ extension CompletionKind {
     static let members = CompletionKind.custom { _, _, _ async in
         struct Members: Decodable { var members: [MemberView] }
         return await words("/v1/members") { (view: Members) in view.members.map(\.name) }
+    }
+
+    /// Names of agents.
+    static let agents = CompletionKind.custom { _, _, _ async in
+        await words("/v1/agents") { (view: AgentsCommand.List) in view.agents.map(\.name) }
     }
 
     /// Names of definitions.

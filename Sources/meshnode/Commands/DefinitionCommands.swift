@@ -1,6 +1,7 @@
 internal import ArgumentParser
 internal import FoundationEssentials
 internal import MeshAPI
+internal import MeshAgents
 internal import MeshCore
 internal import MeshDaemon
 internal import MeshDocuments
@@ -25,6 +26,9 @@ struct ApplyCommand: FolderCommand {
         let files = try self.readFiles()
         try await self.withNode { node in
             let (definitions, answer) = try await node.apply(files, isDryRun: self.dryRun)
+            for definition in definitions {
+                for warning in definition.warnings ?? [] { warn(printable("\(definition.name): \(warning)")) }
+            }
             try self.output.show(answer) {
                 for definition in definitions {
                     printLine(printable("\(definition.name) \(definition.change)") + (self.dryRun ? " (dry run)" : ""))
@@ -72,25 +76,58 @@ extension NodeClient {
     }
 }
 
+/// Actors and agents have separate sets of names.
+struct KindOption: ParsableArguments {
+    @Option(
+        help: ArgumentHelp(
+            "Actor or Agent. By default, a name means an agent only if no actor has it.", valueName: "KIND"))
+    var kind: String?
+
+    /// The definition with this name, and its URL.
+    func find(_ name: String, at node: NodeClient) async throws -> (view: DefinitionView, bytes: [UInt8], path: String)
+    {
+        func find(kind: String?) async throws -> (view: DefinitionView, bytes: [UInt8], path: String) {
+            let path = "/v1/definitions/\(percentEncoded(name))" + query(["kind": kind])
+            let (view, bytes) = try await node.decoded(DefinitionView.self, path)
+            return (view, bytes, path)
+        }
+        do { return try await find(kind: self.kind) } catch let failure as CommandFailure
+            where failure.code == .notFound
+        {
+            guard self.kind == nil, let agent = try? await find(kind: AgentDefinitions.kind) else { throw failure }
+            return agent
+        }
+    }
+}
+
 struct GetCommand: FolderCommand {
     static let configuration = CommandConfiguration(
         commandName: "get", abstract: "List the definitions, or print one as it was applied.")
 
     @OptionGroup var client: ClientOptions
     @OptionGroup var folder: FolderOptions
+    @OptionGroup var kind: KindOption
     @Argument(help: "The name of a definition.", completion: .definitions) var name: String?
 
     func run() async throws {
         try await self.withNode { node in
             if let name = self.name {
-                let (view, bytes) = try await node.decoded(
-                    DefinitionView.self, "/v1/definitions/\(percentEncoded(name))")
+                let (view, bytes, _) = try await self.kind.find(name, at: node)
                 return try self.output.show(bytes) {
                     printRaw(Array((view.source.hasSuffix("\n") ? view.source : view.source + "\n").utf8))
                 }
             }
-            let (view, bytes) = try await node.decoded(Definitions.self, "/v1/definitions")
+            let (view, bytes) = try await node.decoded(
+                Definitions.self, "/v1/definitions" + query(["kind": self.kind.kind]))
             try self.output.show(bytes) { self.print(view.definitions) }
+            guard self.kind.kind == nil, self.output.isText,
+                let agents = try? await node.decoded(Definitions.self, "/v1/definitions?kind=Agent").value.definitions,
+                !agents.isEmpty
+            else { return }
+            warn(
+                raw:
+                    "Not shown: \(counted(agents.count, "agent")); see 'meshnode agents' or 'meshnode get --kind Agent'"
+            )
         }
     }
 
@@ -108,10 +145,14 @@ struct GetCommand: FolderCommand {
 
 struct DeleteCommand: FolderCommand {
     static let configuration = CommandConfiguration(
-        commandName: "delete", abstract: "Delete a definition; its actors stop answering, and their messages wait.")
+        commandName: "delete", abstract: "Delete a definition.",
+        discussion:
+            "The messages of its actors wait until it is applied again. An agent's open runs finish, and its sessions stay."
+    )
 
     @OptionGroup var client: ClientOptions
     @OptionGroup var folder: FolderOptions
+    @OptionGroup var kind: KindOption
     @Argument(help: "The name of the definition.", completion: .definitions) var name: String
 
     private struct Deleted: Encodable {
@@ -123,9 +164,10 @@ struct DeleteCommand: FolderCommand {
     }
 
     /// Messages for its actors, on the members that answer.
-    private func waiting(_ node: NodeClient) async throws -> (path: String, count: Int) {
-        let view = try await node.decoded(DefinitionView.self, "/v1/definitions/\(percentEncoded(self.name))").value
-        guard let pattern = try? PathPattern(view.path) else { return (view.path, 0) }
+    private func waiting(for view: DefinitionView, _ node: NodeClient) async throws -> (path: String, count: Int) {
+        guard view.kind == ActorDefinition.actorKind, let pattern = try? PathPattern(view.path) else {
+            return (view.path, 0)
+        }
         let actors = try await node.decoded(
             ActorsView.self, "/v1/actors?prefix=\(percentEncoded(pattern.prefix))"
         ).value.actors
@@ -135,8 +177,9 @@ struct DeleteCommand: FolderCommand {
     func run() async throws {
         try await self.withNode { node in
             // Afterwards nobody could say whose they were.
-            let waiting = try await self.waiting(node)
-            _ = try await node.request("DELETE", "/v1/definitions/\(percentEncoded(self.name))")
+            let (view, _, path) = try await self.kind.find(self.name, at: node)
+            let waiting = try await self.waiting(for: view, node)
+            _ = try await node.request("DELETE", path)
             try self.output.show(Deleted(name: self.name, messages_waiting: waiting.count)) {
                 printLine(printable("\(self.name) deleted"))
                 guard waiting.count > 0 else { return }

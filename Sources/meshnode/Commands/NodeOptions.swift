@@ -12,6 +12,8 @@ struct NodeOptions: ParsableArguments {
     @Option(help: .of("advertise")) var advertise: String?
     @Option(help: .of("http")) var http: String?
     @Option(help: .of("max-connections")) var maxConnections: String?
+    @Option(help: .of("max-runs")) var maxRuns: String?
+    @Option(help: .of("run-retention")) var runRetention: String?
     @Option(help: .of("profile")) var profile: String?
     @Option(help: .of("zone")) var zone: String?
     @Option(help: .of("tag")) var tag: [String] = []
@@ -38,7 +40,8 @@ struct NodeOptions: ParsableArguments {
             "memory": self.memory.map { [$0] }, "log-format": self.logFormat.map { [$0] },
             "log-level": self.logLevel.map { [$0] }, "join": self.join, "token-file": self.tokenFile.map { [$0] },
             "token": self.token.map { [$0] }, "max-connections": self.maxConnections.map { [$0] },
-            "definitions": self.definitions.map { [$0] },
+            "definitions": self.definitions.map { [$0] }, "max-runs": self.maxRuns.map { [$0] },
+            "run-retention": self.runRetention.map { [$0] },
         ].compactMapValues { $0 }
     }
 

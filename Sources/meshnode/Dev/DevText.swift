@@ -1,5 +1,6 @@
 internal import FoundationEssentials
 internal import MeshAPI
+internal import MeshAgents
 internal import MeshCore
 
 /// What `meshnode dev` prints.
@@ -15,7 +16,12 @@ enum DevText {
             return ["No definitions in \(printable(directory)) yet; save a .yaml file there"]
         case .success(let definitions):
             let shown = definitions.filter { listsUnchanged || $0.change != "unchanged" }
-            return shown.isEmpty ? ["no definition changed"] : shown.map { printable("\($0.name) \($0.change)") }
+            return shown.isEmpty
+                ? ["no definition changed"]
+                : shown.flatMap { definition in
+                    [printable("\(definition.name) \(definition.change)")]
+                        + (definition.warnings ?? []).map { printable("  warning: \($0)") }
+                }
         }
     }
 
@@ -27,7 +33,11 @@ enum DevText {
         if environment["MESHNODE_DATA"] != nil || DevRegistry(environment: environment).fallbackNode == nil {
             commands.append("export MESHNODE_DATA='\(node.directory.replacing("'", with: #"'\''"#))'")
         }
-        commands += definitions.prefix(1).map(self.example) + ["meshnode status", "meshnode logs -f --all"]
+        commands += definitions.filter { $0.kind == AgentDefinitions.kind }.prefix(1).flatMap {
+            ["meshnode run \($0.name) \"Hello\"", "meshnode chat \($0.name)", "meshnode runs list"]
+        }
+        commands += definitions.filter { $0.kind == ActorDefinition.actorKind }.prefix(1).map(self.example)
+        commands += ["meshnode status", "meshnode logs -f --all"]
         return ["", "Ready. Saved files are applied, and Ctrl-C stops the mesh. In another terminal, try:"]
             + commands.map { "  " + printable($0) } + [""]
     }

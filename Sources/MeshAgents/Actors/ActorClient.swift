@@ -1,0 +1,63 @@
+internal import MeshAPI
+internal import MeshCore
+
+/// Calls `CommandActor`s. Every command is idempotent, so a call whose outcome is unknown is simply repeated.
+struct ActorClient: Sendable {
+    private static let callTimeout = Duration.seconds(10)
+
+    let mesh: any MeshClient
+    /// For one command, with its repeats.
+    var timeout = Duration.seconds(20)
+
+    func call<Answer: Decodable>(
+        _ path: ActorPath, _ command: some Encodable, entries: [[UInt8]] = [], as type: Answer.Type = Answer.self
+    ) async throws -> (answer: Answer, entries: [[UInt8]]) {
+        let message = OutgoingMessage(path: path, body: Lines.join(command, entries), timeout: Self.callTimeout)
+        var backoff = PollBackoff(for: self.timeout)
+        while true {
+            do {
+                let lines = Lines.split(try await self.mesh.call(message).body)
+                return (try JSON.decode(type, from: lines.first ?? []), Array(lines.dropFirst()))
+            } catch let error as MeshError where [.unavailable, .overloaded, .deadlineExceeded].contains(error.code) {
+                guard try await backoff.wait() else { throw error }
+            }
+        }
+    }
+
+    /// The next entries of a log from `index`, wherever they are. `read` is the owner's command for them.
+    func page(of log: SegmentedLog, at owner: ActorPath, from index: Int) async throws -> [[UInt8]] {
+        guard let segment = log.segment(holding: index) else {
+            return try await self.call(owner, SegmentActor.Command.read(from: index), as: Ignored.self).entries
+        }
+        // The owner counts an entry before the segment has received it.
+        var backoff = PollBackoff(for: self.timeout)
+        repeat {
+            let page = try await self.call(segment, SegmentActor.Command.read(from: index), as: Ignored.self).entries
+            if !page.isEmpty { return page }
+        } while try await backoff.wait()
+        throw MeshError(
+            .unavailable, "entry \(index) of \(owner) has not arrived at \(segment)",
+            hint: "'meshnode partitions' shows whether a partition has no leader", retryAfter: .seconds(1))
+    }
+}
+
+/// An answer of no interest.
+struct Ignored: Decodable {
+    init(from decoder: any Decoder) {}
+}
+
+/// Growing pauses between tries, up to a deadline.
+struct PollBackoff {
+    private let deadline: ContinuousClock.Instant
+    private var pause = Duration.milliseconds(2)
+
+    init(for duration: Duration) { self.deadline = .now + duration }
+
+    /// Returns false, without waiting, once the deadline has passed.
+    mutating func wait() async throws -> Bool {
+        guard ContinuousClock.now < self.deadline else { return false }
+        try await Task.sleep(for: self.pause)
+        self.pause = min(self.pause * 2, .milliseconds(500))
+        return true
+    }
+}

@@ -1,0 +1,102 @@
+internal import MeshAPI
+internal import MeshCore
+
+/// An inline actor whose messages are JSON commands. Its timers carry commands too.
+///
+/// A message or a reply is a sequence of lines. The first is the command or its answer. The others are log entries,
+/// which actors pass on without decoding them.
+protocol CommandActor: InlineActor {
+    associatedtype Command: Codable
+
+    func handle(_ command: Command, in turn: inout ActorTurn) throws(MeshError)
+    /// A message that this actor sent was answered, or was given up.
+    func answered(_ reference: String, in turn: inout ActorTurn) throws(MeshError)
+}
+
+extension CommandActor {
+    func answered(_ reference: String, in turn: inout ActorTurn) throws(MeshError) {}
+
+    /// By convention, the command `read` changes nothing.
+    func onlyReads(_ body: [UInt8]) -> Bool { body.starts(with: #"{"read":"#.utf8) }
+
+    func turn(
+        _ envelope: Envelope, path: ActorPath, at wall: UInt64, state: inout ActorState
+    ) throws(MeshError) -> TurnAnswer {
+        var turn = ActorTurn(path: path, now: wall, state: state)
+        if envelope.kind == .reply || envelope.kind == .failure {
+            try self.answered(envelope.reference, in: &turn)
+        } else {
+            let lines = Lines.split(envelope.message.body)
+            guard let first = lines.first, let command = try? JSON.decode(Command.self, from: first) else {
+                throw MeshError(
+                    .invalidArgument, "\(path) is a system actor and does not understand this message",
+                    hint: "use the routes below /v1/agents and /v1/runs", accepted: .yes)
+            }
+            turn.entries = Array(lines.dropFirst())
+            try self.handle(command, in: &turn)
+        }
+        state = turn.state
+        return turn.answer
+    }
+}
+
+/// What one turn of a `CommandActor` sees and does.
+struct ActorTurn {
+    let path: ActorPath
+    /// Milliseconds since 1970.
+    let now: UInt64
+    var state: ActorState
+    /// The lines that followed the command.
+    var entries: [[UInt8]] = []
+    var answer = TurnAnswer([])
+
+    func load<Value: Decodable>(_ key: String, as type: Value.Type = Value.self) throws(MeshError) -> Value? {
+        guard let bytes = self.state[key] else { return nil }
+        do { return try JSON.decode(type, from: bytes) } catch {
+            throw MeshError(.internalError, "the value '\(key)' of \(self.path) cannot be read", accepted: .yes)
+        }
+    }
+
+    /// Writes nothing if the value is unchanged, so that such a turn needs no change in the log.
+    mutating func store(_ value: some Encodable, as key: String) {
+        let bytes = JSON.encode(value)
+        if self.state[key] != bytes { self.state[key] = bytes }
+    }
+
+    /// An actor without state is forgotten.
+    mutating func removeState() {
+        for key in self.state.keys(prefix: "") { self.state[key] = nil }
+    }
+
+    mutating func reply(_ value: some Encodable, entries: [[UInt8]] = []) {
+        self.answer.reply = Lines.join(value, entries)
+    }
+
+    mutating func tell(_ path: ActorPath, _ command: some Encodable, entries: [[UInt8]] = []) {
+        self.answer.sendings.append(TurnAnswer.Sending(to: path, Lines.join(command, entries)))
+    }
+
+    mutating func setTimer(_ name: String, after milliseconds: UInt64, _ command: some Encodable) {
+        self.answer.timers.append(TurnAnswer.Timer(name, .once(.after(milliseconds)), JSON.encode(command)))
+    }
+
+    mutating func cancelTimer(_ name: String) { self.answer.timers.append(TurnAnswer.Timer(name, .never)) }
+
+    /// Wakes the subscribers of `topic` on a node, once this turn has committed.
+    mutating func notify(_ node: String, of topic: Topic) {
+        guard let id = NodeID(node) else { return }
+        self.answer.notices.append(Notice(to: id, service: RunService.name, body: topic.bytes))
+    }
+}
+
+/// The framing of `CommandActor` messages. Compact JSON contains no line feed.
+enum Lines {
+    static func join(_ first: some Encodable, _ rest: [[UInt8]]) -> [UInt8] {
+        rest.reduce(into: JSON.encode(first)) { bytes, line in
+            bytes.append(0x0A)
+            bytes += line
+        }
+    }
+
+    static func split(_ bytes: [UInt8]) -> [[UInt8]] { bytes.split(separator: 0x0A).map(Array.init) }
+}

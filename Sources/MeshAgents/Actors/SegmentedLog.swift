@@ -1,0 +1,80 @@
+internal import MeshAPI
+internal import MeshCore
+
+/// An append-only list in an actor's state: a run's journal, or a session's conversation.
+///
+/// The owner holds the first entries itself. When it is full, later entries go to segment actors, which the owner
+/// creates one after the other.
+struct SegmentedLog: Codable, Hashable {
+    /// Of the owner and of each segment; well below the limits of an actor's state.
+    static let entriesMax = 512
+    static let bytesMax = 4 << 20
+    /// A reply holds at least one entry, and no entry is larger than this.
+    static let pageBytesMax = 768 << 10
+
+    private(set) var count = 0
+    /// In the actor that takes the next entry.
+    private var bytes = 0
+    /// The index of each segment's first entry.
+    private var segments: [Int] = []
+    /// Distinguishes the segments from those of an earlier owner with the same path.
+    private var name = ""
+
+    mutating func append(_ entry: [UInt8], in turn: inout ActorTurn) {
+        if self.count - (self.segments.last ?? 0) >= Self.entriesMax || self.bytes + entry.count > Self.bytesMax {
+            if self.name.isEmpty { self.name = digest(turn.path.description, String(turn.now)) }
+            self.segments.append(self.count)
+            self.bytes = 0
+        }
+        if let segment = self.segment(holding: self.count) {
+            turn.tell(segment, SegmentActor.Command.put(index: self.count), entries: [entry])
+        } else {
+            turn.state[Self.key(self.count)] = entry
+        }
+        self.count += 1
+        self.bytes += entry.count
+    }
+
+    /// Nil if the owner holds the entry.
+    func segment(holding index: Int) -> ActorPath? {
+        self.segments.last { $0 <= index }.map { SystemPath.segment(self.name, String($0)) }
+    }
+
+    /// The owner removes its own entries with the rest of its state.
+    func removeSegments(in turn: inout ActorTurn) {
+        for first in self.segments {
+            turn.tell(SystemPath.segment(self.name, String(first)), SegmentActor.Command.remove)
+        }
+    }
+
+    /// The consecutive entries from `index` that this actor holds, as many as fit a reply.
+    static func page(from index: Int?, in state: ActorState) -> [[UInt8]] {
+        guard let index, index < Int.max - Self.entriesMax else { return [] }
+        var (entries, bytes) = ([[UInt8]](), 0)
+        while let entry = state[Self.key(index + entries.count)] {
+            bytes += entry.count
+            guard entries.isEmpty || bytes <= Self.pageBytesMax else { break }
+            entries.append(entry)
+        }
+        return entries
+    }
+
+    static func key(_ index: Int) -> String { "e\(index)" }
+}
+
+/// Holds a range of a `SegmentedLog`.
+struct SegmentActor: CommandActor {
+    enum Command: Codable {
+        case put(index: Int)
+        case read(from: Int?)
+        case remove
+    }
+
+    func handle(_ command: Command, in turn: inout ActorTurn) {
+        switch command {
+        case .put(let index): turn.state[SegmentedLog.key(index)] = turn.entries.first
+        case .read(let index): turn.reply(true, entries: SegmentedLog.page(from: index, in: turn.state))
+        case .remove: turn.removeState()
+        }
+    }
+}

@@ -1,0 +1,38 @@
+internal import MeshCore
+
+/// The kinds of system actors, and where each lives below `/meshnode/`.
+enum SystemPath: String {
+    case run, attempt, session, limit, segment, index
+    case indexPage = "index-page"
+
+    /// The segments are ids, numbers, agent names or encoded session names, all checked where they entered.
+    func callAsFunction(_ segments: String...) -> ActorPath {
+        let text = (["/meshnode", self.rawValue] + segments).joined(separator: "/")
+        guard let path = try? ActorPath(text) else { preconditionFailure("not an actor path: \(text)") }
+        return path
+    }
+
+    /// Whether a text can stand in a path as it is.
+    static func isSegment(_ text: String) -> Bool {
+        !text.contains("/") && (try? ActorPath("/" + text))?.description == "/" + text
+    }
+
+    /// A session's name as a segment: anything but letters, digits and `-._~` is percent-encoded.
+    static func segment(ofSession name: String) throws(MeshError) -> String {
+        let escaped = name.utf8.map { "%" + ($0 < 16 ? "0" : "") + String($0, radix: 16) }.joined()
+        guard let path = try? ActorPath("/" + escaped) else {
+            throw MeshError(
+                .invalidArgument, "a session name has 1 to \(ActorPath.segmentBytesMax) bytes",
+                hint: "a byte other than a letter, a digit or one of -._~ counts as three")
+        }
+        return String(path.description.dropFirst())
+    }
+}
+
+/// 32 hexadecimal digits that depend only on the parts.
+func digest(_ parts: String...) -> String {
+    let fingerprint = Fingerprint(of: parts.map { "\($0.utf8.count):\($0)" }.joined().utf8)
+    return hexadecimal(fingerprint.high) + hexadecimal(fingerprint.low)
+}
+
+func randomID() -> String { hexadecimal(.random(in: 0 ... .max)) + hexadecimal(.random(in: 0 ... .max)) }

@@ -1,0 +1,209 @@
+public import Logging
+public import MeshAPI
+internal import MeshCore
+internal import MeshDocuments
+
+/// Agents, runs and sessions, as one node offers them. Protocols translate to these calls and hold no logic.
+public struct AgentService: Sendable {
+    let actors: ActorClient
+    let catalog: AgentCatalog
+    let settings: AgentSettings
+    let logger: Logger
+    let live = RunService()
+
+    public init(mesh: any MeshClient, catalog: AgentCatalog, settings: AgentSettings = AgentSettings(), logger: Logger)
+    {
+        self.actors = ActorClient(mesh: mesh)
+        self.catalog = catalog
+        self.settings = settings
+        self.logger = logger
+    }
+
+    /// The actors and the service that the node must install.
+    public var meshExtension: MeshExtension {
+        let attempts = HandlerKind.Execution.hosted(
+            AttemptHandlers(service: self), activationsMax: self.settings.activationsMax
+        ) {
+            [mesh = self.actors.mesh] path in
+            let agent = path.segments.dropFirst(2).first.map(String.init) ?? ""
+            return mesh.definition(named: AgentCatalog.key(of: agent))?.placement ?? ActorPlacement()
+        }
+        func inline(_ path: SystemPath, _ actor: some InlineActor) -> HandlerKind {
+            HandlerKind(
+                name: path.rawValue, execution: .inline(actor), mailboxLimit: 1_000_000, idleTimeout: .seconds(20))
+        }
+        return MeshExtension(
+            handlers: [
+                inline(.run, RunActor(settings: self.settings)), inline(.session, GateActor()),
+                inline(.limit, GateActor()),
+                inline(.segment, SegmentActor()), inline(.index, IndexActor()), inline(.indexPage, IndexPageActor()),
+                HandlerKind(name: SystemPath.attempt.rawValue, execution: attempts, idleTimeout: .milliseconds(500)),
+            ], services: [self.live])
+    }
+
+    /// Throws `unavailable` until every member can run agents.
+    public func checkAvailable() async throws { try await self.actors.mesh.requireExtensions() }
+
+    /// Calls `body` with a service whose runs exist in this process only, and end when `body` returns.
+    public func ephemeral<Result: Sendable>(_ body: (AgentService) async throws -> Result) async throws -> Result {
+        let host = self.actors.mesh
+        let mesh = InMemoryMesh(node: host.localNode, name: host.name(of: host.localNode)) {
+            host.definition(named: $0)
+        }
+        let service = AgentService(mesh: mesh, catalog: self.catalog, settings: self.settings, logger: self.logger)
+        return try await mesh.running(service.meshExtension) { try await body(service) }
+    }
+
+    // MARK: Agents
+
+    public func agents() -> [AgentContract] { self.catalog.agents(in: self.actors.mesh).map(\.contract) }
+
+    public func agent(_ name: String) throws -> AgentContract {
+        try self.catalog.find(name, in: self.actors.mesh).agent.contract
+    }
+
+    // MARK: Runs
+
+    /// Throws what `start` would refuse.
+    public func check(_ start: RunStart) throws { _ = try self.request(for: start) }
+
+    /// Returns the run's id once the run is durable.
+    public func start(_ start: RunStart) async throws -> String {
+        var request = try self.request(for: start)
+        request.watchers = [self.actors.mesh.localNode.description]
+        let id = start.idempotencyKey.map { digest(start.agent, $0) } ?? randomID()
+        let isNew = try await self.actors.call(SystemPath.run(id), RunActor.Command.start(request), as: Bool.self)
+            .answer
+        // The run enters its session by itself, but the caller's next message could overtake that.
+        if isNew, start.session != nil, let gate = request.gates.first, let path = gate.actor {
+            _ = try? await self.actors.call(path, GateActor.Command.enter(run: id, capacity: 1), as: Ignored.self)
+        }
+        return id
+    }
+
+    /// Checks a call against the agent's contract and the limits.
+    func request(for start: RunStart) throws -> RunRequest {
+        let (name, input, variables, session) = (start.agent, start.input, start.variables, start.session)
+        let (agent, stored) = try self.catalog.find(name, in: self.actors.mesh)
+        do {
+            try (variables.isEmpty ? input : [input, .object(variables)]).checkSize(as: "the input")
+        } catch {
+            throw MeshError(.tooLarge, error.message, hint: error.hint)
+        }
+        if let violations = agent.inputSchema?.violations(in: input), !violations.isEmpty {
+            throw MeshError(
+                .invalidArgument,
+                "the input breaks the contract of \(name): \(violations.prefix(8).joined(separator: "; "))",
+                hint: "'meshnode agents \(name)' shows its input schema")
+        }
+        var gates =
+            try session.map { [Gate(path: try Self.path(ofSession: $0, agent: name).description, capacity: 1)] } ?? []
+        if let limit = agent.concurrencyMax {
+            gates.append(Gate(path: SystemPath.limit(name).description, capacity: limit))
+        }
+        return RunRequest(
+            agent: name, session: session, input: input, variables: variables.isEmpty ? nil : variables,
+            definition: stored,
+            gates: gates, timeout: agent.timeout?.wholeMilliseconds,
+            retention: self.settings.retention.wholeMilliseconds)
+    }
+
+    func find(_ id: String) async throws -> RunHistory? {
+        SystemPath.isSegment(id) ? try await self.actors.history(of: id) : nil
+    }
+
+    public func run(_ id: String) async throws -> RunHistory {
+        guard let history = try await self.find(id) else { throw MeshError.noRun(id) }
+        return history
+    }
+
+    /// Returns when the run has ended. Canceling the calling task does not cancel the run.
+    public func end(of id: String) async throws -> RunHistory {
+        guard SystemPath.isSegment(id) else { throw MeshError.noRun(id) }
+        let watch = self.watch(id)
+        var known: RunHistory?
+        while let page = try await watch.next(from: known?.count ?? 0) {
+            var history = known ?? RunHistory(id: id, record: page.record)
+            history.record = page.record
+            for entry in page.entries { history.apply(entry) }
+            if history.end != nil { return history }
+            known = history
+        }
+        throw MeshError.noRun(id)
+    }
+
+    /// Returns the run once it has ended. Canceling a run that has ended changes nothing.
+    public func cancel(_ id: String) async throws -> RunHistory {
+        guard SystemPath.isSegment(id) else { throw MeshError.noRun(id) }
+        _ = try await self.actors.call(SystemPath.run(id), RunActor.Command.cancel, as: Ignored.self)
+        return try await self.end(of: id)
+    }
+
+    /// Deletes a run that has ended, and the runs below it.
+    public func delete(_ id: String) async throws {
+        let history = try await self.run(id)
+        _ = try await self.actors.call(SystemPath.run(id), RunActor.Command.delete, as: Ignored.self)
+        for child in history.steps.values.compactMap(\.start.child) {
+            // A child that is gone or still stopping expires by itself.
+            do { try await self.delete(child) } catch let error as MeshError
+                where [.notFound, .conflict].contains(error.code)
+            {}
+        }
+    }
+
+    /// Checks the run and the cursor. The stream begins after `cursor`, or at the start of the run.
+    public func events(of id: String, after cursor: String? = nil) async throws -> RunEvents {
+        let read = RunActor.Command.read(from: nil)
+        guard SystemPath.isSegment(id),
+            try await self.actors.call(SystemPath.run(id), read, as: RunRecord?.self).answer != nil
+        else { throw MeshError.noRun(id) }
+        return RunEvents(service: self, id: id, cursor: try cursor.map { try EventCursor($0, of: id) } ?? EventCursor())
+    }
+
+    func watch(_ id: String) -> RunWatch {
+        RunWatch(id, actors: self.actors, service: self.live, period: self.settings.pollPeriod)
+    }
+}
+
+/// A call of an agent.
+public struct RunStart: Sendable {
+    public var agent: String
+    public var input: JSONValue
+    /// For templates.
+    public var variables: [String: JSONValue]
+    public var session: String?
+    /// The same agent and key give the same run, for as long as that run is kept.
+    public var idempotencyKey: String?
+
+    public init(
+        agent: String, input: JSONValue, variables: [String: JSONValue] = [:], session: String? = nil,
+        idempotencyKey: String? = nil
+    ) {
+        self.agent = agent
+        self.input = input
+        self.variables = variables
+        self.session = session
+        self.idempotencyKey = idempotencyKey
+    }
+}
+
+/// The events of a run and its descendants, from a position.
+public struct RunEvents: Sendable {
+    let service: AgentService
+    let id: String
+    let cursor: EventCursor
+
+    /// Delivers batches until the run has ended. An empty batch comes at least every few seconds.
+    public func read(_ deliver: ([RunEvent]) async throws -> Void) async throws {
+        var reader = EventReader(service: self.service, root: self.id, cursor: self.cursor)
+        try await reader.read(deliver)
+    }
+}
+
+extension MeshError {
+    static func noRun(_ id: String) -> MeshError {
+        MeshError(
+            .notFound, "there is no run '\(id.prefix(64))'",
+            hint: "'meshnode runs list' shows the runs; finished ones expire")
+    }
+}

@@ -1,0 +1,44 @@
+internal import FoundationEssentials
+
+/// A node's settings for runs.
+public struct AgentSettings: Sendable {
+    /// How long a finished run is kept.
+    public var retention = Duration.seconds(7 * 86_400)
+    /// Attempts that execute on this node at once.
+    public var activationsMax = 10_000
+    /// Attempts in a row that record nothing, after which the run fails.
+    public var attemptsMax = 5
+    /// Grows with each such attempt.
+    public var retryPause = Duration.milliseconds(200)
+    /// A run whose branches have all waited for so long frees its memory.
+    public var parkAfter = Duration.seconds(2)
+    /// How long a canceled run's attempt has to record its partial text.
+    public var stopGrace = Duration.seconds(2)
+    /// Between tries of a run whose code has diverged from its journal.
+    public var stallPause = Duration.seconds(60)
+    /// How often readers and attempts read the run without having received a notice.
+    public var pollPeriod = Duration.seconds(5)
+
+    public init() {}
+}
+
+public enum AgentLimits {
+    /// Of a run's input with its context, of a step's result, of a step's text and of a run's output, as JSON.
+    public static let valueBytesMax = 256 << 10
+    /// Of arrays and objects in such a value.
+    public static let valueDepthMax = 64
+    /// Of runs that call runs.
+    static let callDepthMax = 16
+    /// Of one run at once.
+    static let openStepsMax = 256
+}
+
+extension Duration {
+    var wholeMilliseconds: UInt64 {
+        UInt64(clamping: self.components.seconds) * 1_000
+            + UInt64(clamping: self.components.attoseconds / 1_000_000_000_000_000)
+    }
+}
+
+/// Milliseconds since 1970.
+func wallClock() -> UInt64 { UInt64(max(0, Date.now.timeIntervalSince1970 * 1_000)) }

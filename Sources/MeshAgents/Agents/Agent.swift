@@ -1,0 +1,46 @@
+public import MeshAPI
+public import MeshDocuments
+
+/// A named function with a contract.
+public struct Agent: Sendable {
+    public var contract: AgentContract
+    public var inputSchema: JSONSchema?
+    /// From the run's admission to its end.
+    public var timeout: Duration?
+    /// Open runs in the whole mesh; further runs wait.
+    public var concurrencyMax: Int?
+    public var function: @Sendable (RunContext) async throws -> JSONValue
+
+    public init(
+        _ contract: AgentContract, inputSchema: JSONSchema? = nil, timeout: Duration? = nil, concurrencyMax: Int? = nil,
+        function: @escaping @Sendable (RunContext) async throws -> JSONValue
+    ) {
+        self.contract = contract
+        self.inputSchema = inputSchema
+        self.timeout = timeout
+        self.concurrencyMax = concurrencyMax
+        self.function = function
+    }
+}
+
+/// What callers can know of an agent.
+public struct AgentContract: Codable, Sendable {
+    public var name: String
+    public var description = ""
+    @Nullable public var namespace: String?
+    public var labels: [String: String] = [:]
+    @Nullable public var version: String?
+    /// JSON Schemas; the empty one accepts any value.
+    public var inputSchema: JSONValue = [:]
+    public var outputSchema: JSONValue = [:]
+    public var streaming = true
+    public var tools: [String] = []
+
+    public init(name: String) { self.name = name }
+
+    private enum CodingKeys: String, CodingKey {
+        case name, description, namespace, labels, version, streaming, tools
+        case inputSchema = "input_schema"
+        case outputSchema = "output_schema"
+    }
+}

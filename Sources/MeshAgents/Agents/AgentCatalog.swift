@@ -1,0 +1,61 @@
+internal import MeshAPI
+internal import MeshCore
+internal import Synchronization
+
+/// The copy of a definition that a run keeps. A stored format, like `JournalEntry`.
+struct StoredAgent: Codable, Hashable, Sendable {
+    var kind: String
+    var spec: String
+}
+
+/// Makes agents out of definitions, and keeps the ones in use.
+public final class AgentCatalog: Sendable {
+    public typealias Loader = @Sendable (_ spec: [UInt8]) throws -> Agent
+
+    private static let cachedMax = 1_024
+
+    private let loaders: [String: Loader]
+    private let cache = Mutex<[StoredAgent: Agent]>([:])
+
+    /// - Parameter loaders: by the `kind` of the definition.
+    public init(_ loaders: [String: Loader]) { self.loaders = loaders }
+
+    /// Agents have their own set of names in the table of definitions.
+    public static func key(of name: String) -> String { "agent/" + name }
+
+    func agents(in mesh: any MeshClient) -> [Agent] {
+        self.loaders.keys.flatMap(mesh.definitions).compactMap { StoredAgent($0).flatMap { try? self.load($0) } }
+            .sorted { $0.contract.name < $1.contract.name }
+    }
+
+    func find(_ name: String, in mesh: any MeshClient) throws -> (agent: Agent, stored: StoredAgent) {
+        guard let stored = mesh.definition(named: Self.key(of: name)).flatMap(StoredAgent.init) else {
+            let guess = nearest(to: name, among: self.agents(in: mesh).map(\.contract.name))
+            throw MeshError(
+                .notFound, "there is no agent '\(name.prefix(64))'",
+                hint: guess.map { "did you mean '\($0)'?" }
+                    ?? "'meshnode agents' lists them, and 'meshnode apply -f FILE' adds one")
+        }
+        return (try self.load(stored), stored)
+    }
+
+    func load(_ stored: StoredAgent) throws -> Agent {
+        if let agent = self.cache.withLock({ $0[stored] }) { return agent }
+        guard let loader = self.loaders[stored.kind] else {
+            throw AgentError("unknown_kind", "this node cannot run the kind \(stored.kind)", hint: "upgrade it")
+        }
+        let agent = try loader(Array(stored.spec.utf8))
+        self.cache.withLock { cache in
+            if cache.count >= Self.cachedMax { cache.removeAll() }
+            cache[stored] = agent
+        }
+        return agent
+    }
+}
+
+extension StoredAgent {
+    init?(_ definition: ActorDefinition) {
+        guard case .named(let kind, let spec) = definition.handler else { return nil }
+        self.init(kind: kind, spec: String(decoding: spec, as: UTF8.self))
+    }
+}

@@ -1,0 +1,142 @@
+internal import MeshAPI
+internal import Synchronization
+
+// How an attempt takes a step: it returns the recorded end, or executes the step and records it.
+extension Attempt {
+    /// The end of a step that this attempt executes itself.
+    func execute(_ start: StepStart, once: Bool, _ body: (RunStep) async throws -> JSONValue) async throws -> StepEnd {
+        let known = try await self.knownStep(start)
+        if let end = known?.end { return self.noted(end) }
+        let name = RunService.name(ofStep: start.key, attempt: self.number, run: self.id)
+        return try await self.whileBusy {
+            // Readers learn of the step from the journal, so its buffer exists first.
+            let end = try await self.service.live.withLiveStep(named: name) { live in
+                try await self.begin(start, nil)
+                guard !once || known == nil else { return StepEnd(key: start.key, error: .outcomeUnknown(start)) }
+                return await Self.end(of: RunStep(key: start.key, run: self.id, live: live), body)
+            }
+            try await self.commit(.end(attempt: self.number, step: end))
+            return self.noted(end)
+        }
+    }
+
+    /// The end of a step that the run actor carries out: a child run or a sleep.
+    func wait(_ start: StepStart, for makeWait: () throws -> RunActor.Wait) async throws -> StepEnd {
+        let known = try await self.knownStep(start)
+        if let end = known?.end { return end }
+        if known?.start.isWait != true {
+            let wait: RunActor.Wait
+            do { wait = try makeWait() } catch {
+                // The failure is recorded, so that a replay sees it even if its cause is gone.
+                return try await self.execute(start, once: false) { _ in throw error }
+            }
+            try await self.whileBusy { try await self.begin(start, wait) }
+        }
+        self.change { ($0.changed, _) = (.now, $0.awaited.insert(start.key)) }
+        defer { self.change { ($0.changed, _) = (.now, $0.awaited.remove(start.key)) } }
+        do {
+            while true {
+                let version = self.inbox.signal.version
+                if let end = self.state.withLock({ $0.history.steps[start.key]?.end }) { return end }
+                try await self.inbox.signal.wait(after: version)
+            }
+        } catch {
+            try await self.commit(.cancelWait(attempt: self.number, key: start.key))
+            throw error
+        }
+    }
+
+    func recordedEnd(of key: String) -> StepEnd? { self.state.withLock { $0.history.steps[key]?.end } }
+
+    /// What the journal has under the step's key. Does not return if that is another step.
+    private func knownStep(_ start: StepStart) async throws -> RunHistory.Step? {
+        guard let known = self.state.withLock({ $0.history.steps[start.key] }) else { return nil }
+        guard known.start.digest != start.digest || known.start.kind != start.kind else { return known }
+        self.change { $0.stall = $0.stall ?? "step \(start.key) was recorded with a different input" }
+        try await self.suspend()
+    }
+
+    /// On a node that is being drained, an attempt that has made progress begins no further step.
+    private func whileBusy<Result>(_ body: () async throws -> Result) async throws -> Result {
+        try Task.checkCancellation()
+        let isDraining = self.actors.mesh.isDraining
+        let (stops, isFull) = self.state.withLock { state in
+            if isDraining, state.ordinal > 0 { state.isYielding = true }
+            state.busy += 1
+            return (state.isYielding || state.stall != nil, state.busy + state.awaited.count > AgentLimits.openStepsMax)
+        }
+        do {
+            defer { self.change { ($0.busy, $0.changed) = ($0.busy - 1, .now) } }
+            guard !isFull else {
+                throw AgentError(
+                    "too_many_steps", "a run has at most \(AgentLimits.openStepsMax) steps in progress at once")
+            }
+            if !stops { return try await body() }
+        }
+        try await self.suspend()
+    }
+
+    /// Until the function is canceled, which happens at the latest when the attempt ends.
+    private func suspend() async throws -> Never {
+        while true { try await self.inbox.signal.wait(after: self.inbox.signal.version) }
+    }
+
+    private func begin(_ start: StepStart, _ wait: RunActor.Wait?) async throws {
+        let ordinal = self.state.withLock { state in
+            defer { state.ordinal += 1 }
+            return state.ordinal
+        }
+        try await self.commit(.begin(attempt: self.number, ordinal: ordinal, step: start, wait: wait))
+    }
+
+    /// Also in a canceled task, which still records its partial text. Throws unless the command was accepted.
+    private func commit(_ command: RunActor.Command) async throws {
+        guard !self.state.withLock({ $0.isOver }) else { throw CancellationError() }
+        switch try? await Task(operation: { try await self.send(command) }).value {
+        case .accepted: return
+        case .declined:
+            // The run is stopping. The supervisor cancels the function once it has read why.
+            self.inbox.invalidate()
+            try await self.suspend()
+        case .stale, nil:
+            self.change { $0.isOver = true }
+            throw CancellationError()
+        }
+    }
+
+    private static func end(of step: RunStep, _ body: (RunStep) async throws -> JSONValue) async -> StepEnd {
+        var end = StepEnd(key: step.key)
+        do {
+            let result = try await body(step)
+            try result.checkSize(as: "the result of step \(step.key)")
+            end.result = result == .null ? nil : result
+        } catch {
+            end.error = Task.isCancelled ? .canceled : AgentError(wrapping: error)
+        }
+        end.usage = step.usage
+        if let (text, first) = step.live.text, (try? JSONValue.string(text).checkSize(as: "")) != nil {
+            (end.text, end.firstItem) = (text.isEmpty ? nil : text, first == 0 ? nil : first)
+        } else {
+            end.error = AgentError(
+                "too_large", "step \(step.key) streamed more than \(AgentLimits.valueBytesMax) bytes")
+        }
+        return end
+    }
+
+    private func noted(_ end: StepEnd) -> StepEnd {
+        guard end.text != nil else { return end }
+        self.state.withLock { state in
+            state.lastText = end
+            if end.error == .canceled { state.partialText = end }
+        }
+        return end
+    }
+}
+
+extension AgentError {
+    fileprivate static func outcomeUnknown(_ step: StepStart) -> AgentError {
+        AgentError(
+            "outcome_unknown", "\(step.name ?? step.key) was interrupted, and may or may not have taken effect",
+            hint: "it is marked 'once', so it was not executed again")
+    }
+}

@@ -1,0 +1,191 @@
+internal import MeshAPI
+internal import MeshCore
+internal import MeshModels
+internal import Synchronization
+
+/// One execution of a run's function, from the top, on this node.
+///
+/// The function runs in a task of its own, and takes its steps in `Attempt+Steps.swift`. This file supervises it: it
+/// follows the run actor, and decides when the attempt finishes the run, parks it or leaves it to another node.
+final class Attempt: Sendable {
+    /// Wakes the supervisor and the waiting branches.
+    final class Inbox: Sendable {
+        let signal: Signal
+        private let isOutdated = Atomic(false)
+
+        init(period: Duration) { self.signal = Signal(period: period) }
+
+        /// The run actor knows something that the attempt has not read.
+        func invalidate() {
+            self.isOutdated.store(true, ordering: .releasing)
+            self.signal.fire()
+        }
+
+        func takeIsOutdated() -> Bool { self.isOutdated.exchange(false, ordering: .acquiringAndReleasing) }
+    }
+
+    struct State {
+        /// As last read. It need not contain the steps that this attempt has executed.
+        var history: RunHistory
+        /// How many steps this attempt has begun.
+        var ordinal = 0
+        /// Steps that are executing or being recorded.
+        var busy = 0
+        /// The keys of the waits at which branches are suspended.
+        var awaited: Set<String> = []
+        /// When `busy` or `awaited` last changed.
+        var changed = ContinuousClock.now
+        /// The node is being drained, and a branch has stopped before its next step.
+        var isYielding = false
+        var stall: String?
+        /// Nothing more may be recorded.
+        var isOver = false
+        var outcome: Result<JSONValue, AgentError>?
+        var exchange = Exchange()
+        /// The latest step that had text, and the latest one that was canceled with text.
+        var lastText: StepEnd?
+        var partialText: StepEnd?
+    }
+
+    private enum Decision {
+        case wait
+        case leave
+        case park(RunActor.Command)
+        case finish(RunEnd, exchange: [UInt8]?)
+    }
+
+    let id: String
+    let number: Int
+    let inbox: Inbox
+    let actors: ActorClient
+    let service: AgentService
+    let state: Mutex<State>
+
+    init(number: Int, history: RunHistory, inbox: Inbox, actors: ActorClient, service: AgentService) {
+        self.id = history.id
+        self.number = number
+        self.inbox = inbox
+        self.actors = actors
+        self.service = service
+        self.state = Mutex(State(history: history))
+    }
+
+    func run(_ definition: StoredAgent) async throws {
+        // Not a child task: a cancel of this turn must not look like a cancel of the run, which steps would record.
+        let function = Task {
+            let outcome = await self.outcome(of: definition)
+            self.change { $0.outcome = outcome }
+        }
+        defer {
+            self.state.withLock { $0.isOver = true }
+            function.cancel()
+        }
+        var lastRead = ContinuousClock.now
+        while true {
+            let version = self.inbox.signal.version
+            if self.inbox.takeIsOutdated() || .now - lastRead >= self.service.settings.pollPeriod {
+                await self.refresh()
+                lastRead = .now
+            }
+            if self.state.withLock({ $0.history.record.open?.stop != nil }) { function.cancel() }
+            switch self.state.withLock({ self.decide($0) }) {
+            case .wait: try await self.inbox.signal.wait(after: version)
+            case .leave: return
+            case .park(let command):
+                guard try await self.send(command) == .declined else { return }
+                self.change { $0.changed = .now }
+                self.inbox.invalidate()
+            case .finish(let end, let exchange):
+                _ = try await self.send(.finish(attempt: self.number, end: end), entries: exchange.map { [$0] } ?? [])
+                return
+            }
+        }
+    }
+
+    func change(_ body: (inout State) -> Void) {
+        self.state.withLock { body(&$0) }
+        self.inbox.signal.fire()
+    }
+
+    func send(_ command: RunActor.Command, entries: [[UInt8]] = []) async throws -> RunActor.Verdict {
+        try await self.actors.call(SystemPath.run(self.id), command, entries: entries).answer
+    }
+
+    private func outcome(of definition: StoredAgent) async -> Result<JSONValue, AgentError> {
+        do {
+            let output = try await self.service.catalog.load(definition).function(RunContext(self))
+            try output.checkSize(as: "the run's output")
+            return .success(output)
+        } catch {
+            return .failure(AgentError(wrapping: error))
+        }
+    }
+
+    /// A run actor that cannot be reached does not interrupt the step in progress.
+    private func refresh() async {
+        let known = self.state.withLock { $0.history }
+        do {
+            let history = try await self.service.actors.history(of: self.id, updating: known)
+            self.change { if let history { $0.history = history } else { $0.isOver = true } }
+        } catch {}
+    }
+
+    private func decide(_ state: State) -> Decision {
+        guard !state.isOver, let open = state.history.record.open, open.claim != nil,
+            state.history.record.attempts == self.number
+        else { return .leave }
+        if let outcome = state.outcome {
+            // Canceled children report their usage first.
+            return open.stop != nil && !open.waits.isEmpty ? .wait : self.finish(outcome, state, stop: open.stop)
+        }
+        guard state.busy == 0, open.stop == nil else { return .wait }
+        if state.isYielding { return .leave }
+        let isWaiting = !state.awaited.isEmpty && state.awaited.allSatisfy { state.history.steps[$0]?.end == nil }
+        let isDue = .now - state.changed >= self.service.settings.parkAfter
+        guard state.stall != nil || isWaiting && isDue else { return .wait }
+        return .park(.park(attempt: self.number, entries: state.history.count, stall: state.stall))
+    }
+
+    private func finish(_ outcome: Result<JSONValue, AgentError>, _ state: State, stop: RunEnd?) -> Decision {
+        let hasSession = state.history.record.session != nil
+        switch outcome {
+        case .success(let output):
+            let step = output.string != nil && output.string == state.lastText?.text ? state.lastText?.key : nil
+            return .finish(
+                RunEnd(status: .completed, output: output, outputStep: step),
+                exchange: hasSession ? state.exchange.encoded(partialText: nil) : nil)
+        case .failure(let error):
+            let partial = stop?.status == .canceled ? state.partialText : nil
+            return .finish(
+                RunEnd(status: .failed, outputStep: partial?.key, error: error),
+                exchange: hasSession ? state.exchange.encoded(partialText: partial?.text) : nil)
+        }
+    }
+}
+
+extension AgentError {
+    /// Whatever a function or a step threw, within a bounded size.
+    init(wrapping error: any Error) {
+        switch error {
+        case let error as AgentError: self = error
+        case is CancellationError: self = .canceled
+        case let error as MeshError: self.init(error.code.rawValue, error.message, hint: error.hint)
+        default: self.init("internal", "\(error)")
+        }
+        self.message = String(String.UnicodeScalarView(self.message.unicodeScalars.prefix(4_096)))
+    }
+}
+
+extension JSONValue {
+    func checkSize(as name: String) throws(AgentError) {
+        guard self.depth <= AgentLimits.valueDepthMax else {
+            throw AgentError("too_large", "\(name) is nested more than \(AgentLimits.valueDepthMax) levels deep")
+        }
+        let bytes = JSON.encode(self).count
+        guard bytes <= AgentLimits.valueBytesMax else {
+            throw AgentError(
+                "too_large", "\(name) has \(bytes) bytes as JSON; the limit is \(AgentLimits.valueBytesMax)",
+                hint: "store large data elsewhere, and pass a reference to it")
+        }
+    }
+}

@@ -1,0 +1,27 @@
+public import MeshAPI
+internal import Synchronization
+
+/// What the body of a step can do besides returning its result.
+public final class RunStep: Sendable {
+    public let key: String
+    /// The same in every execution of this step. Pass it on, so that others can recognize a repeat.
+    public let idempotencyKey: String
+    let live: LiveStep
+    private let counted = Mutex<Usage?>(nil)
+
+    init(key: String, run: String, live: LiveStep) {
+        self.key = key
+        self.idempotencyKey = digest(run, key)
+        self.live = live
+    }
+
+    var usage: Usage? { self.counted.withLock { $0 } }
+
+    /// Streams text to readers at once. All of it is recorded when the step ends.
+    public func chunk(_ text: String) { self.live.add(text: text) }
+    /// Withdraws the chunks so far.
+    public func reset() { self.live.withdraw() }
+    /// Streams a value to readers. It is not recorded.
+    public func progress(_ value: JSONValue) { self.live.add(progress: value) }
+    public func count(_ usage: Usage) { self.counted.withLock { $0 = ($0 ?? Usage()) + usage } }
+}

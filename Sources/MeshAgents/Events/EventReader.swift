@@ -1,0 +1,171 @@
+internal import MeshAPI
+internal import MeshCore
+
+/// Turns the journals and live chunks of a run and its children into one ordered stream of events.
+///
+/// One loop owns all state. It starts fetches, each of which waits for news from one source, and applies their results
+/// one at a time. A slow consumer delays only the next fetches.
+struct EventReader {
+    struct Run {
+        /// The entries whose events were delivered. Nil until the run is found.
+        var history: RunHistory?
+        /// The entries that were fetched and not yet applied.
+        var pending: ArraySlice<JournalEntry> = []
+        var parent: String?
+        var isFetching = false
+        /// It was not found at the last fetch: it has not started yet, or was deleted.
+        var isMissing = false
+        /// The journal indexes of the steps whose live items are being fetched, and of those that have no more.
+        var fetchingSteps: Set<Int> = []
+        var drainedSteps: Set<Int> = []
+        let watch: RunWatch
+
+        var isDone: Bool { self.history?.end != nil }
+    }
+
+    enum Fetched: Sendable {
+        case journal(run: String, (record: RunRecord, entries: [JournalEntry])?)
+        /// Nil if the node did not answer.
+        case live(run: String, step: RunHistory.Step, from: Int, LiveStep.Page?)
+    }
+
+    let service: AgentService
+    let root: String
+    var cursor: EventCursor
+    var runs: [String: Run] = [:]
+    /// Made by the last `apply`, and not yet delivered.
+    var events: [RunEvent] = []
+
+    /// Delivers batches of events until the run has ended. A batch is empty when nothing has happened for a while.
+    mutating func read(_ deliver: ([RunEvent]) async throws -> Void) async throws {
+        self.runs[self.root] = Run(watch: self.service.watch(self.root))
+        try await withThrowingTaskGroup(of: Fetched.self) { group in
+            defer { group.cancelAll() }
+            while self.runs[self.root]?.isDone == false {
+                for fetch in self.nextFetches() { group.addTask { try await fetch() } }
+                guard let fetched = try await group.next() else { return }
+                try self.apply(fetched)
+                try await deliver(self.events)
+                self.events.removeAll(keepingCapacity: true)
+            }
+        }
+    }
+
+    private mutating func nextFetches() -> [@Sendable () async throws -> Fetched] {
+        var fetches: [@Sendable () async throws -> Fetched] = []
+        for (id, run) in self.runs where !run.isDone {
+            if !run.isFetching, run.pending.isEmpty {
+                self.runs[id]?.isFetching = true
+                fetches.append { [watch = run.watch, index = run.history?.count ?? 0, isMissing = run.isMissing] in
+                    if isMissing { try await Task.sleep(for: .milliseconds(50)) }
+                    return .journal(run: id, try await watch.next(from: index, waits: !isMissing))
+                }
+            }
+            for step in run.history?.openSteps.compactMap({ run.history?.steps[$0] }) ?? []
+            where step.start.isWait != true && !run.drainedSteps.contains(step.index) {
+                guard self.runs[id]?.fetchingSteps.insert(step.index).inserted == true else { continue }
+                fetches.append {
+                    [mesh = self.service.actors.mesh, from = self.cursor[id].steps[step.index]?.item ?? 0] in
+                    .live(run: id, step: step, from: from, try await Self.fetch(step, of: id, from: from, mesh))
+                }
+            }
+        }
+        return fetches
+    }
+
+    private static func fetch(
+        _ step: RunHistory.Step, of run: String, from position: Int, _ mesh: any MeshClient
+    ) async throws -> LiveStep.Page? {
+        guard let attempt = step.attempt, let node = NodeID(attempt.host) else { return nil }
+        let name = RunService.name(ofStep: step.start.key, attempt: attempt.number, run: run)
+        do {
+            let body = try await mesh.request(
+                JSON.encode(RunService.Request(step: name, from: position)), of: RunService.name, on: node,
+                timeout: LiveStep.pollPeriod * 2)
+            return try JSON.decode(from: body)
+        } catch {
+            try await Task.sleep(for: .milliseconds(200))
+            return nil
+        }
+    }
+
+    private mutating func apply(_ fetched: Fetched) throws {
+        switch fetched {
+        case .journal(let id, let page):
+            guard var run = self.runs[id] else { return }
+            guard page != nil || id != self.root else { throw MeshError.noRun(id) }
+            run.isFetching = false
+            run.isMissing = page == nil
+            if let page {
+                run.history = run.history ?? RunHistory(id: id, record: page.record)
+                run.history?.record = page.record
+                run.pending = page.entries[...]
+            }
+            self.runs[id] = run
+            self.advance(id)
+        case .live(let id, let step, let from, let page):
+            guard self.runs[id]?.fetchingSteps.remove(step.index) != nil, let history = self.runs[id]?.history,
+                history.openSteps.contains(step.start.key), history.steps[step.start.key]?.index == step.index
+            else { return }
+            if let page { self.deliver(page, from: from, of: step, in: history) }
+            // If the node is unreachable and the step's end is known, the journal has the rest of the text.
+            if page?.isEnded ?? (self.runs[id]?.pending.isEmpty == false) {
+                self.runs[id]?.drainedSteps.insert(step.index)
+            }
+            self.advance(id)
+        }
+    }
+
+    /// Applies a run's pending entries, up to the first one that has to wait for a child or for live items.
+    private mutating func advance(_ id: String) {
+        while let run = self.runs[id], var history = run.history, let entry = run.pending.first {
+            let isNew = history.count >= self.cursor[id].entries
+            guard !isNew || self.isReady(entry, in: run, history) else { break }
+            self.runs[id]?.pending.removeFirst()
+            if isNew { self.settleText(before: entry, in: history) }
+            self.forgetChildren(endedBy: entry, in: history)
+            history.apply(entry)
+            self.runs[id]?.history = history
+            if isNew {
+                self.cursor[id].entries = history.count
+                self.deliver(entry, in: history)
+            }
+        }
+        guard let run = self.runs[id] else { return }
+        for child in run.history.map(Self.openChildren) ?? [] where self.runs[child] == nil {
+            self.runs[child] = Run(parent: id, watch: self.service.watch(child))
+        }
+        if run.isDone || run.isMissing, let parent = run.parent { self.advance(parent) }
+    }
+
+    private static func openChildren(of history: RunHistory) -> [String] {
+        history.openSteps.compactMap { history.steps[$0]?.start.child }
+    }
+
+    private static func children(endedBy entry: JournalEntry, in history: RunHistory) -> [String] {
+        switch entry {
+        case .ended(let end): history.steps[end.key]?.start.child.map { [$0] } ?? []
+        case .finished: self.openChildren(of: history)
+        default: []
+        }
+    }
+
+    /// A child's events come before the end of its step. A step that has just ended delivers its chunks one by one.
+    private func isReady(_ entry: JournalEntry, in run: Run, _ history: RunHistory) -> Bool {
+        let children = Self.children(endedBy: entry, in: history)
+        guard children.allSatisfy({ self.runs[$0].map { $0.isDone || $0.isMissing } ?? false }) else { return false }
+        guard case .ended(let end) = entry, let step = history.steps[end.key], let text = end.text,
+            !run.drainedSteps.contains(step.index)
+        else { return true }
+        let position = self.cursor[history.id].steps[step.index] ?? EventCursor.Step()
+        let isDelivered = position.item >= end.firstItem ?? 0 && position.bytes == text.utf8.count
+        return isDelivered || end.at + RunService.linger.wholeMilliseconds < wallClock()
+    }
+
+    private mutating func forgetChildren(endedBy entry: JournalEntry, in history: RunHistory) {
+        for child in Self.children(endedBy: entry, in: history) {
+            self.runs[child] = nil
+            self.cursor.remove(child)
+        }
+    }
+}

@@ -1,0 +1,91 @@
+internal import MeshAPI
+internal import Synchronization
+
+/// The chunks and progress of one execution of a step, in memory on the node that executes it.
+///
+/// Items have consecutive positions. Withdrawing them skips a position, so a reader whose position is before the first
+/// item knows that it must reset.
+final class LiveStep: Sendable {
+    struct Item: Codable, Sendable {
+        var text: String?
+        var progress: JSONValue?
+    }
+
+    struct Page: Codable, Sendable {
+        /// The position of the first item.
+        var first: Int
+        var items: [Item]
+        /// No item will follow these.
+        var isEnded: Bool
+    }
+
+    private struct State {
+        var first = 0
+        var items: [Item] = []
+        var textBytes = 0
+        var progressBytes = 0
+        var isEnded = false
+    }
+
+    /// A read without new items returns after at most this time.
+    static let pollPeriod = Duration.seconds(5)
+    private static let progressBytesMax = 64 << 10
+    private static let pageBytesMax = 64 << 10
+
+    private let state = Mutex(State())
+    private let signal = Signal(period: pollPeriod)
+
+    /// The text that was not withdrawn, and the position where it begins. Nil if there was too much to record.
+    var text: (text: String, first: Int)? {
+        self.state.withLock { state in
+            guard state.textBytes <= AgentLimits.valueBytesMax else { return nil }
+            return (state.items.compactMap(\.text).joined(), state.first)
+        }
+    }
+
+    func add(text: String) {
+        self.change { state in
+            state.textBytes += text.utf8.count
+            if !text.isEmpty, state.textBytes <= AgentLimits.valueBytesMax { state.items.append(Item(text: text)) }
+        }
+    }
+
+    /// Progress is not recorded, so what exceeds the buffer is dropped.
+    func add(progress: JSONValue) {
+        let bytes = progress.json.utf8.count
+        self.change { state in
+            state.progressBytes += bytes
+            if state.progressBytes <= Self.progressBytesMax { state.items.append(Item(progress: progress)) }
+        }
+    }
+
+    func withdraw() { self.change { $0 = State(first: $0.first + $0.items.count + 1) } }
+
+    func end() { self.change { $0.isEnded = true } }
+
+    private func change(_ body: (inout State) -> Void) {
+        self.state.withLock { if !$0.isEnded { body(&$0) } }
+        self.signal.fire()
+    }
+
+    func page(from position: Int) async -> Page {
+        let version = self.signal.version
+        let page = self.read(from: position)
+        guard page.items.isEmpty, !page.isEnded, page.first <= position else { return page }
+        try? await self.signal.wait(after: version)
+        return self.read(from: position)
+    }
+
+    private func read(from position: Int) -> Page {
+        self.state.withLock { state in
+            let first = max(position, state.first)
+            let rest = state.items.dropFirst(first - state.first)
+            var bytes = 0
+            let items = rest.prefix { item in
+                defer { bytes += 16 + (item.text?.utf8.count ?? 0) }
+                return bytes < Self.pageBytesMax
+            }
+            return Page(first: first, items: Array(items), isEnded: state.isEnded && items.count == rest.count)
+        }
+    }
+}

@@ -1,0 +1,92 @@
+internal import MeshAPI
+internal import Synchronization
+
+/// What a notice from a run actor is about.
+enum Topic {
+    /// For readers: the run's journal has grown.
+    case journal(String)
+    /// For the run's attempt: a wait has ended, the run is stopping, or the attempt is stale.
+    case attempt(String)
+
+    var bytes: [UInt8] {
+        switch self {
+        case .journal(let run): Array("j\(run)".utf8)
+        case .attempt(let run): Array("a\(run)".utf8)
+        }
+    }
+}
+
+/// The part of runs that bypasses the log: notices from run actors, and the chunks of the steps executing on this node.
+final class RunService: MeshService {
+    /// Ends its subscription when it is released.
+    final class Subscription: Sendable {
+        private let end: @Sendable () -> Void
+
+        fileprivate init(_ end: @escaping @Sendable () -> Void) { self.end = end }
+        deinit { self.end() }
+    }
+
+    /// Asks for the items of a step from a position, and waits if there are none yet.
+    struct Request: Codable {
+        var step: String
+        var from: Int
+    }
+
+    private struct State {
+        var subscribers: [[UInt8]: [Int: @Sendable () -> Void]] = [:]
+        var lastSubscriber = 0
+        var steps: [String: LiveStep] = [:]
+    }
+
+    static let name = "runs"
+    /// How long a step's items stay after its end, for readers that are slightly behind.
+    static let linger = Duration.seconds(3)
+
+    private let state = Mutex(State())
+
+    var name: String { Self.name }
+
+    func subscribe(to topic: Topic, _ handler: @escaping @Sendable () -> Void) -> Subscription {
+        let key = topic.bytes
+        let id = self.state.withLock { state in
+            state.lastSubscriber += 1
+            state.subscribers[key, default: [:]][state.lastSubscriber] = handler
+            return state.lastSubscriber
+        }
+        return Subscription {
+            // The handler is released outside the lock.
+            _ = self.state.withLock { state in
+                defer { if state.subscribers[key]?.isEmpty == true { state.subscribers[key] = nil } }
+                return state.subscribers[key]?.removeValue(forKey: id)
+            }
+        }
+    }
+
+    func receive(notice: [UInt8]) {
+        guard let subscribers = self.state.withLock({ $0.subscribers[notice] }) else { return }
+        for handler in subscribers.values { handler() }
+    }
+
+    static func name(ofStep key: String, attempt: Int, run: String) -> String { "\(run)/\(attempt)/\(key)" }
+
+    /// Makes a step's items readable while `body` runs, and for a moment afterwards.
+    func withLiveStep<Result>(named name: String, _ body: (LiveStep) async throws -> Result) async rethrows -> Result {
+        let step = LiveStep()
+        self.state.withLock { $0.steps[name] = step }
+        defer {
+            step.end()
+            Task {
+                try? await Task.sleep(for: Self.linger)
+                _ = self.state.withLock { $0.steps.removeValue(forKey: name) }
+            }
+        }
+        return try await body(step)
+    }
+
+    func answer(_ request: [UInt8]) async -> [UInt8] {
+        guard let request = try? JSON.decode(Request.self, from: request),
+            let step = self.state.withLock({ $0.steps[request.step] })
+        else { return JSON.encode(LiveStep.Page(first: 0, items: [], isEnded: true)) }
+        return JSON.encode(await step.page(from: request.from))
+    }
+}

@@ -1,0 +1,61 @@
+internal import MeshAPI
+
+/// One entry of a run's journal. This is a stored format: fields may be added, as optionals, and never renamed.
+enum JournalEntry: Codable, Sendable {
+    /// Always the first.
+    case accepted(input: JSONValue, variables: [String: JSONValue]?)
+    case attempt(AttemptStart)
+    case began(StepStart)
+    case ended(StepEnd)
+    /// Always the last.
+    case finished(RunEnd)
+}
+
+struct AttemptStart: Codable, Sendable {
+    var number: Int
+    /// The node's id, and its name at that time.
+    var host: String
+    var node: String
+    /// The run was parked before; otherwise a later attempt replaces one that was interrupted.
+    var wasParked: Bool?
+}
+
+struct StepStart: Codable, Sendable {
+    var key: String
+    var kind: String
+    var name: String?
+    /// Of the step's input, to detect code that has diverged.
+    var digest: String?
+    /// The id of the run that is this step.
+    var child: String?
+    /// The run actor ends this step, so it outlives the attempt that began it.
+    var isWait: Bool?
+    /// Set by the run actor, in milliseconds since 1970.
+    var at: UInt64 = 0
+}
+
+struct StepEnd: Codable, Sendable {
+    var key: String
+    var result: JSONValue?
+    var error: AgentError?
+    /// All chunks that were not withdrawn.
+    var text: String?
+    /// The position in the live buffer at which `text` begins, if chunks were withdrawn before it.
+    var firstItem: Int?
+    var usage: Usage?
+    var at: UInt64 = 0
+}
+
+struct RunEnd: Codable, Sendable {
+    var status: RunStatus
+    var output: JSONValue?
+    /// The output is the text of this step, and is not stored twice.
+    var outputStep: String?
+    var error: AgentError?
+    var at: UInt64 = 0
+}
+
+extension AgentError {
+    /// Recorded for a step that was interrupted by a cancel, a timeout or the end of a race.
+    static let canceled = AgentError("canceled", "the step was canceled")
+}

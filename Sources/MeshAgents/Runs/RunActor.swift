@@ -1,0 +1,93 @@
+internal import MeshAPI
+internal import MeshCore
+
+/// Owns one run: its status and its journal. It never waits, so it answers while a step is executing.
+struct RunActor: CommandActor {
+    enum Command: Codable, Sendable {
+        // From clients.
+        case start(RunRequest)
+        /// Answers the `RunRecord`, or null, and the journal from an index.
+        case read(from: Int?)
+        case watch(node: String)
+        case cancel
+        case delete
+
+        // From attempts. These answer a `Verdict`.
+        case claim(dispatch: Int, token: String, host: String, node: String)
+        /// `ordinal` counts the steps that this attempt begins, so that a repeated message is recognized.
+        case begin(attempt: Int, ordinal: Int, step: StepStart, wait: Wait?)
+        case end(attempt: Int, step: StepEnd)
+        case cancelWait(attempt: Int, key: String)
+        /// `entries` is the length of the journal that the attempt has seen.
+        case park(attempt: Int, entries: Int, stall: String?)
+        /// The exchange for the session follows as an entry.
+        case finish(attempt: Int, end: RunEnd)
+
+        // From other actors, and from timers.
+        case admitted(gate: String, history: Int)
+        case refused(AgentError)
+        case indexed(slot: Int)
+        case waitEnded(StepEnd)
+        case timedOut
+        case stopOverdue
+        case retryStalled
+        case expired
+    }
+
+    enum Wait: Codable, Sendable {
+        case child(RunRequest)
+        case sleep(milliseconds: UInt64)
+    }
+
+    enum Verdict: Codable, Equatable, Sendable {
+        case accepted(attempt: Int)
+        /// The attempt goes on, but this request was not carried out.
+        case declined
+        /// Another attempt has taken over, or the run has ended.
+        case stale
+    }
+
+    static let recordKey = "run"
+    static let definitionKey = "definition"
+
+    let settings: AgentSettings
+
+    func handle(_ command: Command, in turn: inout ActorTurn) throws(MeshError) {
+        if case .read(let index) = command {
+            let record = turn.state[Self.recordKey] ?? Array("null".utf8)
+            turn.answer.reply = Array(
+                ([record] + SegmentedLog.page(from: index, in: turn.state)).joined(separator: [0x0A]))
+            return
+        }
+        if let record: RunRecord = try turn.load(Self.recordKey) {
+            var run = RunMachine(record, turn, self.settings)
+            try run.handle(command)
+            turn = run.commit()
+            return
+        }
+        switch command {
+        case .start(let request): turn = try RunMachine.start(request, turn, self.settings)
+        case .claim, .begin, .end, .cancelWait, .park, .finish: turn.reply(Verdict.stale)
+        case .admitted(let gate, _): turn.leave(Gate(path: gate, capacity: 1))
+        case .indexed(let slot): turn.updateIndex(slot, nil)
+        default: turn.reply(false)
+        }
+    }
+
+    /// The attempt actor's turn has ended, or its message was given up.
+    func answered(_ reference: String, in turn: inout ActorTurn) throws(MeshError) {
+        guard let record: RunRecord = try turn.load(Self.recordKey), let dispatch = Int(reference) else { return }
+        var run = RunMachine(record, turn, self.settings)
+        run.attemptEnded(dispatch: dispatch)
+        turn = run.commit()
+    }
+}
+
+extension ActorTurn {
+    /// The last segment of a run actor's path.
+    var runID: String { String(self.path.segments.last ?? "") }
+
+    mutating func leave(_ gate: Gate, exchange: [[UInt8]] = []) {
+        if let path = gate.actor { self.tell(path, GateActor.Command.leave(run: self.runID), entries: exchange) }
+    }
+}

@@ -1,0 +1,121 @@
+public import MeshAPI
+internal import MeshCore
+
+/// What the first entries of a run's journal say, together with the latest record that was read.
+public struct RunHistory: Sendable {
+    struct Step: Sendable {
+        var start: StepStart
+        /// The index of `start` in the journal.
+        var index: Int
+        var attempt: AttemptStart?
+        var end: StepEnd?
+    }
+
+    let id: String
+    var record: RunRecord
+    /// How many entries were applied.
+    private(set) var count = 0
+    private(set) var input = JSONValue.null
+    private(set) var variables: [String: JSONValue] = [:]
+    private(set) var attempt: AttemptStart?
+    private(set) var steps: [String: Step] = [:]
+    /// The keys of the steps that are in progress.
+    private(set) var openSteps: [String] = []
+    private(set) var end: RunEnd?
+
+    init(id: String, record: RunRecord) {
+        self.id = id
+        self.record = record
+    }
+
+    mutating func apply(_ entry: JournalEntry) {
+        switch entry {
+        case .accepted(let input, let variables): (self.input, self.variables) = (input, variables ?? [:])
+        case .attempt(let attempt):
+            self.attempt = attempt
+            self.openSteps = self.openSteps.filter { self.steps[$0]?.start.isWait == true }
+        case .began(let start):
+            self.steps[start.key] = Step(start: start, index: self.count, attempt: self.attempt)
+            self.openSteps.append(start.key)
+        case .ended(let end):
+            self.steps[end.key]?.end = end
+            self.openSteps.removeAll { $0 == end.key }
+        case .finished(let end):
+            self.end = end
+            self.openSteps = []
+        }
+        self.count += 1
+    }
+
+    /// The recorded result and text of a step that has ended.
+    public func outcome(of key: String) -> (result: JSONValue?, text: String?) {
+        (self.steps[key]?.end?.result, self.steps[key]?.end?.text)
+    }
+
+    public var view: RunView {
+        let steps = self.steps.values.sorted { $0.index < $1.index }.map(self.view)
+        return RunView(
+            id: self.id, agent: self.record.agent, session: self.record.session,
+            status: self.end?.status ?? (self.attempt == nil ? .pending : .running), input: self.input,
+            output: self.end?.output ?? self.end?.outputStep.map { .string(self.outcome(of: $0).text ?? "") },
+            error: self.end?.error, usage: steps.reduce(Usage()) { $0 + $1.usage }, attempts: self.attempt?.number ?? 0,
+            parent: self.record.parent?.run, question: nil, steps: steps, created: wallTime(self.record.created),
+            ended: self.end.map { wallTime($0.at) }, waitingFor: self.end == nil ? self.waitingFor : nil)
+    }
+
+    func view(of step: Step) -> StepView {
+        // A step that was in progress when the run ended is never recorded.
+        StepView(
+            key: step.start.key, kind: step.start.kind, name: step.start.name, node: step.attempt?.node ?? "",
+            started: wallTime(step.start.at), ended: (step.end?.at ?? self.end?.at).map(wallTime),
+            usage: step.end?.usage ?? Usage(), child: step.start.child,
+            error: step.end == nil && self.end != nil ? .canceled : step.end?.error)
+    }
+
+    private var waitingFor: String? {
+        guard let open = self.record.open else { return nil }
+        if open.admitted < open.gates.count {
+            guard open.admitted > 0 || self.record.session == nil else { return "an earlier run of its session" }
+            return "one of the \(open.gates[open.admitted].capacity) slots of max_concurrency"
+        }
+        if let stall = open.stall { return "code that matches its journal: \(stall)" }
+        guard open.claim != nil || open.isParked else {
+            return "a node to execute it ('meshnode explain \(SystemPath.attempt(self.record.agent, self.id))')"
+        }
+        let steps = self.openSteps.compactMap { self.steps[$0] }.map { step in
+            if let child = step.start.child { return "run \(child) of \(step.start.name ?? "")" }
+            let name = step.start.name.map { " (\($0))" } ?? ""
+            return "step \(step.start.key)\(name)"
+                + (step.start.isWait == true ? "" : " on \(step.attempt?.node ?? "")")
+        }
+        guard !steps.isEmpty else { return "attempt \(self.record.attempts) on \(open.claim?.node ?? "")" }
+        return steps.joined(separator: ", ") + (open.isParked ? " (parked)" : "")
+    }
+}
+
+extension ActorClient {
+    /// A run's record, and its journal from `index` up to the length that the record gives. Nil if there is no such run.
+    func journal(of id: String, from index: Int) async throws -> (record: RunRecord, entries: [JournalEntry])? {
+        let path = SystemPath.run(id)
+        let (found, first) = try await self.call(path, RunActor.Command.read(from: index), as: RunRecord?.self)
+        guard let record = found else { return nil }
+        var lines = first
+        while index + lines.count < record.journal.count {
+            let page = try await self.page(of: record.journal, at: path, from: index + lines.count)
+            guard !page.isEmpty else { return nil }
+            lines += page.prefix(record.journal.count - index - lines.count)
+        }
+        return (record, try lines.map { try JSON.decode(JournalEntry.self, from: $0) })
+    }
+
+    /// Brings a history up to date, or reads it whole. Nil if there is no such run.
+    func history(of id: String, updating known: RunHistory? = nil) async throws -> RunHistory? {
+        guard let (record, entries) = try await self.journal(of: id, from: known?.count ?? 0) else { return nil }
+        var history = known ?? RunHistory(id: id, record: record)
+        // An idempotency key has created another run with this id.
+        guard history.record.created == record.created else { return nil }
+        history.record = record
+        for entry in entries { history.apply(entry) }
+        return history
+    }
+}

@@ -1,0 +1,119 @@
+internal import MeshAPI
+internal import MeshCore
+
+// The commands of attempts. All but a claim are fenced by the attempt's number.
+extension RunMachine {
+    mutating func handleAttempt(_ command: RunActor.Command) -> RunActor.Verdict {
+        switch command {
+        case .claim(let dispatch, let token, let host, let node):
+            return self.claim(dispatch: dispatch, RunRecord.Claim(token: token, host: host, node: node))
+        case .begin(let attempt, let ordinal, let step, let wait) where self.isCurrent(attempt):
+            return self.begin(step, wait, ordinal: ordinal)
+        case .end(let attempt, let step) where self.isCurrent(attempt):
+            guard let index = self.record.open?.claim?.steps.firstIndex(of: step.key) else { break }
+            self.record.open?.claim?.steps.remove(at: index)
+            self.recordEnd(of: step)
+        case .cancelWait(let attempt, let key) where self.isCurrent(attempt): self.cancelWait(key)
+        case .park(let attempt, let entries, let stall) where self.isCurrent(attempt):
+            return self.park(entries: entries, stall: stall)
+        case .finish(let attempt, let end) where self.isCurrent(attempt):
+            self.record.open?.claim = nil
+            self.finish(end, exchange: self.turn.entries)
+        default: return .stale
+        }
+        return self.accepted
+    }
+
+    private var accepted: RunActor.Verdict { .accepted(attempt: self.record.attempts) }
+
+    private func isCurrent(_ attempt: Int) -> Bool { self.record.open?.claim != nil && attempt == self.record.attempts }
+
+    private mutating func claim(dispatch: Int, _ claim: RunRecord.Claim) -> RunActor.Verdict {
+        guard let open = self.record.open, open.dispatch == dispatch, !open.isParked else { return .stale }
+        guard open.claim?.token != claim.token else { return self.accepted }
+        // The previous execution may still be alive, on a node that was cut off.
+        if let previous = open.claim { self.turn.notify(previous.host, of: .attempt(self.turn.runID)) }
+        guard self.countAttempt() else { return .stale }
+        self.record.attempts += 1
+        self.record.status = .running
+        self.record.open?.claim = claim
+        self.record.open?.stall = nil
+        self.record.open?.wasParked = nil
+        let start = AttemptStart(
+            number: self.record.attempts, host: claim.host, node: claim.node, wasParked: open.wasParked)
+        self.append(.attempt(start))
+        return self.accepted
+    }
+
+    private mutating func begin(_ step: StepStart, _ wait: RunActor.Wait?, ordinal: Int) -> RunActor.Verdict {
+        guard self.record.open?.stop == nil else { return .declined }
+        guard self.record.open?.claim?.admit(ordinal) == true, self.record.open?.waits[step.key] == nil else {
+            return self.accepted
+        }
+        var step = step
+        step.at = self.turn.now
+        switch wait {
+        case nil: self.record.open?.claim?.steps.append(step.key)
+        case .sleep(let milliseconds):
+            let end = RunActor.Command.waitEnded(StepEnd(key: step.key))
+            self.turn.setTimer(Self.timer(ofSleep: step.key), after: milliseconds, end)
+        case .child(var request):
+            let child = digest(self.turn.runID, String(self.record.created), step.key)
+            step.child = child
+            request.watchers = self.record.open?.watchers ?? []
+            self.turn.tell(SystemPath.run(child), RunActor.Command.start(request))
+        }
+        if wait != nil {
+            step.isWait = true
+            self.record.open?.waits[step.key] = step.child ?? ""
+        }
+        self.append(.began(step))
+        return self.accepted
+    }
+
+    private mutating func recordEnd(of step: StepEnd) {
+        guard let open = self.record.open else { return }
+        var step = step
+        step.at = self.turn.now
+        self.record.open?.usage = open.usage + (step.usage ?? Usage())
+        self.record.open?.failures = 0
+        self.append(.ended(step))
+    }
+
+    private mutating func park(entries: Int, stall: String?) -> RunActor.Verdict {
+        guard let open = self.record.open, open.stop == nil else { return .declined }
+        if stall == nil {
+            guard entries == self.record.journal.count, !open.waits.isEmpty else { return .declined }
+        } else {
+            // Another node may run the code that wrote the journal.
+            self.turn.setTimer(
+                "stall", after: self.settings.stallPause.wholeMilliseconds, RunActor.Command.retryStalled)
+        }
+        self.record.open?.claim = nil
+        self.record.open?.isParked = true
+        self.record.open?.wasParked = true
+        self.record.open?.stall = stall
+        self.record.open?.failures = 0
+        return self.accepted
+    }
+
+    // MARK: Waits
+
+    static func timer(ofSleep key: String) -> String { "sleep-" + digest(key) }
+
+    mutating func endWait(_ step: StepEnd) {
+        guard self.record.open?.waits.removeValue(forKey: step.key) != nil else { return }
+        self.recordEnd(of: step)
+        self.wake()
+    }
+
+    /// A sleep ends at once. A child's step ends when the child has, so that its usage is counted.
+    mutating func cancelWait(_ key: String) {
+        guard let child = self.record.open?.waits[key] else { return }
+        guard child.isEmpty else { return self.cancelChild(child) }
+        self.turn.cancelTimer(Self.timer(ofSleep: key))
+        self.endWait(StepEnd(key: key, error: .canceled))
+    }
+
+    mutating func cancelChild(_ id: String) { self.turn.tell(SystemPath.run(id), RunActor.Command.cancel) }
+}

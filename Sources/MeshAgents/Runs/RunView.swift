@@ -1,0 +1,52 @@
+public import MeshAPI
+
+/// A run, as the API shows it.
+public struct RunView: Codable, Sendable {
+    public var id: String
+    public var agent: String
+    @Nullable public var session: String?
+    public var status: RunStatus
+    public var input: JSONValue
+    /// Of a canceled run, its partial text.
+    @Nullable public var output: JSONValue?
+    @Nullable public var error: AgentError?
+    /// Includes the children that have ended.
+    public var usage: Usage
+    public var attempts: Int
+    @Nullable public var parent: String?
+    @Nullable public var question: JSONValue?
+    public var steps: [StepView]
+    /// RFC 3339.
+    public var created: String
+    @Nullable public var ended: String?
+    /// What an open run waits for, in words.
+    @Nullable public var waitingFor: String?
+
+    private enum CodingKeys: String, CodingKey {
+        case id, agent, session, status, input, output, error, usage, attempts, parent, question, steps, created, ended
+        case waitingFor = "waiting_for"
+    }
+}
+
+public struct StepView: Codable, Sendable {
+    public var key: String
+    public var kind: String
+    /// Of a tool or an agent.
+    @Nullable public var name: String?
+    public var node: String
+    public var started: String
+    @Nullable public var ended: String?
+    public var usage = Usage()
+    @Nullable public var child: String?
+    @Nullable public var error: AgentError?
+}
+
+/// An optional that is encoded as `null` instead of being left out.
+@propertyWrapper
+public struct Nullable<Value: Codable & Sendable>: Codable, Sendable {
+    public var wrappedValue: Value?
+
+    public init(wrappedValue: Value?) { self.wrappedValue = wrappedValue }
+    public init(from decoder: any Decoder) throws { self.wrappedValue = try Value?(from: decoder) }
+    public func encode(to encoder: any Encoder) throws { try self.wrappedValue.encode(to: encoder) }
+}

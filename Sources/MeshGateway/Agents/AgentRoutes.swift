@@ -1,0 +1,98 @@
+internal import HTTPTypes
+internal import HummingbirdCore
+internal import MeshAPI
+public import MeshAgents
+internal import MeshCore
+
+/// Agents: their contracts, starting a run, and sessions.
+public struct AgentRoutes: RouteGroup {
+    let service: AgentService
+
+    public init(_ service: AgentService) { self.service = service }
+
+    public func register(in routes: inout Routes) {
+        let session = "/v1/agents/{name}/sessions/{session}"
+        routes.add(.get, "/v1/agents", label: "agents", query: ["namespace", "label"], on: self.service) {
+            try self.list($0)
+        }
+        routes.add(.get, "/v1/agents/{name}", label: "agents", on: self.service) {
+            .json(try self.service.agent($0["name"]))
+        }
+        routes.add(.post, "/v1/agents/{name}/run", label: "run", options: .body, on: self.service) {
+            try await self.run(RunCall($0))
+        }
+        routes.add(.get, session, label: "sessions", query: ["after"], on: self.service) {
+            .json(
+                try await self.service.session($0["session"], of: $0["name"], after: $0.query["after"].map(String.init))
+            )
+        }
+        routes.add(.delete, session, label: "sessions", options: .uninterrupted, on: self.service) {
+            try await self.service.deleteSession($0["session"], of: $0["name"])
+            return Response(status: .noContent)
+        }
+    }
+
+    private func list(_ request: RoutedRequest) throws -> Response {
+        var agents = self.service.agents()
+        if let namespace = request.query["namespace"] { agents.removeAll { $0.namespace != String(namespace) } }
+        for label in request.query["label"]?.split(separator: ",") ?? [] {
+            let parts = label.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false).map(String.init)
+            guard parts.count == 2 else {
+                throw MeshError(.invalidArgument, "label has the form KEY=VALUE[,KEY=VALUE]")
+            }
+            agents.removeAll { $0.labels[parts[0]] != parts[1] }
+        }
+        return .json(["agents": agents])
+    }
+
+    private func run(_ call: RunCall) async throws -> Response {
+        guard !call.isEphemeral else { return try await self.runEphemeral(call) }
+        let id = try await self.service.start(call.start)
+        let headers: HTTPFields = [.location: "/v1/runs/\(id)"]
+        switch call.answer {
+        case .accepted: return .json(try await self.service.run(id).view, status: .accepted, headers: headers)
+        case .whole: return call.response(for: try await self.service.end(of: id))
+        case .events:
+            let events = try await self.service.events(of: id, after: call.lastEventID)
+            return .eventStream(headers: headers) { try await $0.send(events) }
+        }
+    }
+
+    /// The run lives as long as the request, so a caller that hangs up ends it.
+    private func runEphemeral(_ call: RunCall) async throws -> Response {
+        try self.service.check(call.start)
+        guard call.answer == .events else {
+            return call.response(for: try await self.service.ephemeral { try await $0.end(of: $0.start(call.start)) })
+        }
+        return .eventStream { stream in
+            try await self.service.ephemeral { try await stream.send($0.events(of: $0.start(call.start))) }
+        }
+    }
+}
+
+extension Routes {
+    /// Adds a route that answers 503 until every member can run agents.
+    mutating func add(
+        _ method: HTTPRequest.Method, _ path: String, label: String, query: [String] = [], options: Route.Options = [],
+        on service: AgentService, handler: @escaping @Sendable (RoutedRequest) async throws -> Response
+    ) {
+        self.add(method, path, label: label, query: query, options: options) { request in
+            try await service.checkAvailable()
+            do { return try await handler(request) } catch let error as AgentError {
+                throw HTTPFailure(.internalServerError, error.code, error.message, hint: error.hint)
+            }
+        }
+    }
+}
+
+extension EventStream {
+    mutating func send(_ events: RunEvents) async throws {
+        try await events.read { batch in
+            guard !batch.isEmpty else { return }
+            let lines = batch.map {
+                "id: \($0.cursor)\nevent: \($0.kind.rawValue)\ndata: \(String(decoding: JSON.encode($0.body), as: UTF8.self))\n\n"
+            }
+            try await self.write(lines.joined())
+        }
+    }
+}

@@ -1,0 +1,78 @@
+internal import HTTPTypes
+internal import HummingbirdCore
+internal import MeshAPI
+internal import MeshAgents
+internal import MeshCore
+
+/// A checked `POST /v1/agents/{name}/run`.
+struct RunCall: Sendable {
+    enum Answer { case whole, accepted, events }
+
+    private static let example = #"send JSON such as {"input": "Hello", "session": "ann"}"#
+
+    var start: RunStart
+    var answer: Answer
+    var isEphemeral: Bool
+    var lastEventID: String?
+    /// The body had `query`, and gets Astromesh's answer.
+    private var isAstromesh: Bool
+
+    init(_ request: RoutedRequest) throws(MeshError) {
+        guard let body = (try? JSON.decode(JSONValue.self, from: request.body))?.object else {
+            throw MeshError(.invalidArgument, "the body is not a JSON object", hint: Self.example)
+        }
+        self.isAstromesh = body["query"] != nil && body["input"] == nil
+        let (inputField, sessionField) = self.isAstromesh ? ("query", "session_id") : ("input", "session")
+        let known = [inputField, sessionField, "context"]
+        // Astromesh ignores fields that it does not know.
+        if !self.isAstromesh, let field = body.keys.sorted().first(where: { !known.contains($0) }) {
+            throw MeshError(
+                .invalidArgument, "the body has an unknown field '\(field.prefix(64))'",
+                hint: nearest(to: field, among: known).map { "did you mean '\($0)'?" } ?? Self.example)
+        }
+        guard let input = body[inputField] else {
+            throw MeshError(.invalidArgument, "the body lacks 'input'", hint: Self.example)
+        }
+        let (session, context) = (body[sessionField] ?? .null, body["context"] ?? .null)
+        guard session == .null || session.string != nil else {
+            throw MeshError(.invalidArgument, "'\(sessionField)' must be a string")
+        }
+        guard context == .null || context.object != nil else {
+            throw MeshError(.invalidArgument, "'context' must be an object")
+        }
+
+        guard let delivery = Delivery(rawValue: request.headers[.delivery] ?? "durable") else {
+            throw MeshError(.invalidArgument, "Meshnode-Delivery is durable or ephemeral")
+        }
+        self.isEphemeral = delivery == .ephemeral
+        self.lastEventID = request.lastEventID
+        self.answer =
+            if request.headers[.prefer]?.lowercased().contains("respond-async") == true {
+                .accepted
+            } else if request.headers[.accept]?.contains(EventStream.contentType) == true { .events } else { .whole }
+        self.start = RunStart(
+            agent: request["name"], input: input, variables: context.object ?? [:],
+            session: session.string ?? (self.isAstromesh && !self.isEphemeral ? "default" : nil),
+            idempotencyKey: try request.text(.idempotencyKey))
+        guard
+            !self.isEphemeral
+                || self.start.session == nil && self.start.idempotencyKey == nil && self.answer != .accepted
+        else {
+            throw MeshError(
+                .invalidArgument,
+                "an ephemeral run stores nothing, so it takes no session, Idempotency-Key or respond-async",
+                hint: "leave that out, or leave out Meshnode-Delivery")
+        }
+    }
+
+    /// The answer for a run that has ended.
+    func response(for run: RunHistory) -> Response { self.isAstromesh ? .astromesh(run) : .json(run.view) }
+}
+
+extension RoutedRequest {
+    var lastEventID: String? { self.headers[.lastEventID].flatMap { $0.isEmpty ? nil : $0 } }
+}
+
+extension HTTPField.Name {
+    fileprivate static let prefer = Self("Prefer") ?? .eTag
+}

@@ -1,0 +1,55 @@
+internal import HTTPTypes
+internal import HummingbirdCore
+public import MeshAgents
+internal import MeshCore
+
+/// Runs: list, read, follow, cancel and delete.
+public struct RunRoutes: RouteGroup {
+    private static let limits = 1...500
+
+    let service: AgentService
+
+    public init(_ service: AgentService) { self.service = service }
+
+    public func register(in routes: inout Routes) {
+        routes.add(
+            .get, "/v1/runs", label: "runs", query: ["agent", "session", "status", "after", "limit"], on: self.service
+        ) {
+            try await self.list($0)
+        }
+        routes.add(.get, "/v1/runs/{id}", label: "runs", on: self.service) {
+            .json(try await self.service.run($0["id"]).view)
+        }
+        routes.add(.delete, "/v1/runs/{id}", label: "runs", options: .uninterrupted, on: self.service) {
+            try await self.service.delete($0["id"])
+            return Response(status: .noContent)
+        }
+        routes.add(.get, "/v1/runs/{id}/events", label: "run_events", on: self.service) {
+            let events = try await self.service.events(of: $0["id"], after: $0.lastEventID)
+            return .eventStream { try await $0.send(events) }
+        }
+        routes.add(.post, "/v1/runs/{id}/cancel", label: "cancel", options: [.body, .uninterrupted], on: self.service) {
+            .json(try await self.service.cancel($0["id"]).view)
+        }
+        // No agent can ask a question yet, so this is the answer for every run.
+        routes.add(.post, "/v1/runs/{id}/resume", label: "resume", options: .body, on: self.service) {
+            let run = try await self.service.run($0["id"]).view
+            throw MeshError(.conflict, "run \(run.id) has no open question; its status is \(run.status.rawValue)")
+        }
+    }
+
+    private func list(_ request: RoutedRequest) async throws -> Response {
+        // An empty parameter is no filter.
+        func parameter(_ name: String) -> String? { request.query[name].flatMap { $0.isEmpty ? nil : String($0) } }
+        let status = parameter("status").flatMap(RunStatus.init)
+        guard status != nil || parameter("status") == nil else {
+            throw MeshError(
+                .invalidArgument, "status is one of \(RunStatus.allCases.map(\.rawValue).joined(separator: ", "))")
+        }
+        guard let limit = Int(parameter("limit") ?? "50"), Self.limits.contains(limit) else {
+            throw MeshError(.invalidArgument, "limit is a whole number from 1 to \(Self.limits.upperBound)")
+        }
+        let filter = RunFilter(agent: parameter("agent"), session: parameter("session"), status: status)
+        return .json(try await self.service.runs(filter, after: parameter("after"), limit: limit))
+    }
+}

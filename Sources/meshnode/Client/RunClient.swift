@@ -1,0 +1,102 @@
+internal import FoundationEssentials
+internal import Glibc
+internal import MeshAPI
+internal import MeshAgents
+internal import MeshCore
+internal import UnixSignals
+
+/// Starts and follows runs through whichever of the given nodes answers.
+struct RunClient: Sendable {
+    /// How long all nodes may be away before a command gives up on a run that it follows.
+    private static let outageMax = Duration.seconds(60)
+
+    let addresses: [NodeAddress]
+
+    static func path(ofRun id: String) -> String { "/v1/runs/\(percentEncoded(id))" }
+
+    /// The key makes it safe to ask the next node when one does not answer.
+    func start(_ agent: String, body: JSONValue, key: String?) async throws -> (run: RunView, json: [UInt8]) {
+        let headers = [
+            ("Content-Type", "application/json"), ("Prefer", "respond-async"),
+            ("Idempotency-Key", key ?? UUID().uuidString),
+        ]
+        let json = try await self.ask {
+            try await $0.request(
+                "POST", "/v1/agents/\(percentEncoded(agent))/run", headers: headers, body: JSON.encode(body),
+                timeout: .seconds(45)
+            ).body
+        }
+        return (try JSON.decode(from: json), json)
+    }
+
+    func cancel(_ id: String) async throws -> (value: RunView, bytes: [UInt8]) {
+        try await self.ask { try await $0.decoded(RunView.self, Self.path(ofRun: id) + "/cancel", method: "POST") }
+    }
+
+    /// Passes on each event until the run has ended, and returns the run. A stream that breaks is resumed.
+    func follow(_ id: String, _ receive: (RunEvent.Kind, RunEvent.Body, [UInt8]) throws -> Void) async throws -> RunView
+    {
+        var (cursor, wasConnected, lastContact) = ("", false, ContinuousClock.now)
+        var ended: RunView?
+        var tries = 0
+        while true {
+            do {
+                var isConnected = false
+                defer { if isConnected { (wasConnected, lastContact) = (true, .now) } }
+                try await NodeClient.with(
+                    self.addresses[tries % self.addresses.count], silenceMax: NodeClient.streamSilenceMax
+                ) { node in
+                    try await node.events(
+                        Self.path(ofRun: id) + "/events", after: cursor, onConnect: { isConnected = true }
+                    ) { event in
+                        cursor = event.id
+                        guard let kind = RunEvent.Kind(rawValue: event.kind) else { return }
+                        let body = try JSON.decode(RunEvent.Body.self, from: event.data)
+                        try receive(kind, body, event.data)
+                        if body.run == id, RunStatus(rawValue: event.kind)?.isFinal == true {
+                            ended = try JSON.decode(from: JSON.encode(body.data))
+                        }
+                    }
+                }
+            } catch var failure as CommandFailure where failure.isAbsence || failure.code == .unavailable {
+                guard wasConnected || tries + 1 < self.addresses.count else { throw failure }
+                failure.hint = "the run goes on: 'meshnode runs watch \(id)' follows it through any node"
+                guard .now - lastContact < Self.outageMax else { throw failure }
+            }
+            if let ended { return ended }
+            tries += 1
+            try await Task.sleep(for: .milliseconds(200))
+        }
+    }
+
+    /// Ctrl-C during `body` cancels the run, and a second one ends the command.
+    func cancelingOnInterrupt<Result>(_ id: String, _ body: () async throws -> Result) async throws -> Result {
+        let interrupts = await UnixSignalsSequence(trapping: .sigint)
+        defer { signal(SIGINT, SIG_DFL) }
+        let canceler = Task {
+            guard await interrupts.first(where: { _ in true }) != nil else { return }
+            signal(SIGINT, SIG_DFL)
+            _ = try? await self.cancel(id)
+        }
+        defer { canceler.cancel() }
+        return try await body()
+    }
+
+    private func ask<Result>(_ body: (NodeClient) async throws -> Result) async throws -> Result {
+        for address in self.addresses.dropLast() {
+            do { return try await NodeClient.with(address, body) } catch let failure as CommandFailure
+                where failure.isAbsence || failure.isLost || failure.code == .unavailable
+            {}
+        }
+        return try await NodeClient.with(self.addresses[self.addresses.count - 1], body)
+    }
+}
+
+extension RunView {
+    /// Why a run that has ended did not complete.
+    var failure: CommandFailure? {
+        guard self.status != .completed else { return nil }
+        guard let error = self.error else { return CommandFailure("run \(self.id) was canceled") }
+        return CommandFailure("run \(self.id) failed: \(printable(error.message))", hint: printable(error.hint))
+    }
+}

@@ -1,0 +1,164 @@
+internal import ArgumentParser
+internal import FoundationEssentials
+internal import Glibc
+internal import MeshAPI
+internal import MeshAgents
+
+/// What `run` and `chat` have in common.
+struct AgentOptions: ParsableArguments {
+    @Argument(help: "The name of the agent.", completion: .agents) var agent: String
+    @Option(help: ArgumentHelp("The conversation to continue, or to begin.", valueName: "NAME")) var session: String?
+    @Option(help: ArgumentHelp("A variable for the agent's prompt; may be given several times.", valueName: "K=V"))
+    var context: [String] = []
+
+    func body(_ input: JSONValue, session: String?) throws -> JSONValue {
+        var variables: [String: JSONValue] = [:]
+        for pair in self.context {
+            let parts = pair.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false).map(String.init)
+            guard parts.count == 2, !parts[0].isEmpty else {
+                throw CommandFailure(
+                    "--context takes KEY=VALUE", hint: "for example: --context shop=Acme", status: .usage)
+            }
+            variables[parts[0]] = .string(parts[1])
+        }
+        return ["input": input, "session": session.map(JSONValue.string) ?? .null, "context": .object(variables)]
+    }
+}
+
+struct RunCommand: FolderCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "run", abstract: "Run an agent and stream its answer.",
+        discussion: """
+            The answer goes to standard output, and tool calls to standard error. Ctrl-C cancels the run. The command \
+            exits with 1 if the run fails or is canceled.
+            """)
+
+    @OptionGroup var client: ClientOptions
+    @OptionGroup var folder: FolderOptions
+    @OptionGroup var call: AgentOptions
+    @Argument(help: "The input as text; - reads it from standard input.") var text: String?
+    @Option(help: ArgumentHelp("The input as JSON, instead of text.", valueName: "JSON")) var input: String?
+    @Option(help: ArgumentHelp("The same key and input attach to the same run.", valueName: "KEY")) var idempotencyKey:
+        String?
+    @Flag(help: "Print the run's id as soon as the run is durable, and do not wait.") var detach = false
+    @Flag(help: "The same as -o json: print the whole run when it has ended.") var json = false
+
+    func run() async throws {
+        var output = self.output
+        if self.json { output.format = .json }
+        let runs = RunClient(addresses: try self.addresses())
+        let body = try self.call.body(self.checkedInput(), session: self.call.session)
+        let (started, json) = try await runs.start(self.call.agent, body: body, key: self.idempotencyKey)
+        guard !self.detach else { return try output.show(json) { printLine(printable(started.id)) } }
+        var printer = AnswerPrinter(run: started.id)
+        let ended = try await runs.cancelingOnInterrupt(started.id) {
+            try await runs.follow(started.id) { kind, event, _ in if output.isText { printer.receive(kind, event) } }
+        }
+        try output.show(ended) {}
+        if let failure = ended.failure { throw failure }
+    }
+
+    private func checkedInput() throws -> JSONValue {
+        switch (self.text, self.input) {
+        case ("-", nil):
+            guard let text = String(validating: try readInput("-", limit: AgentLimits.valueBytesMax), as: UTF8.self)
+            else {
+                throw CommandFailure("standard input is not UTF-8", status: .usage)
+            }
+            return .string(text)
+        case (let text?, nil): return .string(text)
+        case (nil, let json?):
+            guard let value = try? JSON.decode(JSONValue.self, from: json.utf8) else {
+                throw CommandFailure(
+                    "--input is not JSON", hint: "give plain text as an argument instead", status: .usage)
+            }
+            return value
+        default:
+            throw CommandFailure(
+                "give the input either as text or with --input",
+                hint: "for example: meshnode run \(self.call.agent) \"Hello\"",
+                status: .usage)
+        }
+    }
+}
+
+struct ChatCommand: FolderCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "chat", abstract: "Hold a conversation with an agent.",
+        discussion: """
+            Each line of standard input is one message. Ctrl-C cancels the answer in progress, and Ctrl-D ends the \
+            chat. Without --session the chat begins a new session.
+            """)
+
+    @OptionGroup var client: ClientOptions
+    @OptionGroup var folder: FolderOptions
+    @OptionGroup var call: AgentOptions
+
+    func run() async throws {
+        let runs = RunClient(addresses: try self.addresses())
+        let session = self.call.session ?? "chat-" + UUID().uuidString.prefix(8).lowercased()
+        _ = try await self.withNode { try await $0.request("GET", "/v1/agents/\(percentEncoded(self.call.agent))") }
+        let isTyped = isatty(STDIN_FILENO) == 1
+        warn(
+            raw: printable("[session \(session)" + (isTyped ? "; Ctrl-D ends the chat, --session continues it]" : "]")))
+        var hasFailed = false
+        while true {
+            if isTyped, Terminal.isInteractive { printRaw(Array("> ".utf8)) }
+            guard let line = readLine() else { break }
+            guard !line.allSatisfy(\.isWhitespace) else { continue }
+            let id = try await runs.start(
+                self.call.agent, body: self.call.body(.string(line), session: session), key: nil
+            ).run.id
+            var printer = AnswerPrinter(run: id)
+            let ended = try await runs.cancelingOnInterrupt(id) {
+                try await runs.follow(id) { kind, event, _ in if self.output.isText { printer.receive(kind, event) } }
+            }
+            try self.output.showNext(JSON.encode(ended)) {}
+            if let failure = ended.failure { hasFailed = Meshnode.report(failure) != .success }
+        }
+        if isTyped, Terminal.isInteractive { printLine("") }
+        if hasFailed, !isTyped { throw ExitCode(ExitStatus.failed.rawValue) }
+    }
+}
+
+struct AgentsCommand: FolderCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "agents", abstract: "List the agents, or print the contract of one.")
+
+    struct List: Decodable, Sendable { var agents: [AgentContract] }
+
+    @OptionGroup var client: ClientOptions
+    @OptionGroup var folder: FolderOptions
+    @Argument(help: "The name of an agent.", completion: .agents) var name: String?
+    @Option(help: ArgumentHelp("Only the agents of this namespace.", valueName: "NAME")) var namespace: String?
+    @Option(help: ArgumentHelp("Only the agents with this label; may be given several times.", valueName: "K=V"))
+    var label: [String] = []
+
+    func run() async throws {
+        try await self.withNode { node in
+            if let name = self.name {
+                let bytes = try await node.request("GET", "/v1/agents/\(percentEncoded(name))").body
+                return try self.output.show(bytes) {
+                    printRaw(Array(printableText(try YAMLText.converting(bytes)).utf8))
+                }
+            }
+            let labels = self.label.isEmpty ? nil : self.label.joined(separator: ",")
+            let (list, bytes) = try await node.decoded(
+                List.self, "/v1/agents" + query(["namespace": self.namespace, "label": labels]))
+            try self.output.show(bytes) {
+                var table = Table([.left("NAME"), .flexible("TOOLS", min: 12), .flexible("DESCRIPTION", min: 20)])
+                for agent in list.agents {
+                    let description = agent.description.split(whereSeparator: \.isNewline).joined(separator: " ")
+                    table.add([agent.name, Human.text(agent.tools.joined(separator: ",")), Human.text(description)])
+                }
+                printLine(table.text(width: Terminal.width, color: Terminal.hasColor))
+            }
+        }
+    }
+}
+
+/// The query of a URL with the parameters that have a value, or nothing if none has.
+func query(_ parameters: KeyValuePairs<String, String?>) -> String {
+    let pairs = parameters.compactMap { name, value in value.map { "\(name)=\(percentEncoded($0))" } }
+    return pairs.isEmpty ? "" : "?" + pairs.joined(separator: "&")
+}

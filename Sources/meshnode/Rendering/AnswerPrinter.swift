@@ -1,0 +1,92 @@
+internal import MeshAPI
+internal import MeshAgents
+
+/// Prints a run's answer on standard output as it streams, and its tools and children on standard error.
+struct AnswerPrinter {
+    private let run: String
+    private let output: ([UInt8]) -> Void
+    private let note: (String) -> Void
+    /// The step whose text was printed last, what was printed of it, and how much of that is still valid.
+    private var step: String?
+    private var printed: [UInt8] = []
+    private var confirmed = 0
+    private var isMidLine = false
+
+    init(
+        run: String, output: @escaping ([UInt8]) -> Void = printRaw,
+        note: @escaping (String) -> Void = { warn(raw: Style.faint.applied(to: $0, color: Terminal.hasColor)) }
+    ) {
+        self.run = run
+        self.output = output
+        self.note = note
+    }
+
+    mutating func receive(_ kind: RunEvent.Kind, _ event: RunEvent.Body) {
+        let isOwn = event.run == self.run
+        let prefix = isOwn ? "" : "\(event.agent): "
+        switch kind {
+        case .chunk where isOwn: self.add(Array(event.data.text.utf8), of: event.step)
+        case .reset where isOwn && event.step == self.step: self.confirmed = 0
+        case .step where event.data["kind"] == "model":
+            if isOwn, event.step == self.step, event.data["ended"] != .null { self.dropWithdrawn() }
+        case .step:
+            let name = "\(prefix)\(event.data["kind"]?.text ?? "") \(event.data["name"]?.string ?? event.step ?? "")"
+            if event.data["ended"] == .null { self.say(name) }
+            if let message = event.data["error"]?["message"]?.string { self.say("\(name) failed: \(message)") }
+        case .progress:
+            if let reason = event.data["retry"]?.string { self.say("\(prefix)\(reason); trying again") }
+            if let node = event.data["node"]?.string { self.say("\(prefix)interrupted; continuing on \(node)") }
+        case .completed where isOwn:
+            // An agent need not stream its output.
+            if self.step == nil, let output = event.data["output"] { self.write(Array(output.text.utf8)) }
+            self.endLine()
+        case .failed where isOwn, .canceled where isOwn: self.endLine()
+        default: break
+        }
+    }
+
+    /// Printed text cannot be taken back. After a reset, text that repeats it is skipped, and other text starts anew.
+    private mutating func add(_ chunk: [UInt8], of step: String?) {
+        if step != self.step {
+            self.endLine()
+            (self.step, self.printed, self.confirmed) = (step, [], 0)
+        }
+        let repeated = self.printed[self.confirmed...].prefix(chunk.count)
+        if !chunk.starts(with: repeated) { self.dropWithdrawn() }
+        let fresh = chunk.dropFirst(self.printed.count - self.confirmed)
+        self.printed += fresh
+        self.confirmed += chunk.count
+        self.write(Array(fresh))
+    }
+
+    private mutating func dropWithdrawn() {
+        guard self.confirmed < self.printed.count else { return }
+        self.endLine()
+        self.say("the text above was withdrawn; the answer starts again")
+        self.printed.removeLast(self.printed.count - self.confirmed)
+        self.write(self.printed)
+    }
+
+    private mutating func write(_ bytes: [UInt8]) {
+        guard !bytes.isEmpty else { return }
+        self.output(Array(printableText(String(decoding: bytes, as: UTF8.self)).utf8))
+        self.isMidLine = bytes.last != UInt8(ascii: "\n")
+    }
+
+    private mutating func endLine() { if self.isMidLine { self.write([UInt8(ascii: "\n")]) } }
+
+    private mutating func say(_ text: String) {
+        if Terminal.isInteractive { self.endLine() }
+        self.note("[\(printable(text))]")
+    }
+}
+
+/// Text of several lines from a model or a tool. It keeps line feeds, tabs and joiners, but cannot control the terminal.
+func printableText(_ text: String) -> String {
+    let scalars = text.unicodeScalars.filter { $0 != "\r" }.map { scalar -> Unicode.Scalar in
+        let isControl = scalar.properties.generalCategory == .control && scalar != "\n" && scalar != "\t"
+        let reorders = (0x202A...0x202E).contains(scalar.value) || (0x2066...0x2069).contains(scalar.value)
+        return isControl || reorders ? "?" : scalar
+    }
+    return String(String.UnicodeScalarView(scalars))
+}

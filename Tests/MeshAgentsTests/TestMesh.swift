@@ -1,0 +1,223 @@
+import Logging
+import MeshAPI
+import MeshCore
+import Synchronization
+import Testing
+
+@testable import MeshAgents
+
+/// What happens to one command that an attempt sends.
+enum Fault: CaseIterable, Sendable {
+    /// The node dies before the command is sent, or before its answer arrives.
+    case crashBefore, crashAfter
+    /// The mesh starts the attempt elsewhere while this execution goes on.
+    case staleBefore, staleAfter
+    /// The command is carried out, but its answer is lost, so the attempt repeats it.
+    case answerLost
+    /// A copy of the command arrives again after later ones.
+    case delayedCopy
+}
+
+/// The fault for each command, by its number.
+struct Faults: Sendable {
+    var at: @Sendable (Int) -> Fault?
+}
+
+/// The agent layer on an in-memory mesh, with faults between attempts and their run actors.
+final class TestMesh: MeshClient, ActorHandlers, ActorHandler {
+    final class Execution: Sendable {
+        let isDead = Atomic(false)
+        let replaced = AsyncStream.makeStream(of: Bool.self)
+    }
+
+    @TaskLocal static var execution: Execution?
+
+    let memory: InMemoryMesh
+    let draining = Atomic(false)
+    /// How many commands attempts have sent.
+    let commands = Atomic(0)
+    private let faults: Faults
+    private let copies = Mutex<[OutgoingMessage]>([])
+    private let attempts = Mutex<AttemptHandlers?>(nil)
+
+    static var settings: AgentSettings {
+        var settings = AgentSettings()
+        settings.retryPause = .zero
+        settings.parkAfter = .milliseconds(20)
+        settings.stopGrace = .seconds(60)
+        settings.stallPause = .milliseconds(20)
+        return settings
+    }
+
+    private init(seed: UInt64, faults: Faults) {
+        self.faults = faults
+        self.memory = InMemoryMesh(node: NodeID(high: 1, low: 1), name: "alpha", seed: seed) { key in
+            guard key != "agent/missing", let path = try? PathPattern("/meshnode/" + key) else { return nil }
+            return ActorDefinition(
+                name: key, path: path, handler: .named(kind: "Test", spec: Array(key.dropFirst(6).utf8)), source: "")
+        }
+    }
+
+    static func with(
+        _ agents: [Agent], seed: UInt64 = 0, settings: AgentSettings = TestMesh.settings,
+        faults: Faults = Faults { _ in nil },
+        _ body: (AgentService, TestMesh) async throws -> Void
+    ) async throws {
+        let mesh = TestMesh(seed: seed, faults: faults)
+        let catalog = AgentCatalog([
+            "Test": { name in try #require(agents.first { Array($0.contract.name.utf8) == name }) }
+        ])
+        let logger = Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }
+        let service = AgentService(mesh: mesh, catalog: catalog, settings: settings, logger: logger)
+        mesh.attempts.withLock { $0 = AttemptHandlers(service: service) }
+        defer { mesh.attempts.withLock { $0 = nil } }
+        var installed = service.meshExtension
+        installed.handlers.append(
+            HandlerKind(name: "attempt", execution: .hosted(mesh, activationsMax: .max) { _ in ActorPlacement() }))
+        try await mesh.memory.running(installed) { try await body(service, mesh) }
+    }
+
+    /// The paths of the actors of one kind that have state, once no message is on its way.
+    func settledActors(_ kind: String) async throws -> [ActorPath] {
+        try await eventually { !self.memory.contents.isBusy }
+        return self.memory.contents.actors.keys.filter { $0.segments[1] == kind }
+    }
+
+    var localNode: NodeID { self.memory.localNode }
+    var isDraining: Bool { self.draining.load(ordering: .relaxed) }
+    func name(of node: NodeID) -> String { self.memory.name(of: node) }
+    func requireExtensions() {}
+    func definition(named name: String) -> ActorDefinition? { self.memory.definition(named: name) }
+    func definitions(ofKind kind: String) -> [ActorDefinition] { [] }
+
+    func request(_ body: [UInt8], of service: String, on node: NodeID, timeout: Duration) async throws -> [UInt8] {
+        try await self.memory.request(body, of: service, on: node, timeout: timeout)
+    }
+
+    func call(_ message: OutgoingMessage) async throws -> MessageReply {
+        guard let execution = Self.execution else { return try await self.memory.call(message) }
+        guard !execution.isDead.load(ordering: .relaxed) else { throw CancellationError() }
+        guard !message.body.starts(with: #"{"read""#.utf8) else { return try await self.memory.call(message) }
+        let number = self.commands.add(1, ordering: .relaxed).oldValue
+        let fault = self.faults.at(number)
+        if fault == .crashBefore { try Self.crash(execution) }
+        if fault == .staleBefore { execution.replaced.continuation.yield(true) }
+        let reply = try await self.memory.call(message)
+        if number % 3 == 0 {
+            for copy in self.copies.withLock({ exchange(&$0, with: []) }) { _ = try await self.memory.call(copy) }
+        }
+        switch fault {
+        case .crashAfter: try Self.crash(execution)
+        case .staleAfter: execution.replaced.continuation.yield(true)
+        case .answerLost: throw MeshError(.unavailable, "the answer was lost", accepted: .unknown)
+        case .delayedCopy: self.copies.withLock { $0.append(message) }
+        default: break
+        }
+        return reply
+    }
+
+    private static func crash(_ execution: Execution) throws {
+        execution.isDead.store(true, ordering: .relaxed)
+        execution.replaced.continuation.yield(true)
+        throw CancellationError()
+    }
+
+    func withHandler(for path: ActorPath, definition: ActorDefinition, _ turns: (any ActorHandler) async -> Void) async
+    {
+        await turns(self)
+    }
+
+    func untilGone() {}
+
+    /// Delivers the turn again, unchanged, whenever its execution is lost.
+    func handle(_ envelope: Envelope, path: ActorPath, state: inout ActorState) async -> TurnAnswer {
+        while let attempts = self.attempts.withLock({ $0 }) {
+            let execution = Execution()
+            let task = Task {
+                var state = ActorState()
+                _ = try? await Self.$execution.withValue(execution) {
+                    try await attempts.handle(envelope, path: path, state: &state)
+                }
+                execution.replaced.continuation.yield(false)
+            }
+            let isReplaced = await execution.replaced.stream.first { _ in true } ?? false
+            if !isReplaced || execution.isDead.load(ordering: .relaxed) { task.cancel() }
+            if !isReplaced { break }
+        }
+        return TurnAnswer([])
+    }
+}
+
+func eventually(_ condition: () async throws -> Bool) async throws {
+    var backoff = PollBackoff(for: .seconds(60))
+    while try await !condition() { try #require(try await backoff.wait(), "the condition did not become true") }
+}
+
+/// A list that tasks append to.
+final class Recorder<Element: Sendable>: Sendable {
+    private let elements = Mutex<[Element]>([])
+
+    var all: [Element] { self.elements.withLock { $0 } }
+    func add(_ element: Element) { self.elements.withLock { $0.append(element) } }
+}
+
+extension Agent {
+    init(
+        _ name: String, timeout: Duration? = nil, concurrencyMax: Int? = nil,
+        _ function: @escaping @Sendable (RunContext) async throws -> JSONValue
+    ) {
+        self.init(AgentContract(name: name), timeout: timeout, concurrencyMax: concurrencyMax, function: function)
+    }
+}
+
+extension AgentService {
+    func start(_ agent: String, _ input: JSONValue = "hi", session: String? = nil) async throws -> String {
+        try await self.start(RunStart(agent: agent, input: input, session: session))
+    }
+
+    func finish(_ agent: String, _ input: JSONValue = "hi", session: String? = nil) async throws -> RunView {
+        try await self.end(of: self.start(agent, input, session: session)).view
+    }
+
+    func allEvents(of id: String, after cursor: String? = nil) async throws -> [RunEvent] {
+        var events: [RunEvent] = []
+        try await self.events(of: id, after: cursor).read { events += $0 }
+        return events
+    }
+
+    /// Checks the rules that hold for the journal of every finished run, and returns how often each step began.
+    @discardableResult
+    func checkJournal(of id: String) async throws -> [String: Int] {
+        let entries = try #require(try await self.actors.journal(of: id, from: 0)).entries
+        var (begun, ended, ends) = ([String: Int](), Set<String>(), 0)
+        for entry in entries {
+            #expect(ends == 0, "an entry follows the end of the run")
+            switch entry {
+            case .began(let step):
+                #expect(!ended.contains(step.key), "\(step.key) began after it was recorded")
+                begun[step.key, default: 0] += 1
+            case .ended(let step): #expect(ended.insert(step.key).inserted, "\(step.key) was recorded twice")
+            case .finished: ends += 1
+            case .accepted, .attempt: break
+            }
+        }
+        #expect(ends == 1)
+        return begun
+    }
+}
+
+extension [RunEvent] {
+    /// What a reader that obeys `reset` has of each step, by agent and key.
+    var texts: [String: String] {
+        self.reduce(into: [:]) { texts, event in
+            let key = "\(event.body.agent) \(event.body.step ?? "")"
+            if event.kind == .chunk { texts[key, default: ""] += event.body.data.text }
+            if event.kind == .reset { texts[key] = nil }
+        }
+    }
+}
+
+/// Waits until the task is canceled.
+func hang() async throws -> Never {
+    while true { try await Task.sleep(for: .seconds(1)) }
+}
