@@ -1,4 +1,5 @@
 internal import FoundationEssentials
+internal import Glibc
 public import MeshAPI
 public import MeshDocuments
 
@@ -66,14 +67,15 @@ public struct APIKey: Sendable, CustomStringConvertible {
             return APIKey(value: String(decoding: key, as: UTF8.self))
         }
 
-        /// Only a small regular file is read: a pipe or a device could block for ever.
+        /// Does not block on a pipe, and reads no more than the limit.
         private static func contents(of path: String) -> [UInt8]? {
-            let path = URL(filePath: path).resolvingSymlinksInPath().path(percentEncoded: false)
-            guard let attributes = try? FileManager.default.attributesOfItem(atPath: path),
-                attributes[.type] as? FileAttributeType == .typeRegular,
-                let size = attributes[.size] as? any BinaryInteger, Int(clamping: size) <= self.fileBytesMax
-            else { return nil }
-            return FileManager.default.contents(atPath: path).map(Array.init)
+            // The path and the buffer outlive the calls, and `read` gets the buffer's size.
+            let file = unsafe open(path, O_RDONLY | O_NONBLOCK | O_CLOEXEC)
+            guard file >= 0 else { return nil }
+            defer { close(file) }
+            var bytes = [UInt8](repeating: 0, count: self.fileBytesMax + 1)
+            let count = unsafe Glibc.read(file, &bytes, bytes.count)
+            return (0...self.fileBytesMax).contains(count) ? Array(bytes[..<count]) : nil
         }
     }
 

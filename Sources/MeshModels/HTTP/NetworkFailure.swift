@@ -37,6 +37,11 @@ public struct NetworkFailure: Sendable {
                 || codes.contains(ECONNRESET) || codes.contains(EPIPE) || (isTLS && detail == "uncleanShutdown")
             {
                 (.closed, "the connection closed before the response was complete", "check the server's log")
+            } else if isTLS, detail.contains("CERTIFICATE_VERIFY_FAILED") {
+                (
+                    .tls, "the server's certificate is expired or not trusted",
+                    "renew it, or add its issuer to this node's CA certificates"
+                )
             } else if isTLS {
                 (
                     .tls, "TLS failed: \(detail)",

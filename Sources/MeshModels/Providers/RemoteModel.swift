@@ -104,6 +104,8 @@ struct RemoteModel: ChatModel {
         } catch let failure as ModelFailure {
             return .failure(failure)
         } catch {
+            // A body without a length ends with its connection, which over TLS often looks like an error.
+            if !Task.isCancelled { try? reader.finish() }
             guard reader.isComplete else { return .failure(.network(NetworkFailure(error, hiding: key))) }
         }
         return .success(
