@@ -92,6 +92,8 @@ let programs: [Target] = [
             arguments, logging,
         ] + nio),
     tests("MeshGateway", ["MeshGateway", "MeshAPI", "MeshCore", logging, metrics, httpClient] + http + nio),
+    tests("MeshModels", ["MeshModels", "MeshAPI", "MeshDocuments", http1] + nio),
+    tests("MeshAgents", ["MeshAgents", "MeshCore", "MeshAPI", "MeshDocuments", "MeshModels", http1, logging] + nio),
     tests("MeshDaemon", ["MeshDaemon", "MeshAPI", "MeshDocuments", "MeshCore", "MeshRuntime", "MeshTransport"]),
     tests(
         "meshnode",

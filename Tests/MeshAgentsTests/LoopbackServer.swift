@@ -1,0 +1,1 @@
+../MeshModelsTests/LoopbackServer.swift
