@@ -11,7 +11,7 @@ struct RemoteModel: ChatModel {
     private static let errorBytesMax = 16 << 10
 
     let candidate: ModelCandidate
-    let http: HTTPClient
+    let pools: ConnectionPools
 
     func chat(_ request: ChatRequest, emit: @escaping @Sendable (ChatEvent) -> Void) async throws -> ChatReply {
         let candidate = self.candidate
@@ -60,7 +60,11 @@ struct RemoteModel: ChatModel {
             posting: .object(body), to: self.candidate.endpoint, key: key, in: self.candidate.provider.keyHeader)
         let watchdog = Watchdog(timeout: self.candidate.timeout)
         let result = await withTaskGroup(of: Result<ChatReply, ModelFailure>?.self) { group in
-            group.addTask { await self.exchange(request, key: key, watchdog: watchdog, emit: emit) }
+            group.addTask {
+                await self.pools.withClient {
+                    await self.exchange(request, on: $0, key: key, watchdog: watchdog, emit: emit)
+                }
+            }
             group.addTask {
                 await watchdog.expiry()
                 return nil
@@ -78,11 +82,12 @@ struct RemoteModel: ChatModel {
     }
 
     private func exchange(
-        _ request: HTTPClientRequest, key: APIKey?, watchdog: Watchdog, emit: @escaping @Sendable (ChatEvent) -> Void
+        _ request: HTTPClientRequest, on http: HTTPClient, key: APIKey?, watchdog: Watchdog,
+        emit: @escaping @Sendable (ChatEvent) -> Void
     ) async -> Result<ChatReply, ModelFailure> {
         var reader = ResponseReader(provider: self.candidate.provider, key: key) { emit(.text($0)) }
         do {
-            let response = try await self.http.execute(request, deadline: .distantFuture)
+            let response = try await http.execute(request, deadline: .distantFuture)
             guard (200..<300).contains(response.status.code) else {
                 watchdog.expire(within: .seconds(2))
                 let error = ServerError(
