@@ -105,7 +105,7 @@ class Runs(AgentCase):
             ({"input": {"order": "seven"}}, 400, "order"),
             ({}, 400, "input"),
             ({"input": {"order": 7}, "session": 5}, 400, "session"),
-            ({"input": {"order": 7, "note": "x" * (256 << 10)}}, 413, "256"),
+            ({"input": {"order": 7, "note": "x" * (256 << 10)}}, 413, str(256 << 10)),
         ]:
             with self.subTest(word):
                 self.assertIn(word, self.post_run(agent, body, status=status)["error"]["message"])
@@ -303,7 +303,7 @@ class Sessions(AgentCase):
 
     def test_the_window_limits_what_the_model_sees_but_not_what_is_kept(self):
         model = self.model(echo)
-        memory = {"conversational": {"strategy": "sliding_window", "max_turns": 2}}
+        memory = {"conversational": {"strategy": "sliding_window", "max_turns": 4}}
         agent = self.agent(model, memory=memory, prompts={"system": "Be brief."})
         for number in range(1, 6):
             self.ask(agent, str(number), session="s")
