@@ -81,17 +81,17 @@ class Events(MeshCase):
         alpha = self.mesh.create("alpha")
         beta = self.mesh.join("beta", "--log-level", "debug")
         self.mesh.wait_members(2)
-        own = self.succeed(beta.command("logs", "--format", "json"))
+        own = self.succeed(beta.command("logs", "--format", "json", "--lines", "4096"))
         # A member that is asked has two seconds.
         asked = lambda *arguments: wait_until("it answers", lambda: answer_of(alpha.command("logs", *arguments)))
-        remote = asked("beta", "--format", "json")
+        remote = asked("beta", "--format", "json", "--lines", "4096")
         lines = [json.loads(line) for line in remote.stdout.splitlines()]
         self.assertTrue(any(line["message"] == "in the mesh" for line in lines), lines)
         self.assertEqual({line["node"] for line in lines}, {"beta"})
         # Beta may have said more meanwhile.
         self.assertEqual([json.loads(line) for line in own.stdout.splitlines()], lines[: len(own.stdout.splitlines())])
         # As it was written to standard error.
-        text = asked("beta").stdout
+        text = asked("beta", "--lines", "4096").stdout
         self.assertIn(next(line for line in beta.log.read_text().splitlines() if "in the mesh" in line), text)
         both = asked("--all", "--lines", "3").stdout.splitlines()
         self.assertEqual({line.split()[0] for line in both}, {"alpha", "beta"})
