@@ -22,8 +22,8 @@ extension DefinitionReader {
         guard case .sequence(let elements) = document.content, 1...ActorPlacement.preferencesMax ~= elements.count
         else {
             throw DocumentError(
-                "spec.prefers is a list of 1 to \(ActorPlacement.preferencesMax) preferences", at: document.place,
-                hint: "a preference is such as {weight: 50, when: 'zone == \"eu-1\"'}")
+                "spec.prefers must be a list of 1 to \(ActorPlacement.preferencesMax) preferences", at: document.place,
+                hint: "a preference looks like {weight: 50, when: 'zone == \"eu-1\"'}")
         }
         var preferences: [ActorPlacement.Preference] = []
         for element in elements {
@@ -35,7 +35,7 @@ extension DefinitionReader {
         return preferences
     }
 
-    private static let quotes = "a requirement that begins with ! stands in quotes"
+    private static let quotes = "put a requirement that begins with ! in quotes"
 
     private static func requirement(
         _ document: Document, _ field: String, in part: DocumentParser.Part
@@ -43,7 +43,7 @@ extension DefinitionReader {
         let text = try document.string(field)
         guard !part.hasTag(at: document.place) else {
             throw DocumentError(
-                "YAML takes the ! in \(field) for the name of a type", at: document.place, hint: self.quotes)
+                "YAML reads the ! in \(field) as a type tag", at: document.place, hint: self.quotes)
         }
         do { return try Requirement(parsing: text) } catch {
             guard let indent = document.indent else {

@@ -6,8 +6,8 @@ extension DefinitionReader {
     static func retry(_ document: Document) throws(DocumentError) -> RetryPolicy {
         guard case .sequence(let elements) = document.content, 1...RetryPolicy.rulesMax ~= elements.count else {
             throw DocumentError(
-                "spec.retry is a list of 1 to \(RetryPolicy.rulesMax) rules", at: document.place,
-                hint: "a rule is such as {errors: [timeout], backoff: exponential, first: 1s, attempts: 8}")
+                "spec.retry must be a list of 1 to \(RetryPolicy.rulesMax) rules", at: document.place,
+                hint: "a rule looks like {errors: [timeout], backoff: exponential, first: 1s, attempts: 8}")
         }
         var policy = RetryPolicy([])
         for element in elements { policy.rules.append(try self.rule(element)) }
@@ -16,7 +16,7 @@ extension DefinitionReader {
 
     private static func rule(_ document: Document) throws(DocumentError) -> RetryPolicy.Rule {
         let rule = try document.fields(
-            of: "a rule of retry", known: ["errors", "backoff", "first", "factor", "max", "jitter", "attempts"])
+            of: "a retry rule", known: ["errors", "backoff", "first", "factor", "max", "jitter", "attempts"])
         let kind = try rule.required("backoff")
         let name = try kind.string("backoff")
         let accepted = ["constant": ["first"], "linear": ["first", "max"], "exponential": ["first", "factor", "max"]]
@@ -41,9 +41,9 @@ extension DefinitionReader {
         let failures = try document.strings("retry.errors").map { FailureType($0) }
         guard 1...RetryPolicy.failuresMax ~= failures.count, failures.allSatisfy(\.isNameable) else {
             throw DocumentError(
-                "retry.errors is a list of 1 to \(RetryPolicy.failuresMax) names of up to "
+                "retry.errors must be a list of 1 to \(RetryPolicy.failuresMax) names of up to "
                     + "\(FailureType.nameBytesMax) bytes, without spaces",
-                at: document.place, hint: "leave it out for a rule about all errors")
+                at: document.place, hint: "omit it to match all errors")
         }
         return failures
     }
@@ -77,7 +77,7 @@ extension DefinitionReader {
             whole <= 10, Backoff.factors.contains(whole * 1000 + thousandths)
         else {
             throw DocumentError(
-                "retry.factor is a number above 1 and at most 10, with up to three decimals", at: document.place)
+                "retry.factor must be a number above 1 and at most 10, with up to three decimals", at: document.place)
         }
         return whole * 1000 + thousandths
     }
@@ -85,7 +85,7 @@ extension DefinitionReader {
     private static func jitter(_ document: Document) throws(DocumentError) -> Int {
         let text = try document.string("retry.jitter")
         guard text.hasSuffix("%"), let percent = Int(text.dropLast()), Backoff.jitters.contains(percent) else {
-            throw DocumentError("retry.jitter is 0% to 100%", at: document.place)
+            throw DocumentError("retry.jitter must be 0% to 100%", at: document.place)
         }
         return percent
     }

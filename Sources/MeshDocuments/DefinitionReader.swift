@@ -14,7 +14,8 @@ public enum DefinitionReader {
             let parts = try DocumentParser.parse(bytes)
             guard !parts.isEmpty else {
                 throw DocumentError(
-                    "no definition is in it", at: nil, hint: "a definition begins with 'apiVersion: \(self.apiVersion)'"
+                    "the file contains no definition", at: nil,
+                    hint: "a definition begins with 'apiVersion: \(self.apiVersion)'"
                 )
             }
             var definitions: [ActorDefinition] = []
@@ -75,7 +76,10 @@ public enum DefinitionReader {
             throw DocumentError(
                 "'\(name.prefix(64))' is not a name", at: document.place,
                 hint:
-                    "a name has up to \(ActorDefinition.nameBytesMax) of a-z, 0-9 and -, and begins and ends with a letter or digit"
+                    """
+                    a name has up to \(ActorDefinition.nameBytesMax) characters from a-z, 0-9 and -, and \
+                    begins and ends with a letter or digit
+                    """
             )
         }
         return name
@@ -87,7 +91,7 @@ public enum DefinitionReader {
         do { pattern = try PathPattern(text) } catch {
             throw DocumentError(
                 "spec.path: \(error.reason), at its byte \(error.position)", at: document.place,
-                hint: "a path is such as /text/wordcount/{key}")
+                hint: "a path looks like /text/wordcount/{key}")
         }
         guard pattern.segments.first != .literal("meshnode") else {
             throw DocumentError("spec.path: /meshnode/ is reserved for built-in actors", at: document.place)
@@ -107,7 +111,7 @@ public enum DefinitionReader {
         if let directory = exec.optional("directory") {
             let path = try directory.string("exec.directory")
             guard path.hasPrefix("/"), !path.utf8.contains(0) else {
-                throw DocumentError("exec.directory is an absolute path", at: directory.place)
+                throw DocumentError("exec.directory must be an absolute path", at: directory.place)
             }
             value.directory = path
         }
@@ -120,7 +124,7 @@ public enum DefinitionReader {
             command.allSatisfy({ !$0.utf8.contains(0) })
         else {
             throw DocumentError(
-                "exec.command is a program and its arguments, at most \(ActorDefinition.argumentsMax)",
+                "exec.command must list a program and its arguments, at most \(ActorDefinition.argumentsMax) items",
                 at: document.place)
         }
         return command

@@ -68,7 +68,7 @@ extension Document {
     package func fields(of owner: String, known: [String]) throws(DocumentError) -> Fields {
         guard case .mapping(let fields) = self.content else {
             throw DocumentError(
-                "\(owner) is a mapping, and here is \(self.kind)", at: self.place,
+                "\(owner) must be a mapping, not \(self.kind)", at: self.place,
                 hint: "its fields are \(known.joined(separator: ", "))")
         }
         for field in fields where !known.contains(field.key) {
@@ -82,7 +82,7 @@ extension Document {
 
     package func string(_ name: String) throws(DocumentError) -> String {
         guard case .scalar(let text) = self.content else {
-            throw DocumentError("\(name) is a text, and here is \(self.kind)", at: self.place)
+            throw DocumentError("\(name) must be a string, not \(self.kind)", at: self.place)
         }
         return text
     }
@@ -90,7 +90,7 @@ extension Document {
     package func integer(_ name: String, in range: ClosedRange<Int>) throws(DocumentError) -> Int {
         guard case .scalar(let text) = self.content, let value = Int(text), range.contains(value) else {
             throw DocumentError(
-                "\(name) is a whole number from \(range.lowerBound) to \(range.upperBound)", at: self.place)
+                "\(name) must be a whole number from \(range.lowerBound) to \(range.upperBound)", at: self.place)
         }
         return value
     }
@@ -100,7 +100,7 @@ extension Document {
         do {
             let value = try Duration(parsing: text)
             guard range.contains(value) else {
-                throw DocumentError("\(name) is from \(range.lowerBound) to \(range.upperBound)", at: self.place)
+                throw DocumentError("\(name) must be from \(range.lowerBound) to \(range.upperBound)", at: self.place)
             }
             return value
         } catch let error as InvalidValue {
@@ -114,7 +114,7 @@ extension Document {
 
     package func strings(_ name: String) throws(DocumentError) -> [String] {
         guard case .sequence(let elements) = self.content else {
-            throw DocumentError("\(name) is a list of texts, and here is \(self.kind)", at: self.place)
+            throw DocumentError("\(name) must be a list of strings, not \(self.kind)", at: self.place)
         }
         var texts: [String] = []
         for element in elements { texts.append(try element.string("each of \(name)")) }
@@ -124,7 +124,7 @@ extension Document {
     /// A mapping whose keys are free, such as environment variables.
     package func stringMap(_ name: String) throws(DocumentError) -> [(key: String, value: String, place: Place)] {
         guard case .mapping(let fields) = self.content else {
-            throw DocumentError("\(name) is a mapping of texts, and here is \(self.kind)", at: self.place)
+            throw DocumentError("\(name) must be a mapping of strings, not \(self.kind)", at: self.place)
         }
         var pairs: [(key: String, value: String, place: Place)] = []
         for field in fields { pairs.append((field.key, try field.value.string(field.key), field.place)) }

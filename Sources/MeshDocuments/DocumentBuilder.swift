@@ -72,7 +72,7 @@ struct DocumentBuilder: ~Copyable {
         case .mapping(let anchor): return try self.mapping(anchor, place, depth)
         case .alias(let name):
             guard let target = self.anchors[name] else {
-                throw DocumentError("not YAML: the alias '\(name.prefix(64))' names nothing before it", at: place)
+                throw DocumentError("not YAML: the alias '\(name.prefix(64))' has no earlier anchor", at: place)
             }
             // Each alias counts for all that it stands for ("billion laughs").
             try self.count(target.nodes - 1, height: target.height, at: place, depth: depth)
@@ -107,10 +107,10 @@ struct DocumentBuilder: ~Copyable {
             let next = try self.events.next()
             if case .end = next.event { break }
             guard case .scalar(let key) = try self.value(of: next, depth: depth + 1).document.content else {
-                throw DocumentError("a key is a text", at: next.place)
+                throw DocumentError("a key must be a string", at: next.place)
             }
             guard keys.insert(key).inserted else {
-                throw DocumentError("the field '\(key.prefix(64))' stands twice", at: next.place)
+                throw DocumentError("the field '\(key.prefix(64))' appears twice", at: next.place)
             }
             let value = try self.value(of: try self.events.next(), depth: depth + 1)
             fields.append(Document.Field(key: key, place: next.place, value: value.document))
@@ -135,7 +135,7 @@ struct DocumentBuilder: ~Copyable {
         }
         guard self.nodes <= DocumentParser.nodesMax else {
             throw DocumentError(
-                "more than \(DocumentParser.nodesMax) values, counting what aliases stand for", at: place)
+                "more than \(DocumentParser.nodesMax) values after expanding aliases", at: place)
         }
     }
 }

@@ -94,6 +94,6 @@ internal import CYAML
         let isIndentation = problem.contains("tab") || problem.contains("cannot start any token")
         return DocumentError(
             "not YAML: \(problem)", at: unsafe self.place(self.parser.pointee.problem_mark),
-            hint: isIndentation ? "indent with spaces, and quote texts that begin with @, `, % or a tab" : "")
+            hint: isIndentation ? "indent with spaces, and quote strings that begin with @, `, % or a tab" : "")
     }
 }

@@ -88,7 +88,8 @@ public struct HTTPGateway: Sendable {
         self.routes = adminRoutes(of: control, definitions: definitions, metrics: metrics) + routes
         self.metrics = metrics
         metrics.describe("meshnode_http_requests", "HTTP requests answered, by route and status.")
-        metrics.describe("meshnode_http_request", "Time from the head of a request until its answer is ready.")
+        metrics.describe(
+            "meshnode_http_request", "Time from receiving a request's headers until its response is ready.")
     }
 
     /// Serves until the task is cancelled, then lets requests in flight end within `shutdownTimeout`.

@@ -71,15 +71,15 @@ extension Runtime {
             throw MeshError(
                 .unavailable, "\(name) did not send its log within \(self.configuration.listingTimeout)",
                 hint:
-                    "it may be down, or run a version that cannot: 'meshnode members' tells; its log is also where its "
-                    + "standard error goes", retryAfter: .seconds(1))
+                    "it may be down or run an older version: check 'meshnode members'; its log is also on "
+                    + "its standard error", retryAfter: .seconds(1))
         }
         do {
             return LogsView(node: node.description, name: name, page: try EventJournal.Page(decodingLogs: body))
         } catch {
             throw MeshError(
                 .internalError, "the log that \(name) sent cannot be read: \(error)",
-                hint: "its version differs: read it with the meshnode of that machine")
+                hint: "its version differs: read the log with the meshnode on that machine")
         }
     }
 

@@ -50,7 +50,7 @@ extension Runtime {
         default:
             throw MeshError(
                 .notFound, "there is no dead letter \(id)",
-                hint: "'meshnode deadletters list' shows those that there are")
+                hint: "'meshnode deadletters list' lists them")
         }
     }
 
@@ -63,7 +63,8 @@ extension Runtime {
         switch selection {
         case .named(let named):
             guard named.count <= Self.actsMax else {
-                throw MeshError(.invalidArgument, "\(named.count) dead letters at once; \(Self.actsMax) are the most")
+                throw MeshError(
+                    .invalidArgument, "\(named.count) dead letters in one request; the limit is \(Self.actsMax)")
             }
             ids = Array(Set(named)).sorted()
         case .under(let prefix):
@@ -106,7 +107,7 @@ extension Runtime {
         case .done(let done): return done
         case .missing: return []
         case .refused(let error): throw error
-        default: throw MeshError(.internalError, "the leader of \(partition) answered something else")
+        default: throw MeshError(.internalError, "the leader of \(partition) sent an unexpected response")
         }
     }
 
@@ -131,8 +132,8 @@ extension Runtime {
         }
         let mayHaveActed = if case .act = query { true } else { false }
         throw MeshError(
-            .unavailable, "nobody who leads partition \(partition.index) answered within \(Self.actPatience)",
-            hint: "'meshnode partitions --lacking' shows what it lacks", accepted: mayHaveActed ? .unknown : .no,
+            .unavailable, "no leader of partition \(partition.index) answered within \(Self.actPatience)",
+            hint: "check it with 'meshnode partitions --lacking'", accepted: mayHaveActed ? .unknown : .no,
             retryAfter: .seconds(1))
     }
 

@@ -20,7 +20,7 @@ extension Runtime: PeerHandler {
         } catch {
             self.metrics.malformed.increment()
             self.logger.debug(
-                "a frame does not parse",
+                "cannot parse a frame",
                 metadata: ["kind": "\(frame.kind)", "from": "\(node.short)", "reason": "\(error)"])
         }
     }

@@ -77,8 +77,9 @@ extension Runtime {
         // With a majority there it is only a matter of a moment.
         guard away.count > (placed.replicas.count - 1) / 2 else { return nil }
         return
-            "its partition has replicas on \(placed.replicas.map { self.name(of: $0) }.sorted().joined(separator: ", ")); start what "
-            + "is away: \(away.joined(separator: ", "))"
+            "its partition has replicas on "
+            + "\(placed.replicas.map { self.name(of: $0) }.sorted().joined(separator: ", ")); start the "
+            + "nodes that are down: \(away.joined(separator: ", "))"
     }
 
     /// Whoever leads could not be found because nobody does.
@@ -129,7 +130,7 @@ extension Runtime {
                 .overloaded, "\(self.configuration.requestsMax) requests wait for an answer", retryAfter: .seconds(1))
         case .cancelled: CancellationError()
         case .accepted, .outcome, .listing, .acknowledged:
-            MeshError(.internalError, "an answer of another kind came back", accepted: .unknown)
+            MeshError(.internalError, "received an unexpected kind of response", accepted: .unknown)
         }
     }
 }
@@ -158,11 +159,11 @@ extension OutgoingMessage {
         if let key = self.idempotencyKey {
             guard 1...Message.idempotencyKeyBytesMax ~= key.utf8.count else {
                 throw MeshError(
-                    .invalidArgument, "an idempotency key has 1 to \(Message.idempotencyKeyBytesMax) bytes")
+                    .invalidArgument, "an idempotency key must have 1 to \(Message.idempotencyKeyBytesMax) bytes")
             }
             guard self.delivery == .durable else {
                 throw MeshError(
-                    .invalidArgument, "an ephemeral message leaves nothing that an idempotency key could refer to",
+                    .invalidArgument, "an ephemeral message cannot have an idempotency key",
                     hint: "send it as durable, or without the key")
             }
         }
@@ -175,13 +176,13 @@ extension OutgoingMessage {
         guard let delay = self.delay else { return }
         guard !isCall, self.delivery == .durable else {
             throw MeshError(
-                .invalidArgument, "only a durable message that nobody waits for can be delayed",
+                .invalidArgument, "only a durable message without a reply can be delayed",
                 hint: "send it instead of calling, and not as ephemeral")
         }
         if let timeout = self.timeout, timeout <= delay {
             throw MeshError(
-                .invalidArgument, "the deadline of the message is not after the time it is delayed to",
-                hint: "both count from now: allow more, or delay it less")
+                .invalidArgument, "the deadline of the message is not after its delivery time",
+                hint: "both count from now: extend the deadline, or shorten the delay")
         }
     }
 }

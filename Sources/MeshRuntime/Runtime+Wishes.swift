@@ -86,15 +86,15 @@ extension Runtime {
         let size = QueryFrame.wish(wish).encoded().count
         guard size <= ConsensusFrame.payloadBytesMax - Self.overhead else {
             throw MeshError(
-                .tooLarge, "these definitions have \(size >> 10) KiB together, more than an entry of the log holds",
+                .tooLarge, "these definitions total \(size >> 10) KiB, which exceeds the size limit of a log entry",
                 hint: "apply them in parts")
         }
         if command.needsExtensions { try await self.requireExtensions() }
     }
 
     private static let senseless = MeshError(
-        .internalError, "the leader of the group of the members answers something else",
-        hint: "all nodes need the same version: 'meshnode members' tells which they have")
+        .internalError, "the leader of the meta group sent an unexpected response",
+        hint: "all nodes need the same version: 'meshnode members' shows their versions")
 
     /// Says what an operator wants to the leader of the meta group, wherever it is.
     private func grant(_ wish: MetaWish) async throws -> MetaAnswer {
@@ -117,15 +117,16 @@ extension Runtime {
             throw MeshError(.unavailable, text, hint: mend, retryAfter: .seconds(1))
         }
         let error = MeshError(
-            .unavailable, "nobody who leads the group of the members answers within \(self.configuration.wishTimeout)",
-            hint: "it needs most of its voters: 'meshnode members' tells who is down", retryAfter: .seconds(1))
+            .unavailable, "no leader of the meta group answered within \(self.configuration.wishTimeout)",
+            hint: "the meta group needs a quorum: 'meshnode members' shows which nodes are down",
+            retryAfter: .seconds(1))
         throw isInDoubt ? Self.doubted(error) : error
     }
 
     /// Somebody was asked before who did not say what became of it.
     private static func doubted(_ error: MeshError) -> MeshError {
         var error = error
-        error.message += "; an earlier try got no answer, and may have its effect"
+        error.message += "; an earlier attempt got no answer and may have taken effect"
         error.accepted = .unknown
         return error
     }
@@ -164,10 +165,10 @@ extension Runtime {
             guard MonotonicClock.now < deadline else {
                 throw MeshError(
                     .deadlineExceeded,
-                    "after \(patience) \(left) groups still have a replica here, and the node stays",
+                    "after \(patience), \(left) groups still have a replica here, so the node stays in the mesh",
                     hint:
-                        "'meshnode partitions' shows what they lack and 'meshnode members' who is down; allow more with "
-                        + "--timeout, or leave at once with --force: then the others may have no quorum without this node"
+                        "check 'meshnode partitions' and 'meshnode members'; increase --timeout, or leave "
+                        + "immediately with --force, which may cost the others their quorum"
                 )
             }
             try await Task.sleep(for: Self.pause)

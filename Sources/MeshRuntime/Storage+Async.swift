@@ -24,8 +24,8 @@ extension Storage {
             for entry in entries {
                 do { try decode(entry) } catch {
                     throw StorageError(
-                        .corrupt, operation: "read what the node knows",
-                        detail: "an entry is damaged (\(error)); restore the folder from a backup, or start empty",
+                        .corrupt, operation: "read the node's metadata",
+                        detail: "an entry is damaged (\(error)); restore the directory from a backup, or start empty",
                         cause: error)
                 }
             }

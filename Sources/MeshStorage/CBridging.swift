@@ -39,15 +39,15 @@ extension StorageError {
         if lowered.contains("lock") && (lowered.contains("unavailable") || lowered.contains("lock hold by")) {
             self.init(
                 .inUse, operation: operation,
-                detail: "another process is using it; stop that one, or give this one a folder of its own")
+                detail: "another process is using it; stop that process, or use a different directory")
         } else if text.hasPrefix("Corruption") || lowered.contains("checksum") {
             self.init(
                 .corrupt, operation: operation,
-                detail: "it is damaged (\(text)); restore the folder from a backup, or move it away and start empty")
+                detail: "it is damaged (\(text)); restore the directory from a backup, or move it away and start empty")
         } else if lowered.contains("permission denied") || lowered.contains("not a directory")
             || lowered.contains("read-only file system")
         {
-            self.init(.unreadable, operation: operation, detail: "\(text); check the folder's owner and mode")
+            self.init(.unreadable, operation: operation, detail: "\(text); check the directory's owner and mode")
         } else {
             self.init(.failed, operation: operation, detail: text)
         }

@@ -17,7 +17,7 @@ struct CommitMetrics: Sendable {
         self.batches.record(batches)
         guard duration >= Self.slow else { return }
         self.logger.warning(
-            "a write took long, and messages waited for it: the disk is slow, or this process stood still",
+            "a slow write delayed messages: the disk is slow, or this process was paused",
             metadata: ["milliseconds": "\(duration / .milliseconds(1))"])
     }
 }

@@ -45,20 +45,20 @@ public final class DataInspection {
         case .none where (try? self.database.groups(in: .replicas))?.isEmpty == true: break
         case .none:
             self.add(
-                .loss, "watermark", "its file is missing, so nobody can say what had been promised",
-                mend: "start the node: its replicas are careful until they have caught up with the others")
+                .loss, "watermark", "its file is missing, so lost writes cannot be detected",
+                mend: "start the node: its replicas restrict their voting until they have caught up with the others")
         case .unreadable(let error):
             self.add(
-                .loss, "watermark", "its file is not what was written (\(error))",
-                mend: "start the node: its replicas are careful until they have caught up with the others")
+                .loss, "watermark", "its file is corrupt (\(error))",
+                mend: "start the node: its replicas restrict their voting until they have caught up with the others")
         case .mark(let mark):
             self.report.promised = mark.commits
             guard mark.commits > self.report.commits else { return }
             self.add(
                 .loss, "watermark",
-                "\(mark.commits) commits were promised, and the database has \(self.report.commits)",
-                mend: "start the node: replicas that lost something are careful until they have caught up; "
-                    + "then look for a disk that does not keep what it says it has written")
+                "\(mark.commits) commits were fsynced, but the database has \(self.report.commits)",
+                mend: "start the node: replicas that lost writes restrict their voting until they have caught "
+                    + "up; then check whether the disk honours fsync")
         }
     }
 
@@ -75,7 +75,7 @@ public final class DataInspection {
         } catch {
             self.add(
                 .damage, "table \(family.name)", "it cannot be read past entry \(table.entries): \(error.detail)",
-                mend: "restore the data folder from a backup, or replace this node by a new one")
+                mend: "restore the data directory from a backup, or replace this node with a new one")
         }
         self.report.tables.append(table)
     }
@@ -90,7 +90,7 @@ public final class DataInspection {
             if case .failure(let error) = found {
                 self.add(
                     .damage, "database", error.detail,
-                    mend: "restore the data folder from a backup, or replace this node by a new one")
+                    mend: "restore the data directory from a backup, or replace this node with a new one")
             }
             return
         }
@@ -126,11 +126,11 @@ public final class DataInspection {
             let more = lost > last ? "up to \(lost) was acknowledged" : "more may have been acknowledged"
             self.add(
                 .loss, place, "its log ends at \(last), and \(more)",
-                mend: "start the node: this replica is careful until it has caught up")
+                mend: "start the node: this replica restricts its voting until it has caught up")
         } else if let shortfall = record.state.shortfall {
             self.add(
-                .note, place, "it lost something before, and had acknowledged up to \(shortfall.acknowledged)",
-                mend: "none needed: it is careful until it has caught up")
+                .note, place, "it lost writes earlier, and had acknowledged up to \(shortfall.acknowledged)",
+                mend: "none needed: it restricts its voting until it has caught up")
         }
     }
 
@@ -147,8 +147,8 @@ public final class DataInspection {
             }
             if let generation, try self.database.holdsRemains(of: id, beside: generation) {
                 self.add(
-                    .note, id.description, "a snapshot was being received beside its state and was not yet whole",
-                    mend: "none needed: the next start removes what had come")
+                    .note, id.description, "it has a partly received snapshot",
+                    mend: "none needed: the next start removes the partial snapshot")
             }
         } catch {
             group.status = .damaged

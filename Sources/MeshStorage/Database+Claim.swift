@@ -25,8 +25,8 @@ extension Database {
         guard found.node == node else {
             throw StorageError(
                 .wrongNode, operation: operation,
-                detail: "it belongs to node \(found.node), the key in the data folder to \(node); "
-                    + "put back the key that belongs to it, or start with an empty folder")
+                detail: "it belongs to node \(found.node), but the key in the data directory belongs to \(node); "
+                    + "restore the matching key, or start with an empty directory")
         }
     }
 
@@ -57,8 +57,8 @@ extension Database {
         guard found.format <= Self.formatVersion else {
             throw StorageError(
                 .newerFormat, operation: operation,
-                detail: "it has format \(found.format), this version knows up to \(Self.formatVersion); "
-                    + "use a newer meshnode")
+                detail: "it has format \(found.format), and this version supports up to \(Self.formatVersion); use "
+                    + "a newer meshnode")
         }
         guard found.format == Self.formatVersion else {
             throw Self.olderFormat(self.path)
@@ -69,9 +69,9 @@ extension Database {
     static func olderFormat(_ path: String) -> StorageError {
         StorageError(
             .olderFormat, operation: "open the database \(path)",
-            detail: "it has an older format than \(Self.formatVersion), which this version needs; "
-                + "if other members have what is in it, come back with an empty folder, as a new node; "
-                + "otherwise let the older version work it off first")
+            detail: "its format is older than \(Self.formatVersion), which this version needs; if other members "
+                + "have its data, rejoin as a new node with an empty directory; otherwise process its messages "
+                + "with the older version first")
     }
 
     private func write(format: UInt32, owner: [UInt8]) throws(StorageError) {
@@ -90,5 +90,5 @@ extension Database {
 /// Makes a folder that only its owner can read; its parent exists.
 func makeDirectory(_ path: String) throws(StorageError) {
     guard unsafe mkdir(path, 0o700) != 0, errno != EEXIST else { return }
-    throw fileError(.unreadable, "create the folder \(path)", mend: "check the owner and mode of its parent")
+    throw fileError(.unreadable, "create the directory \(path)", mend: "check the owner and mode of its parent")
 }

@@ -35,7 +35,7 @@ extension Database {
             index = try reader.read()
             try reader.end()
             record = try LogRecord(reading: value, at: index, of: group)
-        } catch { throw self.damage(in: group, "entry \(index) is not what was written (\(error))") }
+        } catch { throw self.damage(in: group, "entry \(index) is corrupt (\(error))") }
         guard let before else { return record }
         guard index == before.index + 1 else {
             throw self.damage(in: group, "entry \(before.index + 1) is missing: the next one there is \(index)")
@@ -57,7 +57,7 @@ extension Database {
         reading value: RawSpan, at index: LogIndex, in group: GroupID
     ) throws(StorageError) -> LogRecord {
         do throws(WireError) { return try LogRecord(reading: value, at: index, of: group) } catch {
-            throw self.damage(in: group, "entry \(index) is not what was written (\(error))")
+            throw self.damage(in: group, "entry \(index) is corrupt (\(error))")
         }
     }
 
@@ -124,7 +124,7 @@ extension Database {
             throw self.damage(in: group, "its state is that of replica \(found.id)")
         }
         guard found.generation == record.generation else {
-            throw self.damage(in: group, "its state has changed places, and its log does not know")
+            throw self.damage(in: group, "its state and its log belong to different generations")
         }
         return found.place
     }
@@ -148,7 +148,7 @@ extension Database {
                 )
             }
         } catch {
-            throw self.damage(in: group, "the place that its state is of is not what was written (\(error))")
+            throw self.damage(in: group, "the log position of its state is corrupt (\(error))")
         }
     }
 
@@ -199,7 +199,7 @@ extension Database {
     ) throws(StorageError) -> Value? {
         guard let value else { return nil }
         do throws(WireError) { return try FieldCodec.open(key, value.raw, read) } catch {
-            throw self.damage(in: group, "its record '\(field)' is not what was written (\(error))")
+            throw self.damage(in: group, "its record '\(field)' is corrupt (\(error))")
         }
     }
 

@@ -72,8 +72,8 @@ struct FoundJournal: Sendable {
         StorageError(
             .corrupt, operation: "open the database \(folder)",
             detail:
-                "\(what) is not what was written, or missing; restore the folder from a backup, or, if other members have "
-                + "what is in it, come back with an empty folder")
+                "\(what) is corrupt or missing; restore the directory from a backup, or, if other members "
+                + "have its data, rejoin with an empty directory")
     }
 
     /// Visits the changes of every record that a start needs, in order.

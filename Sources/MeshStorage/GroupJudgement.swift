@@ -23,7 +23,7 @@ enum FoundWatermark: Sendable {
             throw StorageError(
                 .wrongNode, operation: "read \(path)",
                 detail:
-                    "it belongs to node \(mark.node), the database to \(node); put back the files that belong together")
+                    "it belongs to node \(mark.node), but the database belongs to \(node); restore the matching files")
         }
         return .mark(mark)
     }

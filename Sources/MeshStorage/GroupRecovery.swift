@@ -47,7 +47,7 @@ extension Database {
         record.generation = base.generation
         record.last = base.place
         guard let applied = try self.applied(of: group, as: record) else {
-            throw self.damage(in: group, "nothing says which entry its state is of")
+            throw self.damage(in: group, "the log position of its state is missing")
         }
         record.applied = applied
         return record

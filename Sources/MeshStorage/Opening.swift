@@ -39,8 +39,8 @@ extension Database {
         guard let first = leftovers.min() else { return }
         throw StorageError(
             .corrupt, operation: "open the database \(path)",
-            detail: "its file CURRENT is missing while others are there, such as \(first); restore the folder from a "
-                + "backup, or move it away and start empty")
+            detail: "its file CURRENT is missing, but other files exist, such as \(first); restore the directory "
+                + "from a backup, or move it away and start empty")
     }
 
     // MARK: The journal
@@ -67,7 +67,7 @@ extension Database {
                 throw StorageError(
                     .corrupt, operation: "open the database \(self.path)",
                     detail:
-                        "record \(number) of its journal makes no sense (\(error)); restore the folder from a backup")
+                        "record \(number) of its journal is invalid (\(error)); restore the directory from a backup")
             }
             guard batch.byteCount > Self.replayedBytesMax else { return }
             try self.write(batch)
@@ -92,7 +92,7 @@ extension Database {
             throw StorageError(
                 .corrupt, operation: "open the database \(self.path)",
                 detail:
-                    "how far its states had come is not what was written (\(error)); restore the folder from a backup")
+                    "the record of its applied positions is corrupt (\(error)); restore the directory from a backup")
         }
     }
 
@@ -105,7 +105,7 @@ extension Database {
 func fileNames(in path: String) throws(StorageError) -> [String] {
     guard let folder = unsafe opendir(path) else {
         if errno == ENOENT { return [] }
-        throw fileError(.unreadable, "read the folder \(path)", mend: "check its owner and mode")
+        throw fileError(.unreadable, "read the directory \(path)", mend: "check its owner and mode")
     }
     defer { unsafe closedir(folder) }
     var names: [String] = []

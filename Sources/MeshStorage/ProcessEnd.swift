@@ -11,13 +11,13 @@ internal import MeshCore
 func endProcess(because reason: String) -> Never {
     let mend =
         if reason.contains("No space left") || reason.contains("File too large") {
-            "make room on the disk, then start it again"
+            "free disk space, then restart the node"
         } else if reason.contains("Too many open files") {
-            "raise the limit of open files, then start it again"
+            "raise the open file limit, then restart the node"
         } else {
-            "check the disk, then start it again: it goes on from what is really there"
+            "check the disk, then restart the node: it recovers from the data on disk"
         }
-    let line = Array("meshnode ends: \(reason); \(mend)\n".utf8)
+    let line = Array("meshnode is exiting: \(reason); \(mend)\n".utf8)
     _ = unsafe line.withUnsafeBytes { unsafe write(STDERR_FILENO, $0.baseAddress, $0.count) }
     _exit(1)
 }

@@ -15,7 +15,8 @@ final class ScratchFolder: Sendable {
             if name.hasSuffix(".sst") {
                 // Table files never change.
                 guard unsafe link(old, new) == 0 else {
-                    throw fileError(.unreadable, "link \(old) to \(new)", mend: "run this as the user whose node it is")
+                    throw fileError(
+                        .unreadable, "link \(old) to \(new)", mend: "run this as the user that owns the node")
                 }
             } else if name == "CURRENT" || name.hasPrefix("MANIFEST-"),
                 let bytes = try SmallFile.read(old, atMost: .max)

@@ -67,7 +67,7 @@ struct Meshnode: AsyncParsableCommand {
             guard String(validating: bytes, as: UTF8.self) == nil else { continue }
             throw CommandFailure(
                 "argument \(index) is not UTF-8: '\(String(decoding: bytes, as: UTF8.self).prefix(64))'",
-                hint: "give bytes that are no text on standard input, with - in their place, or with --file",
+                hint: "pass binary data on standard input with -, or with --file",
                 status: .usage)
         }
     }

@@ -90,30 +90,37 @@ struct DefinitionReaderTests {
             ("timeout: 2m", "timeout: 2", "line 9, column 16: exec.timeout: '2' is not a duration", ""),
             (
                 "timeout: 2m", "timeout: 0s",
-                "line 9, column 16: exec.timeout is from 0.001 seconds to 86400.0 seconds", ""
+                "line 9, column 16: exec.timeout must be from 0.001 seconds to 86400.0 seconds", ""
             ),
-            ("timeout: 2m", "timeout: [2m]", "line 9, column 16: exec.timeout is a text, and here is a list", ""),
-            ("limit: 500", "limit: many", "line 12, column 20: mailbox.limit is a whole number from 1 to 1000000", ""),
-            ("limit: 500", "limit: 0", "line 12, column 20: mailbox.limit is a whole number", ""),
-            ("limit: 500", "limit: 99999999999999999999", "mailbox.limit is a whole number", ""),
+            ("timeout: 2m", "timeout: [2m]", "line 9, column 16: exec.timeout must be a string, not a list", ""),
+            (
+                "limit: 500", "limit: many",
+                "line 12, column 20: mailbox.limit must be a whole number from 1 to 1000000", ""
+            ),
+            ("limit: 500", "limit: 0", "line 12, column 20: mailbox.limit must be a whole number", ""),
+            ("limit: 500", "limit: 99999999999999999999", "mailbox.limit must be a whole number", ""),
             ("kind: Actor", "kind: Acotr", "line 2, column 7: unknown kind 'Acotr'", "did you mean 'Actor'?"),
             ("kind: Actor", "kind:", "line 2, column 1: a definition lacks 'kind'", ""),
             ("meshnode/v1", "meshnode/v2", "line 1, column 13: unknown apiVersion 'meshnode/v2'", "meshnode/v1"),
             ("name: wordcount", "name: Word_Count", "line 3, column 18: 'Word_Count' is not a name", "a-z, 0-9 and -"),
             ("name: wordcount", "", "line 3, column 11: metadata lacks 'name'", ""),
-            ("/text/wordcount/{key}", "text", "line 5, column 9: spec.path: a pattern begins with /", ""),
+            ("/text/wordcount/{key}", "text", "line 5, column 9: spec.path: a pattern must begin with /", ""),
             ("/text/wordcount/{key}", "/meshnode/echo/{key}", "spec.path: /meshnode/ is reserved", ""),
             ("/text/wordcount/{key}", "/t//x", "line 5, column 9: spec.path: the path is empty, at its byte 3", ""),
             (
-                "[python3, wordcount.py]", "python3 wordcount.py", "line 8, column 16: exec.command is a list of texts",
+                "[python3, wordcount.py]", "python3 wordcount.py",
+                "line 8, column 16: exec.command must be a list of strings",
                 ""
             ),
-            ("[python3, wordcount.py]", "[]", "line 8, column 16: exec.command is a program and its arguments", ""),
-            ("[python3, wordcount.py]", "[a, [b]]", "each of exec.command is a text, and here is a list", ""),
-            ("directory: /srv", "directory: srv", "line 11, column 18: exec.directory is an absolute path", ""),
+            (
+                "[python3, wordcount.py]", "[]",
+                "line 8, column 16: exec.command must list a program and its arguments", ""
+            ),
+            ("[python3, wordcount.py]", "[a, [b]]", "each of exec.command must be a string, not a list", ""),
+            ("directory: /srv", "directory: srv", "line 11, column 18: exec.directory must be an absolute path", ""),
             ("{LANG: C, COUNT: 3}", "{'A=B': C}", "line 10, column 21: 'A=B' is not the name of a variable", ""),
-            ("{LANG: C, COUNT: 3}", "[A]", "exec.environment is a mapping of texts, and here is a list", ""),
-            ("kind: Actor", "kind: Actor\nkind: Actor", "the field 'kind' stands twice", ""),
+            ("{LANG: C, COUNT: 3}", "[A]", "exec.environment must be a mapping of strings, not a list", ""),
+            ("kind: Actor", "kind: Actor\nkind: Actor", "the field 'kind' appears twice", ""),
             ("exec:", "exec: *nowhere", "not YAML", ""),
         ])
     func mistakes(part: String, replacement: String, message: String, hint: String) throws {

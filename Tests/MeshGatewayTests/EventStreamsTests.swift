@@ -64,7 +64,7 @@ struct EventStreamsTests {
             #expect(!heard.contains("joined"))
             let wrong = try await gateway.request("GET", "/v1/events?type=members")
             #expect(wrong.status == 400)
-            #expect(wrong.error?["hint"] == "types are membership, definitions, user, logs, with commas between them")
+            #expect(wrong.error?["hint"] == "give a comma-separated list of membership, definitions, user, logs")
             let unknown = try await gateway.request("GET", "/v1/events?kinds=user")
             #expect(unknown.status == 400)
         }

@@ -44,7 +44,7 @@ struct RoutesTests {
             #expect(gateway.node.with { $0.prefix } == "/text/a+b")
             let unknown = try await gateway.request("GET", "/v1/actors?prefx=/text")
             #expect(unknown.status == 400)
-            #expect(unknown.error?["hint"] == "it takes prefix")
+            #expect(unknown.error?["hint"] == "this route takes prefix")
         }
     }
 

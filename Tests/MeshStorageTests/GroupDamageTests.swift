@@ -220,7 +220,7 @@ private let second = GroupID(2)
             #expect(disk.lost(first) == nil)
             let error = try #require(disk.damage(second))
             #expect(error.code == .corrupt)
-            #expect("\(error)".contains("entry 7 is not what was written"))
+            #expect("\(error)".contains("entry 7 is corrupt"))
             let answers = await disk.storage.perform(second, write(9, [entry(21)]))
             #expect(answers.first?.damage?.code == .corrupt)
         }
@@ -270,7 +270,7 @@ private let second = GroupID(2)
             changed[changed.count - 1] = 9
             try JournalFile.forge(sealed.bytes + state.bytes, by: changed, in: folder + "/db")
             let disk = try await self.open(folder + "/db")
-            #expect(disk.damage(second).map { "\($0)" }?.contains("'hardState' is not what was written") == true)
+            #expect(disk.damage(second).map { "\($0)" }?.contains("'hardState' is corrupt") == true)
             #expect(disk.replica(first) != nil)
         }
     }

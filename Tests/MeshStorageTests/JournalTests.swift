@@ -79,7 +79,7 @@ private let node = NodeID(high: 1, low: 2)
             let error = #expect(throws: StorageError.self) { try RocksStorage(directory: folder + "/copy", node: node) }
             #expect(error?.code == .corrupt)
             #expect(
-                error.map { "\($0)" }?.contains("which is not the last, is not what was written, or missing") == true)
+                error.map { "\($0)" }?.contains("which is not the last, is corrupt or missing") == true)
         }
     }
 

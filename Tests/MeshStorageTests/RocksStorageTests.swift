@@ -250,8 +250,8 @@ private let node = NodeID(high: 1, low: 2)
                 exit(0)
             }
             let said = String(decoding: result?.standardErrorContent ?? [], as: UTF8.self)
-            #expect(said.contains("meshnode ends: cannot write to the database \(folder)"))
-            #expect(said.contains("make room on the disk"))
+            #expect(said.contains("meshnode is exiting: cannot write to the database \(folder)"))
+            #expect(said.contains("free disk space"))
         }
     }
 }

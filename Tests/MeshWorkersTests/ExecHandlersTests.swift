@@ -117,7 +117,7 @@ struct ExecHandlersTests {
     @Test(
         "a program that dies in its turn is a crash that says how",
         arguments: [
-            ("os._exit(3)", "exit status 3"), ("os.kill(os.getpid(), 9)", "signal 9 (SIGKILL"),
+            ("os._exit(3)", "exited with status 3"), ("os.kill(os.getpid(), 9)", "signal 9 (SIGKILL"),
             ("os.close(1); time.sleep(600)", "closed its standard output"),
         ])
     func dies(act: String, expected: String) async throws {
@@ -129,8 +129,8 @@ struct ExecHandlersTests {
     func rules() async throws {
         let answer = "m = json.loads(sys.stdin.readline()); "
         let cases = [
-            ("print('hello')", "no JSON object"),
-            ("print(json.dumps({'id': 'x', 'reply': 1}))", "another message"),
+            ("print('hello')", "not a JSON object"),
+            ("print(json.dumps({'id': 'x', 'reply': 1}))", "a different message"),
             ("print('x' * 4000000)", "more than"),
         ]
         for (act, expected) in cases {
@@ -139,7 +139,8 @@ struct ExecHandlersTests {
         }
         let chatty = try await self.converse(
             self.python("[print('{}') for _ in range(100)]; time.sleep(600)"), ["1"])
-        #expect(self.reason(chatty).contains("nobody asked for") || self.reason(chatty).contains("another message"))
+        #expect(
+            self.reason(chatty).contains("without a request") || self.reason(chatty).contains("a different message"))
     }
 
     @Test("a flood on standard error does not hold up the answers")
@@ -212,7 +213,7 @@ struct ExecHandlersTests {
             let reply = try? await handler.handle(Envelope(message("1")), path: path, state: &state)
             pid = reply.flatMap { Int32(String(decoding: $0.reply, as: UTF8.self)) } ?? 0
             await handler.untilGone()
-            await #expect(throws: TurnFailure.gone("it ended, or closed its standard output")) {
+            await #expect(throws: TurnFailure.gone("it exited, or closed its standard output")) {
                 _ = try await handler.handle(Envelope(message("2")), path: path, state: &state)
             }
         }
@@ -230,7 +231,7 @@ struct ExecHandlersTests {
         try Data("#!/no/such/interpreter\n".utf8).write(to: URL(fileURLWithPath: script))
         try FileManager.default.setAttributes([.posixPermissions: 0o755], ofItemAtPath: script)
         for (program, words, mend) in [
-            (plain, "not executable", "chmod +x"), (folder.path, "is a folder", "spec.handler.exec.command"),
+            (plain, "not executable", "chmod +x"), (folder.path, "is a directory", "spec.handler.exec.command"),
             (script, "/no/such/interpreter", "first line"),
         ] {
             let error = await #expect(throws: HandlerStartError.self) { _ = try await self.converse([program], ["1"]) }

@@ -88,7 +88,8 @@ struct ExecLineTests {
     @Test(
         "a mistake in what a program sends or sets is named, with its place",
         arguments: [
-            (#""send":{}"#, "send of its answer is a list"), (#""send":[1]"#, "send[0] of its answer is not an object"),
+            (#""send":{}"#, "send of its answer must be a list"),
+            (#""send":[1]"#, "send[0] of its answer is not an object"),
             (#""send":[{"to":"/a"},{"body":1}]"#, "send[1] of its answer has no 'to'"),
             (#""send":[{"to":"a//b"}]"#, "a segment is empty"),
             (#""send":[{"to":"/a","delay":1}]"#, "unknown member 'delay'"),
@@ -96,7 +97,8 @@ struct ExecLineTests {
             (#""send":[{"to":"/a","priority":"urgent"}]"#, "high, normal or low"),
             (#""send":[{"to":"/a","expires_ms":0}]"#, "1 to 31622400000"),
             (#""timers":[{"after_ms":1}]"#, "timers[0] of its answer has no name"),
-            (#""timers":[{"name":"t"}]"#, "none of after_ms"), (#""timers":[{"name":"t","every_ms":999}]"#, "1000 to"),
+            (#""timers":[{"name":"t"}]"#, "needs one of after_ms"),
+            (#""timers":[{"name":"t","every_ms":999}]"#, "1000 to"),
             (#""timers":[{"name":"t","cron":"99 * * * *"}]"#, "the minute '99'"),
         ])
     func mistakes(_ members: String, _ told: String) {

@@ -20,7 +20,7 @@ class Data(MeshCase):
 
     def test_a_stopped_node_is_sound_and_a_running_one_keeps_its_folder(self):
         node = self.mesh.create("a")
-        self.refuse(self.data(node, "verify"), 1, "a daemon runs on", "stop it first")
+        self.refuse(self.data(node, "verify"), 1, "a daemon is running on", "stop it first")
         node.stop()
         self.assertIn(": sound; ", self.succeed(self.data(node, "verify")).stdout)
         node.start()

@@ -90,7 +90,7 @@ class DeadLetters(PartitionCase):
         self.assertIn("replayed 1", self.succeed(alpha.command("deadletters", "replay", letter["id"])).stdout)
         again = self.wait_letters(beta, 2)
         self.assertNotIn(letter["id"], [each["id"] for each in again])
-        self.refuse(alpha.command("deadletters", "replay", letter["id"]), 4, "not there")
+        self.refuse(alpha.command("deadletters", "replay", letter["id"]), 4, "not found")
         self.broken.unlink()
         view = json.loads(
             self.succeed(beta.command("deadletters", "replay", "--prefix", "/picky/", "-o", "json")).stdout)
@@ -131,17 +131,17 @@ class DeadLetters(PartitionCase):
         self.assertEqual(self.processed(), [])
         beta.kill()
         alpha.wait_until("there is no quorum", lambda: self.list(alpha)["leaderless"])
-        self.refuse(alpha.command("deadletters", "purge", "--prefix", "/"), 1, "without a leader were not looked at")
+        self.refuse(alpha.command("deadletters", "purge", "--prefix", "/"), 1, "skipped the dead letters of", "without a leader")
 
     def test_mistakes_are_named(self):
         alpha = self.nodes[0]
-        self.refuse(alpha.command("deadletters", "show", "seventeen"), 1, "'seventeen' is no dead letter", "17-3")
+        self.refuse(alpha.command("deadletters", "show", "seventeen"), 1, "'seventeen' is not a dead letter id", "17-3")
         self.refuse(alpha.command("deadletters", "show", "17-3"), 4, "no dead letter 17-3")
         self.refuse(alpha.command("deadletters", "show", "9999-3"), 4, "no dead letter 9999-3")
         self.refuse(alpha.command("deadletters", "purge"), 2, "--prefix")
         self.refuse(alpha.command("deadletters", "purge", "17-3", "--prefix", "/a"), 2, "--prefix")
-        self.refuse(alpha.command("deadletters", "list", "--limit", "0"), 1, "limit is a whole number")
-        self.refuse(alpha.command("deadletters", "replay", "--prefix", "a"), 1, "a prefix begins with /")
+        self.refuse(alpha.command("deadletters", "list", "--limit", "0"), 1, "limit must be a whole number")
+        self.refuse(alpha.command("deadletters", "replay", "--prefix", "a"), 1, "a prefix must begin with /")
         for body in ("", "{}", '{"ids":[]}', '{"ids":["1-1"],"prefix":"/"}', '{"ids":[1]}'):
             reply = alpha.request("POST", "/v1/deadletters/purge", body)
             self.assertEqual((reply.status, reply.json["error"]["code"]), (400, "invalid_argument"), body)

@@ -32,7 +32,7 @@ class SlowDisk(MeshCase):
             for sender in senders:
                 if sender.done():
                     sender.result()
-            return "a write took long" in alpha.log.read_text()
+            return "a slow write delayed messages" in alpha.log.read_text()
 
         with concurrent.futures.ThreadPoolExecutor(2) as threads:
             senders = [threads.submit(send) for _ in range(2)]
@@ -77,7 +77,7 @@ class FullDisk(MeshCase):
         disk.fill(until=20 * MIB)
         alpha.wait_until(
             "status warns of the disk",
-            lambda: any("no more messages are taken" in text for text in alpha.status()["node"]["warnings"]))
+            lambda: any("new messages are rejected" in text for text in alpha.status()["node"]["warnings"]))
         refused = self.send(alpha, "/meshnode/counter/a", b'{"add":1}')
         self.assertEqual(refused.status, 429, refused.body)
         self.assertIn("disk of this node is full", refused.json["error"]["message"])
@@ -88,7 +88,7 @@ class FullDisk(MeshCase):
         self.assertEqual(alpha.request("GET", "/readyz").status, 200)
         self.assertIn("the disk is nearly full", alpha.log.read_text())
         disk.empty()
-        full = lambda: any("no more messages are taken" in text for text in alpha.status()["node"]["warnings"])
+        full = lambda: any("new messages are rejected" in text for text in alpha.status()["node"]["warnings"])
         alpha.wait_until("the warning goes", lambda: not full())
         reply = alpha.request("POST", "/v1/call/meshnode/counter/a", b'{"add":1}')
         self.assertEqual((reply.status, reply.json), (200, {"value": 2}), reply.body)
@@ -107,7 +107,7 @@ class FullDisk(MeshCase):
 
         leave(mib=100_000)
         self.assertEqual(disk.command("mount", "--bind", told, "/proc/meminfo").returncode, 0)
-        warned = lambda: any("node's memory" in text for text in alpha.status()["node"]["warnings"])
+        warned = lambda: any("of memory left" in text for text in alpha.status()["node"]["warnings"])
         self.assertEqual(self.send(alpha, "/meshnode/counter/a", b'{"add":1}').status, 202)
         leave(mib=1)
         alpha.wait_until("status warns of the memory", warned)
@@ -169,7 +169,7 @@ class FullDisk(MeshCase):
         else:
             self.assertEqual(alpha.wait_exit(), 1)
             last = alpha.log.read_text().splitlines()[-1]
-            self.assertIn("make room on the disk, then start it again", last)
+            self.assertIn("free disk space, then restart the node", last)
         disk.empty()
         alpha.start()
         reply = alpha.request("POST", "/v1/call/meshnode/counter/a", b'{"add":1}')

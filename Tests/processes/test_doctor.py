@@ -47,13 +47,13 @@ class Healthy(Diagnosed, MeshCase):
         self.pick(found, "mtu", "1400 bytes pass unfragmented both ways to 2 members", severity="fine")
         self.pick(found, "ports", "2 members can open a connection", severity="fine")
         self.pick(found, "members", "streams to its 2 neighbours", severity="fine")
-        self.pick(found, "clock", "from those of 2 members", severity="fine")
+        self.pick(found, "clock", "of the clocks of 2 members", severity="fine")
         self.pick(found, "versions", "all members run", severity="fine")
-        self.pick(found, "keys", "all 3 members seal with", severity="fine")
+        self.pick(found, "keys", "all 3 members encrypt with", severity="fine")
         # How fast the disk is, is another matter: that of the machine that this runs on.
         speed = [finding for finding in found if "a write with fsync takes" in finding["what"]]
         self.assertEqual([finding["check"] for finding in speed], ["disk"], found)
-        self.pick(found, "folder", "belongs to its user alone", severity="fine")
+        self.pick(found, "folder", "only its owner can access it", severity="fine")
         text = self.succeed(alpha.command("doctor")).stdout
         self.assertTrue(text.startswith("alpha: 0 problems"), text)
         self.assertEqual(alpha.request("GET", "/v1/doctor").json["running"], True)
@@ -96,7 +96,7 @@ class BeforeTheFirstStart(Diagnosed, MeshCase):
         data = self.mesh.folder / "new"
         status, found = self.examine("--data", data, "--bind", "127.0.0.1:0", "--http", "none")
         self.assertEqual(status, 0, found)
-        self.pick(found, "folder", "the first start makes it", severity="fine")
+        self.pick(found, "folder", "the first start creates it", severity="fine")
         self.pick(found, "ports", "UDP 127.0.0.1", "can be bound", severity="fine")
         self.assertFalse(data.exists(), "looking makes nothing")
 
@@ -119,7 +119,7 @@ class BeforeTheFirstStart(Diagnosed, MeshCase):
         (self.mesh.folder / "file").write_text("")
         status, found = self.examine("--data", self.mesh.folder / "file" / "x", "--bind", "127.0.0.1:0", "--http", "none")
         self.assertEqual(status, 1)
-        self.pick(found, "folder", f"it cannot be made in {self.mesh.folder}/file")
+        self.pick(found, "folder", f"it cannot be created in {self.mesh.folder}/file")
 
     def test_an_unknown_flag_and_a_bad_setting_are_usage(self):
         self.refuse(self.mesh.command("doctor", "--data", self.mesh.folder, "--bind", "nonsense"), 2, "--bind", "nonsense")
@@ -147,7 +147,7 @@ class Ways(Diagnosed, WireCase):
         # New connections to alpha are dropped, those that are open stay.
         one.drop(f"ip saddr {three.address} tcp flags & (syn|ack) == syn")
         found = self.doctor(alpha)
-        narrow = self.pick(found, "mtu", "node-2", "do not pass whole from here to it")
+        narrow = self.pick(found, "mtu", "node-2", "do not arrive intact from here to it")
         self.assertIn("MTU", narrow["mend"])
         self.pick(found, "ports", alpha.address, "node-3 cannot open a connection")
         self.pick(found, "udp", "passes both ways", severity="fine")
@@ -164,9 +164,9 @@ class Disks(Diagnosed, MeshCase):
             self.mesh.binary, "doctor", "--data", data, "--bind", "127.0.0.1:0", "--http", "none", "--format", "json"))
         self.pick(look(), "disk", "it is in memory (tmpfs)", severity="warning")
         disk.fill(until=50 * MIB)
-        self.pick(look(), "disk", "no more messages are taken", severity="warning")
+        self.pick(look(), "disk", "new messages will be rejected", severity="warning")
         disk.fill(until=MIB)
-        self.pick(look(), "disk", "no message is taken")
+        self.pick(look(), "disk", "new messages are rejected")
         disk.command("mount", "-o", "remount,ro", data)
         self.pick(look(), "disk", "read-only")
 

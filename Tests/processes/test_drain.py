@@ -93,7 +93,7 @@ class Drain(DrainCase):
         counts = load.stop()
         self.assertEqual([self.add(nodes[2], f"load1-{number}", 0) for number in range(len(counts))], counts)
         refused = nodes[0].command("settings", "--replicas", "2")
-        self.assertEqual((refused.returncode, refused.stderr.splitlines()[0]), (2, "meshnode: --replicas is 1, 3 or 5, not 2"))
+        self.assertEqual((refused.returncode, refused.stderr.splitlines()[0]), (2, "meshnode: --replicas must be 1, 3 or 5, not 2"))
 
     def test_a_drain_of_a_stranger_is_refused(self):
         alpha = self.mesh.create("alpha")

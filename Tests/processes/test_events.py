@@ -116,7 +116,7 @@ class Events(MeshCase):
         host, port = node.address.rsplit(":", 1)
         with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as sender:
             sender.sendto(b"garbage", (host, int(port)))
-        return "refused what came from outside"
+        return "rejected incoming traffic"
 
     def test_no_secret_is_in_a_log(self):
         alpha = self.mesh.create("alpha", "--log-level", "trace")

@@ -114,7 +114,7 @@ class Driver(HardwareCase):
         self.set(count=1)
         alpha.wait_until("the driver is loaded", lambda: seen().get("gpu.count") == "1")
         self.set(count=1, crash=1)
-        alpha.wait_until("the crash is told", lambda: warns("has ended"))
+        alpha.wait_until("the crash is told", lambda: warns("has exited"))
         alpha.wait_until("the GPU is withdrawn", lambda: "gpu.count" not in seen())
         self.assertEqual(alpha.stop(), 0)
 

@@ -31,7 +31,7 @@ class Mistakes(MeshCase):
         wrong = self.mesh.folder / "wrong"
         wrong.write_text("0" * 64)
         self.refuse(
-            self.mesh.command("status", "--node", url, "--token-file", wrong, environment=elsewhere), 1, "is not it")
+            self.mesh.command("status", "--node", url, "--token-file", wrong, environment=elsewhere), 1, "the given token is wrong")
         right = alpha.data / "admin.token"
         self.succeed(self.mesh.command("status", "--node", url, "--token-file", right, environment=elsewhere))
 
@@ -42,7 +42,7 @@ class Mistakes(MeshCase):
             self.mesh.command("status", "--node", mistaken, "--token-file", alpha.data / "admin.token"), 1, "port of the mesh")
         http = alpha.addresses["http"].removeprefix("http://")
         self.refuse(
-            self.refused_start("--join", http, "--token-file", self.mesh.token_file), 1, http, "speaks HTTP", "--bind")
+            self.refused_start("--join", http, "--token-file", self.mesh.token_file), 1, http, "is an HTTP port", "--bind")
 
     def test_bodies_and_bytes(self):
         alpha = self.mesh.create("alpha")

@@ -143,8 +143,8 @@ class Partitions(PartitionCase):
         compared = self.succeed(nodes[0].command("partitions", "--verify")).stdout.splitlines()
         self.assertEqual(compared, [f"{PARTITIONS} partitions, {3 * PARTITIONS} replicas: {PARTITIONS} equal, 0 moving, 0 different"])
         for node in nodes:
-            self.refuse(node.command("init"), 1, "founded already")
-            self.refuse(node.command("init", "--force"), 1, "founded already")
+            self.refuse(node.command("init"), 1, "already bootstrapped")
+            self.refuse(node.command("init", "--force"), 1, "already bootstrapped")
 
     def test_counters_go_on_exactly_once_while_a_leader_is_killed_and_all_are_restarted(self):
         nodes = self.three()
@@ -225,25 +225,25 @@ class Partitions(PartitionCase):
         first = self.succeed(alpha.command("partitions", "--lacking")).stdout.splitlines()[1]
         for part in ("no_quorum", "beta (silent)", "gamma (silent)"):
             self.assertIn(part, first)
-        self.assertIn("256 partitions have no leader that answers", alpha.command("actors").stderr)
+        self.assertIn("256 partitions have no reachable leader", alpha.command("actors").stderr)
         # What is here equals itself; that is not what was asked.
         self.refuse(alpha.command("partitions", "--verify"), 1, "beta, gamma: their replicas are missing")
         file = self.mesh.folder / "late.yaml"
         file.write_text(
             "apiVersion: meshnode/v1\nkind: Actor\nmetadata: {name: late}\n"
             "spec: {path: '/late/{key}', handler: {exec: {command: [cat]}}}\n")
-        self.refuse(alpha.command("apply", "-f", file), 1, "nobody who leads the group of the members")
+        self.refuse(alpha.command("apply", "-f", file), 1, "no leader of the meta group answered")
         alpha.wait_until(
-            "status says so", lambda: any("nobody leads" in text for text in alpha.status()["node"]["warnings"]))
+            "status says so", lambda: any("the meta group has no leader" in text for text in alpha.status()["node"]["warnings"]))
         self.assertEqual(alpha.status()["mesh"]["health"], "degraded")
         for command in (["deadletters"], ["schedule", "list"]):
-            self.assertIn("256 partitions have no leader that answers", alpha.command(*command).stderr)
+            self.assertIn("256 partitions have no reachable leader", alpha.command(*command).stderr)
         # It has what the others will need, and is told in time what is the matter.
         self.refuse(alpha.command("leave", "--timeout", "1s"), 5, "the node stays")
         sent = alpha.command("send", "/meshnode/counter/a", "--data", '{"add":1}', "--timeout", "2s")
-        self.assertIn("nobody who leads its partition could be found", sent.stderr)
-        self.assertIn("start what is away: beta, gamma", sent.stderr)
-        self.assertIn("start what is away: beta, gamma", alpha.command("explain", "/meshnode/counter/a").stdout)
+        self.assertIn("no leader of its partition was found", sent.stderr)
+        self.assertIn("start the nodes that are down: beta, gamma", sent.stderr)
+        self.assertIn("start the nodes that are down: beta, gamma", alpha.command("explain", "/meshnode/counter/a").stdout)
         for node in nodes[1:]:
             node.start(wait=False)
         for node in nodes[1:]:
@@ -321,13 +321,13 @@ class Equals(PartitionCase):
         refused = first.request(
             "POST", "/v1/call/meshnode/counter/a", '{"add":1}', {"Meshnode-Deadline-Ms": "500"})
         self.assertEqual((refused.status, refused.json["error"]["accepted"]), (504, "no"), refused.body)
-        self.assertIn("the mesh begins when 3 nodes are here", refused.json["error"]["message"])
+        self.assertIn("the mesh bootstraps when 3 nodes have joined", refused.json["error"]["message"])
         third.start()
         self.mesh.wait_replicas(nodes)
         for turn, node in enumerate(nodes, 1):
             self.assertEqual(self.add(node, "a"), turn)
         for node in nodes:
-            self.refuse(node.command("init"), 1, "founded already")
+            self.refuse(node.command("init"), 1, "already bootstrapped")
 
     def test_without_a_number_they_wait_for_one_word_of_an_operator(self):
         nodes = self.equals(3)
@@ -337,14 +337,14 @@ class Equals(PartitionCase):
         nodes[2].kill()
         nodes[1].wait_until("node2 is dead", lambda: nodes[1].state_of("node2") == "dead")
         # It may have been the one that began the mesh.
-        self.refuse(nodes[1].command("init"), 1, "node2", "cannot be asked", "--force")
+        self.refuse(nodes[1].command("init"), 1, "node2", "cannot be reached", "--force")
         nodes[2].start()
         self.mesh.wait_members(3)
         self.succeed(nodes[1].command("init"))
         self.mesh.wait_replicas(nodes)
         for turn, node in enumerate(nodes, 1):
             self.assertEqual(self.add(node, "a"), turn)
-            self.refuse(node.command("init"), 1, "founded already")
+            self.refuse(node.command("init"), 1, "already bootstrapped")
 
     def test_a_number_that_makes_no_mesh_is_refused(self):
         self.refuse(self.mesh.command("token", "--new", "--nodes", "1"), 2, "--nodes is 1")

@@ -40,7 +40,7 @@ class Refusals(MeshCase):
         other.stop()
         result = self.refused_start(
             "--join", alpha.address, "--token-file", self.mesh.token_file, data=other.data)
-        self.refuse(result, 1, "another mesh")
+        self.refuse(result, 1, "different meshes")
 
     def test_a_missing_token_file(self):
         missing = self.mesh.folder / "missing"

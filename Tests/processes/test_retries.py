@@ -92,7 +92,7 @@ class Retries(MeshCase):
     def test_a_mistake_in_a_rule_is_named(self):
         self.file.write_text(self.file.read_text().replace("first: 100ms", "fist: 100ms"))
         self.refuse(
-            self.alpha.command("apply", "-f", self.file), 1, "line 9", "a rule of retry has no field 'fist'",
+            self.alpha.command("apply", "-f", self.file), 1, "line 9", "a retry rule has no field 'fist'",
             "did you mean 'first'?")
 
 

@@ -138,7 +138,7 @@ class Garbage(MeshCase):
         self.assertEqual(beta.state_of("alpha"), "alive")
         reply = beta.request("POST", "/v1/call/meshnode/echo/x", "1")
         self.assertEqual(reply.status, 200)
-        lines = [line for line in alpha.log.read_text().splitlines() if "refused what came from outside" in line]
+        lines = [line for line in alpha.log.read_text().splitlines() if "rejected incoming traffic" in line]
         seconds = time.monotonic() - began
         reasons = len(alpha.status()["node"]["refused"])
         self.assertLessEqual(len(lines), reasons * (seconds + 1), "one line a second per reason, not one per packet")

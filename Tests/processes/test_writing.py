@@ -183,7 +183,7 @@ class Writing(PartitionCase):
         run(alpha, "cancel", "typo")
         self.refuse(
             alpha.command("schedule", "set", "x", "--to", "/a", "--cron", "99 * * * *"), 2, "the minute '99' is not 0 to 59")
-        self.refuse(alpha.command("schedule", "set", "x/y", "--to", "/a", "--every", "1s"), 2, "not the name of a schedule")
+        self.refuse(alpha.command("schedule", "set", "x/y", "--to", "/a", "--every", "1s"), 2, "not a valid schedule name")
         self.refuse(alpha.command("schedule", "set", "x", "--to", "/a"), 2, "one of --cron, --every and --after")
         # What comes later than the next tick would have.
         self.succeed(gamma.command("send", "/meshnode/counter/later", "--data", '{"add":1}', "--delay", "1500ms"))

@@ -39,7 +39,7 @@ tests:
           - exp_labels: {severity: warning, state: dead}
             exp_annotations:
               summary: "1 members have been dead for longer than a restart takes"
-              description: "`meshnode status --why NODE` tells what happened. Messages on their disks wait for them."
+              description: "`meshnode status --why NODE` shows what happened. Messages stored only on them wait until they return."
 
   - name: a cut mesh, blocked UDP, a slow machine
     interval: 1m
@@ -54,7 +54,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical}
             exp_annotations:
-              summary: "members do not agree who is alive: the mesh is cut, or a node cannot hear"
+              summary: "members disagree on which are alive: the network is partitioned, or a node receives no traffic"
               description: "Compare `meshnode status` of two nodes, then run `meshnode doctor` on both."
       - eval_time: 10m
         alertname: MeshnodeUDPBlocked
@@ -62,13 +62,13 @@ tests:
           - exp_labels: {severity: warning, instance: a}
             exp_annotations:
               summary: "UDP is blocked between a and 1 members"
-              description: "They are kept by their streams alone. `meshnode doctor` names them, the direction and the port."
+              description: "These members are reachable only over TCP. `meshnode doctor` names them, the direction and the port."
       - eval_time: 10m
         alertname: MeshnodeUnhealthy
         exp_alerts:
           - exp_labels: {severity: warning, instance: a}
             exp_annotations:
-              summary: "a is too slow to judge others (local health 5 of 7)"
+              summary: "a is too slow to detect failures reliably (local health 5 of 7)"
               description: "The machine is overloaded, or loses packets: CPU, `meshnode_datagrams_dropped_total`, `meshnode doctor`."
 
   - name: a mailbox that only grows, and a disk that runs full
@@ -83,15 +83,15 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, instance: a}
             exp_annotations:
-              summary: "350 messages wait on a, and more come than are processed"
+              summary: "350 messages wait on a, and they arrive faster than they are processed"
               description: "`meshnode actors` shows where; a handler is too slow, hangs, or cannot start."
       - eval_time: 30m
         alertname: MeshnodeDiskShort
         exp_alerts:
           - exp_labels: {severity: warning, instance: a}
             exp_annotations:
-              summary: "8% of the disk of a are free"
-              description: "Below 5 % (at least 32 MiB, at most 512) the node takes no more durable messages."
+              summary: "8% of the disk of a is free"
+              description: "Below 5 % (at least 32 MiB, at most 512) the node rejects durable messages."
 
   - name: damage is told at once
     interval: 1m
@@ -105,4 +105,4 @@ tests:
           - exp_labels: {severity: critical, instance: a}
             exp_annotations:
               summary: "2 replicas on a are damaged and stopped"
-              description: "`meshnode doctor` there names the first, and the mend."
+              description: "`meshnode doctor` on that node names the first one and the fix."

@@ -8,7 +8,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} does not answer"
-          description: "Look at its log; `meshnode status` on another member tells whether the mesh still sees it."
+          description: "Check its log. `meshnode status` on another member shows whether the mesh still sees it."
 
       - alert: MeshnodeMemberDead
         expr: max without (instance) (meshnode_members{state="dead"}) > 0
@@ -16,14 +16,14 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $value }} members have been dead for longer than a restart takes"
-          description: "`meshnode status --why NODE` tells what happened. Messages on their disks wait for them."
+          description: "`meshnode status --why NODE` shows what happened. Messages stored only on them wait until they return."
 
       - alert: MeshnodeViewsDiffer
         expr: max(meshnode_members{state="alive"}) - min(meshnode_members{state="alive"}) > 0
         for: 5m
         labels: {severity: critical}
         annotations:
-          summary: "members do not agree who is alive: the mesh is cut, or a node cannot hear"
+          summary: "members disagree on which are alive: the network is partitioned, or a node receives no traffic"
           description: "Compare `meshnode status` of two nodes, then run `meshnode doctor` on both."
 
       - alert: MeshnodeUDPBlocked
@@ -32,14 +32,14 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "UDP is blocked between {{ $labels.instance }} and {{ $value }} members"
-          description: "They are kept by their streams alone. `meshnode doctor` names them, the direction and the port."
+          description: "These members are reachable only over TCP. `meshnode doctor` names them, the direction and the port."
 
       - alert: MeshnodeUnhealthy
         expr: meshnode_local_health > 2
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} is too slow to judge others (local health {{ $value }} of 7)"
+          summary: "{{ $labels.instance }} is too slow to detect failures reliably (local health {{ $value }} of 7)"
           description: "The machine is overloaded, or loses packets: CPU, `meshnode_datagrams_dropped_total`, `meshnode doctor`."
 
       - alert: MeshnodeMailboxGrows
@@ -47,14 +47,14 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $value }} messages wait on {{ $labels.instance }}, and more come than are processed"
+          summary: "{{ $value }} messages wait on {{ $labels.instance }}, and they arrive faster than they are processed"
           description: "`meshnode actors` shows where; a handler is too slow, hangs, or cannot start."
 
       - alert: MeshnodeMessagesLost
         expr: increase(meshnode_messages_dead_lettered_total[15m]) > 0
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} gave up messages: their handler failed again and again"
+          summary: "{{ $labels.instance }} has new dead letters: their handler failed repeatedly"
           description: "The node's log names them and the reason."
 
       - alert: MeshnodeReplicaDamaged
@@ -62,15 +62,15 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $value }} replicas on {{ $labels.instance }} are damaged and stopped"
-          description: "`meshnode doctor` there names the first, and the mend."
+          description: "`meshnode doctor` on that node names the first one and the fix."
 
       - alert: MeshnodeDiskShort
         expr: meshnode_host_disk_free_bytes / meshnode_host_disk_total_bytes < 0.10
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $value | humanizePercentage }} of the disk of {{ $labels.instance }} are free"
-          description: "Below 5 % (at least 32 MiB, at most 512) the node takes no more durable messages."
+          summary: "{{ $value | humanizePercentage }} of the disk of {{ $labels.instance }} is free"
+          description: "Below 5 % (at least 32 MiB, at most 512) the node rejects durable messages."
 
       - alert: MeshnodeDiskSlow
         expr: >-
@@ -95,7 +95,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} has used {{ $value | humanizePercentage }} of its descriptors"
-          description: "LimitNOFILE= in the unit. A database that cannot open a file ends the process."
+          description: "LimitNOFILE= in the unit. A database that cannot open a file stops the process."
 
       - alert: MeshnodeVersionsDiffer
         expr: count(count by (version) (meshnode_build_info)) > 1
@@ -103,4 +103,4 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "the mesh has run several versions for six hours"
-          description: "Finish the upgrade: `meshnode members` shows who runs what."
+          description: "Finish the upgrade: `meshnode members` shows the version of each member."

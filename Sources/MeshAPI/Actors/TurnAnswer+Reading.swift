@@ -13,7 +13,7 @@ extension TurnAnswer.Sending {
         self.reference = try fields.string("ref", bytesMax: Self.referenceBytesMax) ?? ""
         if let priority = try fields.string("priority", bytesMax: 16) {
             guard let priority = Envelope.Priority(name: priority) else {
-                throw JSONFields.Mistake("priority of \(name) is high, normal or low")
+                throw JSONFields.Mistake("priority of \(name) must be high, normal or low")
             }
             self.priority = priority
         }
@@ -35,7 +35,7 @@ extension TurnAnswer.Timer {
             self.init(timer, .never)
         } else {
             guard let rhythm = try fields.rhythm(of: name) else {
-                throw JSONFields.Mistake("\(name) has none of after_ms, at_ms, every_ms, cron and cancel")
+                throw JSONFields.Mistake("\(name) needs one of after_ms, at_ms, every_ms, cron and cancel")
             }
             self.init(timer, rhythm, body)
         }

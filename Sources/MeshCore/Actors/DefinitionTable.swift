@@ -81,13 +81,13 @@ public struct DefinitionTable: Sendable {
         for definition in definitions {
             try definition.validate()
             guard names.insert(definition.name).inserted else {
-                throw MeshError(.invalidArgument, "the definition \(definition.name) stands twice")
+                throw MeshError(.invalidArgument, "the definition \(definition.name) appears twice")
             }
         }
         try self.checkPatterns(of: definitions, named: names)
         let fresh = definitions.count { self[$0.name] == nil }
         guard self.entries.count + fresh <= Self.countMax else {
-            throw MeshError(.invalidArgument, "the mesh keeps at most \(Self.countMax) names of definitions")
+            throw MeshError(.invalidArgument, "the mesh keeps at most \(Self.countMax) definition names")
         }
         var results: [(applied: AppliedDefinition, change: Change)] = []
         for definition in definitions {
@@ -214,7 +214,7 @@ extension ActorDefinition {
             "more than \(ActorPlacement.preferencesMax) preferences")
         try check(
             self.placement.prefers.allSatisfy { ActorPlacement.Preference.weights.contains($0.weight) },
-            "a preference weighs 1 to \(ActorPlacement.Preference.weights.upperBound)")
+            "the weight of a preference must be 1 to \(ActorPlacement.Preference.weights.upperBound)")
         try check(self.source.utf8.count <= Self.sourceBytesMax, "longer than \(Self.sourceBytesMax) bytes")
         switch self.handler {
         case .exec(let exec):

@@ -30,7 +30,7 @@ public struct PathPattern: Hashable, Sendable, CustomStringConvertible {
 
     public init(_ text: some StringProtocol) throws(ActorPathError) {
         guard text.utf8.first == UInt8(ascii: "/") else {
-            throw ActorPathError(reason: "a pattern begins with /", position: 0)
+            throw ActorPathError(reason: "a pattern must begin with /", position: 0)
         }
         var segments: [Segment] = []
         var names: Set<String> = []
@@ -48,12 +48,12 @@ public struct PathPattern: Hashable, Sendable, CustomStringConvertible {
                     throw ActorPathError(reason: "a placeholder is {name} of letters, digits and _", position: position)
                 }
                 guard names.insert(name).inserted else {
-                    throw ActorPathError(reason: "the placeholder {\(name)} stands twice", position: position)
+                    throw ActorPathError(reason: "the placeholder {\(name)} appears twice", position: position)
                 }
                 segments.append(.placeholder(name))
             } else {
                 guard !bytes.contains(UInt8(ascii: "{")), !bytes.contains(UInt8(ascii: "}")) else {
-                    throw ActorPathError(reason: "a placeholder fills a whole segment", position: position)
+                    throw ActorPathError(reason: "a placeholder must fill a whole segment", position: position)
                 }
                 let canonical: ActorPath
                 do { canonical = try ActorPath("/" + part) } catch {

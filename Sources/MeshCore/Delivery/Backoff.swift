@@ -57,13 +57,13 @@ public struct Backoff: Hashable, Sendable {
     /// What is wrong with it, if anything.
     var complaint: String? {
         guard Self.waits.contains(self.first), Self.waits.contains(self.max) else {
-            return "a wait before another attempt is 1 ms to 24 h"
+            return "a retry delay must be 1 ms to 24 h"
         }
-        guard self.first <= self.max else { return "the first wait is longer than the longest" }
+        guard self.first <= self.max else { return "the first delay is longer than the maximum delay" }
         if case .exponential(let thousandths) = self.growth, !Self.factors.contains(thousandths) {
-            return "the factor is above 1 and at most 10"
+            return "the factor must be above 1 and at most 10"
         }
-        return Self.jitters.contains(self.jitter) ? nil : "the jitter is 0 to 100 percent"
+        return Self.jitters.contains(self.jitter) ? nil : "the jitter must be 0 to 100 percent"
     }
 }
 

@@ -32,8 +32,8 @@ extension Cron {
         var fields = plain.split { $0 == " " || $0 == "\t" }
         guard fields.count == 5 || fields.count == 6 else {
             throw CronError(
-                description: "a schedule has five fields, or six with seconds, and here are \(fields.count): "
-                    + "minute hour day-of-month month day-of-week, such as '30 4 * * MON-FRI'")
+                description: "a schedule needs five fields, or six with seconds, not \(fields.count): minute hour "
+                    + "day-of-month month day-of-week, such as '30 4 * * MON-FRI'")
         }
         if fields.count == 5 { fields.insert("0", at: 0) }
         self.description = text
@@ -55,7 +55,7 @@ extension Cron {
             self.months & (1 << UInt64(month)) != 0 && self.days & ((2 << UInt64(longest[month - 1])) - 1) != 0
         }
         guard comes || self.isEitherDay else {
-            throw CronError(description: "'\(self.description)' never comes: none of its months has such a day")
+            throw CronError(description: "'\(self.description)' never occurs: none of its months has such a day")
         }
     }
 }
@@ -125,7 +125,8 @@ private enum CronField {
         guard halves.count == 2 else { return stride(from: bounds.lowerBound, through: bounds.upperBound, by: 1) }
         guard let step = number(halves[1]), 1...self.range.upperBound ~= step else {
             throw CronError(
-                description: "\(self.label) '\(part)' has the step '\(halves[1])': it is 1 to \(self.range.upperBound)")
+                description:
+                    "\(self.label) '\(part)' has the step '\(halves[1])': it must be 1 to \(self.range.upperBound)")
         }
         return stride(from: bounds.lowerBound, through: bounds.upperBound, by: step)
     }

@@ -52,7 +52,7 @@ extension PartitionLead {
 
     private func overloaded(_ what: String) -> MeshError {
         MeshError(
-            .overloaded, "as many \(what) in \(self.partition) as it takes", retryAfter: self.limits.overloadPause)
+            .overloaded, "too many \(what) in \(self.partition)", retryAfter: self.limits.overloadPause)
     }
 
     private mutating func enqueued(
@@ -136,7 +136,7 @@ extension PartitionLead {
             self.reject(
                 id,
                 MeshError(
-                    .overloaded, "as many idempotency keys are remembered in \(self.partition) as it takes",
+                    .overloaded, "\(self.partition) has reached its limit of idempotency keys",
                     hint: "send without a key, or wait until older ones expire",
                     retryAfter: self.limits.overloadPause * 60),
                 into: &effects)
@@ -283,7 +283,7 @@ extension PartitionLead {
     private func error(for rejection: Raft.Rejection?) -> MeshError {
         switch rejection {
         case .tooLarge: MeshError(.tooLarge, "the message and what its turn changed do not fit in an entry of the log")
-        case .overloaded: self.overloaded("entries are under way")
+        case .overloaded: self.overloaded("uncommitted entries")
         default:
             MeshError(
                 .unavailable, "the leader of \(self.partition) is changing", retryAfter: self.limits.leaderPause)

@@ -88,7 +88,8 @@ extension PartitionLead {
                 self.ephemeralBytes + bytes <= self.limits.ephemeralBytesMax
             else {
                 throw MeshError(
-                    .overloaded, "as many ephemeral messages wait at \(path) as fit in memory", retryAfter: pause)
+                    .overloaded, "the ephemeral messages waiting at \(path) have reached the memory limit",
+                    retryAfter: pause)
             }
             return
         }
@@ -97,12 +98,12 @@ extension PartitionLead {
         guard count <= slot.kind.mailboxLimit else {
             throw MeshError(
                 .tooLarge,
-                "a batch of \(count) messages never fits into the mailbox of \(path), which takes "
+                "a batch of \(count) messages never fits into the mailbox of \(path), whose limit is "
                     + "\(slot.kind.mailboxLimit)", hint: "send fewer at a time")
         }
         guard depth + count <= slot.kind.mailboxLimit else {
             throw MeshError(
-                .overloaded, "\(depth) messages wait at \(path), which takes \(slot.kind.mailboxLimit)",
+                .overloaded, "\(depth) messages wait at \(path), whose limit is \(slot.kind.mailboxLimit)",
                 hint: "send more slowly", retryAfter: pause
             )
         }
@@ -111,7 +112,7 @@ extension PartitionLead {
         if request.letter.notBefore != nil, armed >= slot.kind.mailboxLimit {
             throw MeshError(
                 .overloaded, "\(armed) delayed messages and timers wait at \(path), its limit",
-                hint: "send some of them when the first have come", retryAfter: pause * 60)
+                hint: "retry after some of them have been delivered", retryAfter: pause * 60)
         }
         let waiting = state.totals.waiting
         let waitingBytes = Int(clamping: state.totals.messageBytes + state.totals.timerBytes)
@@ -119,12 +120,12 @@ extension PartitionLead {
             waitingBytes + self.arrivalBytes + self.gatheredBytes + bytes <= self.limits.messageBytesMax
         else {
             throw MeshError(
-                .overloaded, "\(waiting) messages and timers wait in \(self.partition), as many as it takes",
+                .overloaded, "\(waiting) messages and timers wait in \(self.partition), which is its limit",
                 retryAfter: pause * 5)
         }
         guard self.hasRoom(for: bytes) else {
             throw MeshError(
-                .overloaded, "more messages are under way to the log of \(self.partition) than it takes",
+                .overloaded, "\(self.partition) has too many uncommitted messages",
                 retryAfter: pause)
         }
     }

@@ -192,7 +192,7 @@ public struct PartitionLead: GroupLead {
                     requester,
                     .refused(
                         MeshError(
-                            .overloaded, "more is under way to the log of \(self.partition) than it takes",
+                            .overloaded, "\(self.partition) has too many uncommitted writes",
                             retryAfter: self.limits.overloadPause))))
         }
         self.gather(work)

@@ -72,14 +72,14 @@ public struct RetryPolicy: Hashable, Sendable {
 
     /// What is wrong with it, if anything.
     public var complaint: String? {
-        guard 1...Self.rulesMax ~= self.rules.count else { return "retry has 1 to \(Self.rulesMax) rules" }
+        guard 1...Self.rulesMax ~= self.rules.count else { return "retry must have 1 to \(Self.rulesMax) rules" }
         for rule in self.rules {
             guard rule.failures.count <= Self.failuresMax, rule.failures.allSatisfy(\.isNameable) else {
                 return
-                    "a rule of retry names up to \(Self.failuresMax) errors of up to \(FailureType.nameBytesMax) bytes"
+                    "a retry rule may name up to \(Self.failuresMax) errors of up to \(FailureType.nameBytesMax) bytes"
             }
             guard Self.attempts.contains(rule.attemptsMax) else {
-                return "attempts are \(Self.attempts.lowerBound) to \(Self.attempts.upperBound)"
+                return "attempts must be \(Self.attempts.lowerBound) to \(Self.attempts.upperBound)"
             }
             if let complaint = rule.backoff.complaint { return "retry: \(complaint)" }
         }

@@ -97,8 +97,8 @@ public enum JoinTokenError: Error, Hashable, Sendable, CustomStringConvertible {
         switch self {
         case .prefix: "not a join token: it does not begin with mesh1."
         case .version(let version): "the join token has version \(version), this software reads version 1"
-        case .character(let position): "the join token has a character at byte \(position) that does not belong there"
-        case .truncated: "the join token is cut short"
+        case .character(let position): "the join token has an invalid character at byte \(position)"
+        case .truncated: "the join token is truncated"
         case .tooLong: "the join token is too long"
         case .checksum: "the join token is damaged: its checksum does not match"
         }

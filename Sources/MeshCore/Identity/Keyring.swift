@@ -197,9 +197,9 @@ public enum KeyringError: Error, Hashable, Sendable, CustomStringConvertible {
         case .unknown(let key): "no key \(key) in the keyring"
         case .primary(let key): "key \(key) is the primary: use another first"
         case .full: "the keyring holds \(Keyring.keysMax) keys: remove one first"
-        case .nothingLeft: "every key would be gone"
+        case .nothingLeft: "the last key cannot be removed"
         case .exhausted:
-            "a member claims the last number that changes of keys can have: this mesh's keys cannot change any more"
+            "a member reports the highest possible keyring version: this mesh's keys can no longer change"
         }
     }
 }

@@ -25,7 +25,7 @@ public enum JSONValueError: Error, Hashable, Sendable, CustomStringConvertible {
     public var description: String {
         switch self {
         case .notJSON: "it is not JSON"
-        case .repeatedKey(let key): "the key \(clipped(key, toBytes: 64)) stands twice in one object"
+        case .repeatedKey(let key): "the key \(clipped(key, toBytes: 64)) appears twice in one object"
         case .exponentTooLong(let number):
             "the exponent of \(clipped(number, toBytes: 64)) has more than \(Self.exponentDigitsMax) digits"
         case .tooDeep: "it is nested deeper than \(Self.depthMax)"

@@ -73,7 +73,7 @@ public struct ConfigurationLayers: Sendable {
         do throws(DocumentError) {
             let parts = try DocumentParser.parse(file.bytes)
             guard parts.count <= 1 else {
-                throw DocumentError("one document is expected", at: parts[1].document.place)
+                throw DocumentError("the file must contain only one document", at: parts[1].document.place)
             }
             guard let document = parts.first?.document else { return }
             let known = Setting.all.compactMap(\.key)

@@ -25,27 +25,32 @@ public struct Setting: Sendable {
 
     /// In the order of `meshnode config`.
     public static let all: [Setting] = [
-        .one("data", "DIR", "Data folder; default /var/lib/meshnode as root, else ~/.local/share/meshnode.") {
+        .one("data", "DIR", "Data directory; default /var/lib/meshnode as root, else ~/.local/share/meshnode.") {
             $0.data = try folder($1)
         } show: {
             $0.data
         },
-        .one("name", "NAME", "Name of the node for people; default the name of the host.") {
+        .one("name", "NAME", "Display name of the node; default the host name.") {
             $0.name = try word($1)
         } show: {
             $0.name
         },
-        .one("bind", "HOST:PORT", "UDP and TCP of the mesh; port 0 lets the system choose. Default 0.0.0.0:7946.") {
+        .one(
+            "bind", "HOST:PORT", "UDP and TCP address for mesh traffic; port 0 picks a free port. Default 0.0.0.0:7946."
+        ) {
             $0.bind = try HostPort(parsing: $1)
         } show: {
             $0.bind.description
         },
-        .one("advertise", "HOST[:PORT]", "What peers are told to reach this node; default the bound address.") {
+        .one("advertise", "HOST[:PORT]", "Address that peers use to reach this node; default the bound address.") {
             $0.advertise = try HostPort(parsing: $1, defaultPort: 0)
         } show: {
             $0.advertise?.description ?? ""
         },
-        .one("http", "HOST:PORT|none", "HTTP API, besides the socket in the data folder. Default 127.0.0.1:7950.") {
+        .one(
+            "http", "HOST:PORT|none",
+            "Address of the HTTP API, in addition to the socket in the data directory. Default 127.0.0.1:7950."
+        ) {
             $0.http = $1 == "none" ? nil : try HostPort(parsing: $1)
         } show: {
             $0.http?.description ?? "none"
@@ -93,7 +98,8 @@ public struct Setting: Sendable {
             shown($0.capabilities)
         },
         .one(
-            "nvml", "auto|none|PATH", "NVIDIA's management library, for GPUs. Default auto: that of the loaded driver."
+            "nvml", "auto|none|PATH",
+            "NVIDIA management library, for GPUs. Default auto: the library of the loaded driver."
         ) {
             $0.nvml = try NVMLSetting(parsing: $1)
         } show: {
@@ -101,13 +107,16 @@ public struct Setting: Sendable {
         },
         .one(
             "replicas", "1|3|5",
-            "Copies of every message, said by the node that begins the mesh; later 'meshnode settings' changes it. Default 3."
+            """
+            Copies of every message. Used only by the node that bootstraps the mesh; change it later with \
+            'meshnode settings'. Default 3.
+            """
         ) {
             $0.replicas = try replicas($1)
         } show: {
             String($0.replicas)
         },
-        .one("memory", "SIZE", "What the database may keep in memory, such as 64MiB. Default 128MiB.") {
+        .one("memory", "SIZE", "Memory budget of the database, such as 64MiB. Default 128MiB.") {
             $0.memory = try memory($1)
         } show: {
             $0.memory.description
@@ -209,13 +218,13 @@ private func retention(_ text: String) throws(InvalidValue) -> Duration {
 private func memory(_ text: String) throws(InvalidValue) -> ByteCountText {
     let size = try ByteCountText(parsing: text)
     guard size.bytes >= RocksStorage.memoryMin else {
-        throw InvalidValue("'\(text)' is less than the \(ByteCountText(RocksStorage.memoryMin)) that it needs")
+        throw InvalidValue("'\(text)' is less than the minimum of \(ByteCountText(RocksStorage.memoryMin))")
     }
     return size
 }
 
 private func folder(_ text: String) throws(InvalidValue) -> String {
-    guard !text.isEmpty, !text.utf8.contains(0) else { throw InvalidValue("is not a folder") }
+    guard !text.isEmpty, !text.utf8.contains(0) else { throw InvalidValue("is not a directory") }
     return text
 }
 
@@ -238,7 +247,7 @@ where Value.RawValue == String {
     if let value = Value(rawValue: text) { return value }
     let all = Value.allCases.map(\.rawValue)
     let guess = nearest(to: text, among: all).map { "; did you mean \($0)?" } ?? ""
-    throw InvalidValue("'\(text)' is none of \(all.joined(separator: ", "))\(guess)")
+    throw InvalidValue("'\(text)' is not one of \(all.joined(separator: ", "))\(guess)")
 }
 
 private func labels(_ texts: [String]) throws(InvalidValue) -> [Label] {
@@ -250,14 +259,14 @@ private func labels(_ texts: [String]) throws(InvalidValue) -> [Label] {
         let key = try word(String(text[..<equals]))
         let value = String(text[text.index(after: equals)...])
         guard value.utf8.count <= 128, value.unicodeScalars.allSatisfy(isPrintable) else {
-            throw InvalidValue("the value of '\(key)' is not up to 128 printable bytes")
+            throw InvalidValue("the value of '\(key)' must be at most 128 printable bytes")
         }
         guard !labels.contains(where: { $0.key == key }) else { throw InvalidValue("'\(key)' is given twice") }
         labels.append(Label(key, value))
     }
     let bytes = labels.reduce(0) { $0 + $1.key.utf8.count + $1.value.utf8.count + 2 }
     guard bytes <= MemberDescription.labelBytesMax else {
-        throw InvalidValue("\(bytes) bytes are more than the \(MemberDescription.labelBytesMax) that gossip carries")
+        throw InvalidValue("\(bytes) bytes exceed the gossip limit of \(MemberDescription.labelBytesMax)")
     }
     return labels.sorted()
 }

@@ -46,8 +46,8 @@ extension Daemon {
         self.state.withholds(
             fits.count == labels.count
                 ? nil
-                : "only \(fits.count) of \(labels.count) capabilities are advertised; without room is "
-                    + "\(labels[fits.count].key) and what follows it in docs/reference/capabilities.md")
+                : "only \(fits.count) of \(labels.count) capabilities are advertised; omitted are "
+                    + "\(labels[fits.count].key) and those after it in docs/reference/capabilities.md")
         do { try self.network.advertise(Array(fits)) } catch {
             self.state.withholds("capabilities are not advertised: \(error.message)")
         }

@@ -33,7 +33,7 @@ extension Daemon {
             metadata: ["members": "\(self.network.placeable.count)", "mesh": "\(self.mesh.cluster)"])
         // A seed is a lasting acquaintance, for a node that knows its mesh as well.
         try await self.network.stayAcquainted(with: seeds) { refusal in
-            self.state.warn("\(refusal); take it out of --join, or check which mesh it belongs to")
+            self.state.warn("\(refusal); remove it from --join, or check which mesh it belongs to")
         }
     }
 
@@ -44,7 +44,7 @@ extension Daemon {
             try? await Task.sleep(for: .milliseconds(20))
         }
         self.logger.warning(
-            "no member of the last time answered; serving alone",
+            "no previously known member answered; serving alone",
             metadata: ["waited_s": "\(grace.inSeconds)", "mend": "start another member, or name one with --join"])
     }
 
@@ -106,11 +106,11 @@ extension Daemon {
                 do { try await self.runtime.found(isForced: false) } catch let error as MeshError
                     where error.code == .conflict
                 {
-                    self.logger.notice("the partitions of the mesh have begun already")
+                    self.logger.notice("the mesh is already bootstrapped")
                 }
                 try self.folder.forgetFounding()
             } catch {
-                self.logger.warning("the partitions of the mesh cannot begin yet", metadata: ["because": "\(error)"])
+                self.logger.warning("the mesh cannot be bootstrapped yet", metadata: ["because": "\(error)"])
                 try? await Task.sleep(for: .seconds(5))
             }
         }

@@ -70,7 +70,7 @@ extension Daemon {
             let token = try JoinToken(checking: text, from: file)
             guard token.cluster == self.mesh.cluster else {
                 throw MeshError(
-                    .conflict, "\(file) holds the token of another mesh", hint: "put one of this mesh there")
+                    .conflict, "\(file) holds the token of another mesh", hint: "replace it with a token of this mesh")
             }
             return token
         }

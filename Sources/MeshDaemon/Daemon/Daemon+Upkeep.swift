@@ -33,9 +33,9 @@ extension Daemon {
     private func tell(of kind: RoomGuard.Kind, isShort: Bool) {
         let facts: Logger.Metadata = ["free": "\(self.room.free(kind).megabytes)", "folder": "\(self.folder.path)"]
         if isShort {
-            self.logger.error("the \(kind) is nearly full: no more messages are taken", metadata: facts)
+            self.logger.error("the \(kind) is nearly full: new messages are rejected", metadata: facts)
         } else {
-            self.logger.notice("the \(kind) has room again", metadata: facts)
+            self.logger.notice("the \(kind) has free space again", metadata: facts)
         }
     }
 
@@ -52,7 +52,7 @@ extension Daemon {
                 if patience != nil { manager.tell("WATCHDOG=1") }
             } else {
                 self.logger.critical(
-                    "a part of the node does not answer; the service manager is left to end it",
+                    "a component of the node is unresponsive; waiting for the service manager to stop the process",
                     metadata: ["parts": "\(silent.map(\.rawValue).joined(separator: ","))"])
             }
             if self.state.phase == .joining {

@@ -192,7 +192,7 @@ package struct Daemon: Sendable {
     private func endInTime() {
         Task {
             try await Task.sleep(for: Self.departureMax)
-            self.logger.critical("leaving took too long; the process ends as it is")
+            self.logger.critical("leaving timed out; exiting immediately")
             exit(1)
         }
     }
@@ -269,7 +269,7 @@ package struct Daemon: Sendable {
             say("    meshnode start --join \(address) --token-file FILE")
         }
         say("")
-        say("'meshnode token --data \(self.folder.path)' prints the token. Whoever has it can join.")
+        say("'meshnode token --data \(self.folder.path)' prints the token. Anyone who has it can join.")
     }
 
     /// The first signal asks the node to leave; a second ends the process at once, unless both are one wish: `timeout` signals a
@@ -280,7 +280,7 @@ package struct Daemon: Sendable {
             if self.state.askToLeave(because: "of \(signal)") {
                 asked = .now
             } else if asked.map({ .now - $0 >= Self.signalsApart }) ?? true {
-                self.logger.critical("another signal: the process ends as it is")
+                self.logger.critical("received another signal; exiting immediately")
                 exit(1)
             }
         }

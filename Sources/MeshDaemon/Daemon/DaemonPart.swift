@@ -17,7 +17,8 @@ struct DaemonPart: Service, CustomStringConvertible {
             do {
                 try await self.work()
                 if self.isEssential {
-                    throw MeshError(.internalError, "\(self.description) ended by itself", hint: "the log says why")
+                    throw MeshError(
+                        .internalError, "\(self.description) stopped unexpectedly", hint: "see the log for the cause")
                 }
             } catch  where self.state.phase == .leaving || Task.isCancelled {
                 // Leaving closes what the parts use.

@@ -11,7 +11,7 @@ extension DataFolder {
             return try secret.withSpan { bytes throws(WireError) in try Self.keys(of: cluster, in: bytes) }
         } catch {
             throw MeshError(
-                .internalError, "\(self.path)/keyring is damaged or of another mesh: \(error)",
+                .internalError, "\(self.path)/keyring is damaged or belongs to another mesh: \(error)",
                 hint: "remove it, and start once with a new token from a member (--token-file)")
         }
     }

@@ -37,7 +37,7 @@ package struct DataFolder: Sendable {
         try makeFolders(path)
         guard unsafe access(path, R_OK | W_OK | X_OK) == 0 else {
             throw fileFailure(
-                "use the data folder", path, mend: "give its owner rights with chown, or choose another with --data")
+                "use the data directory", path, mend: "fix its ownership with chown, or choose another with --data")
         }
     }
 
@@ -47,11 +47,11 @@ package struct DataFolder: Sendable {
         guard unsafe access(path, R_OK | X_OK) == 0 else {
             if errno == ENOENT {
                 throw MeshError(
-                    .notFound, "there is no data folder \(path)",
-                    hint: "name the daemon's with --data, or make a mesh with 'meshnode start'")
+                    .notFound, "there is no data directory \(path)",
+                    hint: "give the daemon's directory with --data, or create a mesh with 'meshnode start'")
             }
             throw fileFailure(
-                "read the data folder", path, mend: "run as the user of the daemon, or name its folder with --data")
+                "read the data directory", path, mend: "run as the daemon's user, or give its directory with --data")
         }
     }
 
@@ -60,8 +60,8 @@ package struct DataFolder: Sendable {
     package func lock() throws -> FolderLock {
         guard let lock = try FolderLock(taking: self.file(.lock)) else {
             throw MeshError(
-                .conflict, "another daemon runs on \(self.path)",
-                hint: "stop it, or give this one a folder of its own with --data")
+                .conflict, "another daemon is running on \(self.path)",
+                hint: "stop it, or give this daemon its own directory with --data")
         }
         return lock
     }
@@ -81,7 +81,10 @@ package struct DataFolder: Sendable {
         guard let last = UInt64(text), last < .max else {
             throw MeshError(
                 .internalError, "\(path) \(bytes == nil ? "is missing" : "does not hold a boot epoch")",
-                hint: "restore it from a backup, or start over with an empty data folder: the node gets a new identity")
+                hint: """
+                    restore it from a backup, or start over with an empty data directory: the node gets a new \
+                    identity
+                    """)
         }
         try FileIO.replace(path, with: Array("\(last + 1)\n".utf8))
         return last + 1
@@ -154,11 +157,13 @@ private func makeFolders(_ path: String) throws {
             try FileIO.syncFolder(of: current)
         } else if errno != EEXIST {
             throw fileFailure(
-                "make the data folder", current, mend: "choose another with --data, or make it as root and chown it")
+                "create the data directory", current,
+                mend: "choose another with --data, or create it as root and chown it")
         }
     }
     var status = stat()
     guard unsafe stat(path, &status) == 0, status.st_mode & S_IFMT == S_IFDIR else {
-        throw MeshError(.invalidArgument, "\(path) is not a folder", hint: "choose another data folder with --data")
+        throw MeshError(
+            .invalidArgument, "\(path) is not a directory", hint: "choose another data directory with --data")
     }
 }

@@ -23,7 +23,7 @@ package enum FileIO {
             if count == 0 { return bytes }
             bytes += chunk[..<count]
             guard bytes.count <= limit else {
-                throw MeshError(.tooLarge, "\(path) has more than \(limit) bytes", hint: "it is not a file of meshnode")
+                throw MeshError(.tooLarge, "\(path) has more than \(limit) bytes", hint: "it is not a meshnode file")
             }
         }
     }
@@ -40,7 +40,7 @@ package enum FileIO {
         guard unsafe fstat(descriptor, &status) == 0 else { throw fileFailure("read", path) }
         guard 0...limit ~= Int(status.st_size) else {
             throw MeshError(
-                .invalidArgument, "\(path) is larger than \(limit) bytes", hint: "it is not a file of meshnode")
+                .invalidArgument, "\(path) is larger than \(limit) bytes", hint: "it is not a meshnode file")
         }
         let size = Int(status.st_size)
         var (offset, last) = (0, 1)

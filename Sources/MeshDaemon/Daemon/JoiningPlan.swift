@@ -20,13 +20,13 @@ enum JoiningPlan: Equatable {
         switch (folderHasMesh, tokenGiven, seedsGiven) {
         case (true, true, _) where !sameMesh:
             throw MeshError(
-                .conflict, "the data folder belongs to another mesh than the token",
-                hint: "use the token of its own mesh, or an empty folder with --data")
+                .conflict, "the data directory and the token belong to different meshes",
+                hint: "use the token of the directory's mesh, or an empty directory with --data")
         case (true, _, _) where wasMember: self = .resume
         case (true, _, true): self = .join
         case (true, _, false):
             throw MeshError(
-                .invalidArgument, "the data folder holds a token, but the node never got into its mesh",
+                .invalidArgument, "the data directory holds a token, but the node never joined its mesh",
                 hint: "name a member with --join HOST:PORT")
         case (false, true, true): self = .join
         case (false, true, false):

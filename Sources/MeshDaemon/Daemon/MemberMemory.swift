@@ -30,7 +30,7 @@ actor MemberMemory {
         do { return try MembersFile.decode(bytes).filter { $0.id != self.network.localID } } catch {
             // It only makes rejoining quicker: seeds and the others' own tries are still there.
             self.logger.warning(
-                "the file of remembered members is damaged and is ignored", metadata: ["error": "\(error)"])
+                "the file of known members is damaged and is ignored", metadata: ["error": "\(error)"])
             return []
         }
     }
@@ -58,7 +58,7 @@ actor MemberMemory {
         let known = members.filter { $0.state != .left }.map(\.description)
         let unmet = self.state.unmet(besides: members.map(\.description.id))
         do { try self.folder.remember(members: MembersFile.encode(known + unmet)) } catch {
-            self.logger.warning("cannot remember the members", metadata: ["error": "\(error)"])
+            self.logger.warning("cannot save the list of known members", metadata: ["error": "\(error)"])
         }
         return members.count
     }

@@ -63,14 +63,14 @@ extension DataFolder {
             guard let identity = NodeIdentity(checking: secret) else {
                 throw MeshError(
                     .internalError, "\(self.path)/node.key is damaged: it has \(secret.count) bytes, not 32",
-                    hint: "restore it from a backup, or start over with an empty data folder")
+                    hint: "restore it from a backup, or start over with an empty data directory")
             }
             return identity
         }
         guard mayCreate else {
             throw MeshError(
                 .internalError, "\(self.path)/node.key is missing",
-                hint: "restore it from a backup, or start over with an empty data folder")
+                hint: "restore it from a backup, or start over with an empty data directory")
         }
         let identity = NodeIdentity.generate()
         try self.save(nodeKey: identity.secret)

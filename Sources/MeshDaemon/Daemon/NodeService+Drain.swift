@@ -26,6 +26,6 @@ extension NodeService {
                 throw error
             }
         }
-        self.state.askToLeave(because: "it was asked to over its API")
+        self.state.askToLeave(because: "requested through the API")
     }
 }

@@ -40,8 +40,9 @@ extension NodeService {
                 throw MeshError(
                     .conflict, "key \(key) is not used: it has not reached \(Self.names(cut))",
                     hint:
-                        "repeat 'meshnode keys install' until 'meshnode keys list' shows it everywhere; --force uses it "
-                        + "all the same, and they hear nothing until the key reaches them over a stream")
+                        "repeat 'meshnode keys install' until 'meshnode keys list' shows it everywhere; "
+                        + "--force uses it anyway, and those members cannot decrypt traffic until the key "
+                        + "reaches them over a stream")
             }
         }
         do { try await self.network.use(key: key) } catch { throw Self.failure(error) }
@@ -56,10 +57,11 @@ extension NodeService {
             let cut = KeyRotation.cutOff(byRemoving: key, from: ring, await self.holders().map(\.witness))
             guard cut.isEmpty else {
                 throw MeshError(
-                    .conflict, "key \(key) stays: nothing else is known to reach \(Self.names(cut))",
+                    .conflict, "key \(key) was not removed: no other key is known to have reached \(Self.names(cut))",
                     hint:
-                        "use another key first, and wait until they are back and have it ('meshnode keys list'); --force removes "
-                        + "the key all the same, and they are shut out until they are given a new token")
+                        "use another key first, and wait until those members are back and have it "
+                        + "('meshnode keys list'); --force removes the key anyway, and they are locked out "
+                        + "until they get a new token")
             }
         }
         do { try await self.network.remove(key: key) } catch { throw Self.failure(error) }
@@ -124,9 +126,9 @@ extension NodeService {
         let unmet = self.state.unmet(besides: met.map(\.0)).map { ($0.id, $0.name) }
         let names = Dictionary(met + unmet) { first, _ in first }
         return [
-            "\(lockedOut.map { names[$0] ?? $0.description }.joined(separator: ", ")): none of this node's keys is known "
-                + "there, they were rotated out while it was away; put what 'meshnode token' prints there into "
-                + "\(self.facts.tokenPlace) and send SIGHUP"
+            "\(lockedOut.map { names[$0] ?? $0.description }.joined(separator: ", ")): none of this node's "
+                + "keys is known there, because they were rotated out while this node was offline; run 'meshnode "
+                + "token' there, put the token into \(self.facts.tokenPlace) and send SIGHUP"
         ]
     }
 
@@ -152,7 +154,8 @@ extension NodeService {
                 .notFound, "there is no key '\(text.prefix(16))'", hint: "'meshnode keys list' shows them")
         }
         guard matches.count == 1 else {
-            throw MeshError(.invalidArgument, "\(matches.count) keys begin with '\(text)'", hint: "give more of it")
+            throw MeshError(
+                .invalidArgument, "\(matches.count) keys begin with '\(text)'", hint: "give a longer prefix")
         }
         return id
     }
@@ -164,7 +167,8 @@ extension NodeService {
         case .primary, .full, .nothingLeft: return MeshError(.conflict, error.description)
         case .exhausted:
             return MeshError(
-                .conflict, error.description, hint: "no node of this version does so: make a new mesh without it")
+                .conflict, error.description,
+                hint: "this version never does that: create a new mesh without that member")
         }
     }
 

@@ -98,7 +98,7 @@ struct NodeService: NodeControl {
         }
         guard matches.count == 1 else {
             throw MeshError(
-                .invalidArgument, "\(matches.count) members answer to '\(text)'", hint: "use the whole id of one")
+                .invalidArgument, "\(matches.count) members match '\(text)'", hint: "use the full id")
         }
         return member
     }
@@ -120,7 +120,7 @@ struct NodeService: NodeControl {
         let live = members.filter { $0.state == .alive || $0.state == .suspect }.map(\.description)
         return Dictionary(grouping: live, by: \.name).filter { $0.value.count > 1 }.sorted { $0.key < $1.key }.map {
             let places = $0.value.map { "\($0.id.short) at \($0.endpoint)" }.sorted().joined(separator: ", ")
-            return "\($0.value.count) members are named \($0.key) (\(places)); give each a name of its own with --name"
+            return "\($0.value.count) members are named \($0.key) (\(places)); give each a unique name with --name"
         }
     }
 
@@ -204,9 +204,9 @@ struct NodeService: NodeControl {
         let member = try await self.member(node)
         guard member.state != .dead, member.state != .left else {
             throw MeshError(
-                .unavailable, "\(member.description.name) is \(member.state), and its last lines are with it",
+                .unavailable, "\(member.description.name) is \(member.state), so its log cannot be fetched",
                 hint:
-                    "read them on that machine, where its standard error goes ('journalctl -u meshnode' for a service)")
+                    "read the daemon's standard error on that machine ('journalctl -u meshnode' for a service)")
         }
         return try await self.runtime.logs(of: member.description.id, query)
     }

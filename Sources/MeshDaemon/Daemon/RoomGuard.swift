@@ -63,21 +63,21 @@ final class RoomGuard: Sendable {
             let (free, reserve) = (room.free.megabytes, room.reserve.megabytes)
             return switch kind {
             case .disk:
-                "the disk of \(self.path) has \(free) left, and \(reserve) are kept for what was accepted: no more messages "
-                    + "are taken; make room"
-            case .memory: "of this node's memory \(free) are left, and \(reserve) are kept: no more messages are taken"
+                "the disk of \(self.path) has \(free) left, and \(reserve) are reserved for accepted "
+                    + "messages: new messages are rejected; free disk space"
+            case .memory: "this node has \(free) of memory left, and \(reserve) are reserved: new messages are rejected"
             }
         }
     }
 
-    private static let memoryMend = "see what else runs there, or give it more"
+    private static let memoryMend = "check what else runs on the machine, or add memory"
 
     /// What a sender is told while messages are not taken. Of two reasons the one that holds for all messages.
     var refusal: MeshError? {
         self.shortRooms.last.map { kind, room in
             MeshError(
                 .overloaded, "the \(kind) of this node is full: \(room.free.megabytes) are left",
-                hint: kind == .disk ? "make room on it" : Self.memoryMend, retryAfter: .seconds(5))
+                hint: kind == .disk ? "free some space" : Self.memoryMend, retryAfter: .seconds(5))
         }
     }
 }

@@ -14,13 +14,13 @@ struct DiskChecks {
 
     func findings() -> [Finding] {
         guard let room = DiskRoom(of: self.folder) else {
-            return [Finding(.problem, "disk", self.folder, "its file system cannot be asked", mend: "check the mount")]
+            return [Finding(.problem, "disk", self.folder, "cannot query its file system", mend: "check the mount")]
         }
         guard !room.isReadOnly else {
             return [
                 Finding(
                     .problem, "disk", self.folder, "the file system is read-only",
-                    mend: "a disk with errors is often remounted so: check dmesg, repair it, mount it read-write")
+                    mend: "disk errors often cause this: check dmesg, repair the disk, and mount it read-write")
             ]
         }
         return [self.room(room), self.kind(), self.speed()].compactMap(\.self)
@@ -30,19 +30,19 @@ struct DiskChecks {
         let free = "\(room.free.megabytes) of \(room.total.megabytes) are free"
         if room.free < room.reserve {
             return Finding(
-                .problem, "disk", self.folder, "\(free): below \(room.reserve.megabytes) no message is taken",
-                mend: "make room, or move the data folder to a larger disk")
+                .problem, "disk", self.folder, "\(free): below \(room.reserve.megabytes) new messages are rejected",
+                mend: "free disk space, or move the data directory to a larger disk")
         }
         if room.free < room.reserve * 2 {
             return Finding(
-                .warning, "disk", self.folder, "\(free); below \(room.reserve.megabytes) no more messages are taken",
-                mend: "make room soon")
+                .warning, "disk", self.folder, "\(free); below \(room.reserve.megabytes) new messages will be rejected",
+                mend: "free disk space soon")
         }
         return Finding(.fine, "disk", self.folder, free)
     }
 
     private func kind() -> Finding? {
-        let mend = "put the data folder on a local disk"
+        let mend = "put the data directory on a local disk"
         switch self.fileSystem {
         case "tmpfs", "ramfs":
             return Finding(
@@ -51,17 +51,17 @@ struct DiskChecks {
         case "nfs", "nfs4", "cifs", "smb3", "smbfs":
             return Finding(
                 .problem, "disk", self.folder,
-                "it is on a network (NFS or SMB): neither locks nor fsync can be relied on",
+                "it is on a network file system (NFS or SMB): locks and fsync are unreliable",
                 mend: mend)
         case "overlay":
             return Finding(
                 .warning, "disk", self.folder,
-                "it is the writable layer of a container: removing that loses all messages",
+                "it is the writable layer of a container: removing the container loses all messages",
                 mend: "mount a volume there")
         case let kind? where kind.hasPrefix("fuse") || kind == "9p" || kind == "virtiofs":
             return Finding(
                 .warning, "disk", self.folder,
-                "it is on \(kind): whether fsync reaches a disk is up to another program",
+                "it is on \(kind): another program decides whether fsync reaches a disk",
                 mend: mend)
         default: return nil
         }
@@ -98,7 +98,7 @@ struct DiskChecks {
             // Another user's folder: said elsewhere.
             guard errno == ENOSPC || errno == EDQUOT || errno == EROFS || errno == EIO else { return nil }
             let reason = unsafe String(cString: strerror(errno))
-            return Finding(.problem, "disk", self.folder, "no file can be made: \(reason)", mend: "check the disk")
+            return Finding(.problem, "disk", self.folder, "cannot create a file: \(reason)", mend: "check the disk")
         }
         defer {
             close(descriptor)

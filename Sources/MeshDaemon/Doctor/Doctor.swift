@@ -41,7 +41,10 @@ package enum Doctor {
             Finding(
                 .problem, "disk", checks.folder, "does not answer within \(self.machineMax)",
                 mend:
-                    "a disk or network file system hangs: check dmesg and the mount; nothing is acknowledged meanwhile")
+                    """
+                    a disk or network file system hangs: check dmesg and the mount; no message is \
+                    acknowledged until then
+                    """)
         ]
     }
 
@@ -73,14 +76,14 @@ package enum Doctor {
         let absent = members.filter { $0.state == .dead || $0.state == .suspect }.map { member in
             Finding(
                 .warning, "members", "\(member.description.name) at \(member.description.endpoint)",
-                "is \(member.state.name)", mend: "meshnode status --why \(member.description.name) tells why")
+                "is \(member.state.name)", mend: "meshnode status --why \(member.description.name) shows why")
         }
         let phase = node.phase()
         guard phase == .joining else { return absent }
         return absent + [
             Finding(
                 .problem, "members", node.facts.name, "has not joined: no seed has answered yet",
-                mend: "check the addresses of --join, TCP and UDP to them, and that their daemons run")
+                mend: "check the --join addresses, that TCP and UDP reach them, and that their daemons are running")
         ]
     }
 
@@ -106,7 +109,7 @@ package enum Doctor {
         return [
             Finding(
                 .warning, "members", missing.joined(separator: ", "), "no stream to this neighbour in the ring is open",
-                mend: "if it stays so, allow TCP to it; deaths are noticed later without")
+                mend: "if this persists, allow TCP to it; without the stream, failures are detected later")
         ]
     }
 }

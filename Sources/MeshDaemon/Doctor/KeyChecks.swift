@@ -8,8 +8,14 @@ enum KeyChecks {
         let lacking = known.filter { $0.keys?.contains(primary) == false }.map { member in
             Finding(
                 .problem, "keys", member.name,
-                "does not have the key that this node seals with (\(primary)): it hears nothing",
-                mend: "meshnode keys install it again; if it was away during a rotation, give it the new join token")
+                """
+                does not have the key that this node encrypts with (\(primary)): it cannot decrypt this \
+                node's traffic
+                """,
+                mend: """
+                    run meshnode keys install again; if the member was offline during a rotation, give it the new \
+                    join token
+                    """)
         }
         let others = known.filter { $0.keys?.contains(primary) == true && $0.primary != primary }.map(\.name)
         let pending =
@@ -18,12 +24,12 @@ enum KeyChecks {
             : [
                 Finding(
                     .warning, "keys", others.prefix(5).joined(separator: ", "),
-                    "seals with another key than this node (\(primary)): a rotation is under way",
+                    "encrypts with a different key than this node (\(primary)): a rotation is in progress",
                     mend: "finish it: meshnode keys use \(primary)")
             ]
         let findings = lacking + pending
         guard findings.isEmpty else { return findings }
         let spare = view.keys.count > 1 ? ", and \(view.keys.count - 1) more installed" : ""
-        return [Finding(.fine, "keys", node, "all \(known.count) members seal with \(primary)\(spare)")]
+        return [Finding(.fine, "keys", node, "all \(known.count) members encrypt with \(primary)\(spare)")]
     }
 }

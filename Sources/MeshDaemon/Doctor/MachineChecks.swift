@@ -34,11 +34,11 @@ struct MachineChecks {
                 return [
                     Finding(
                         .problem, "folder", self.folder,
-                        "it cannot be made in \(self.existingFolder)",
-                        mend: "make it as root and chown it to the daemon's user, or choose another with --data")
+                        "it cannot be created in \(self.existingFolder)",
+                        mend: "create it as root and chown it to the daemon's user, or choose another with --data")
                 ]
             }
-            return [Finding(.fine, "folder", self.folder, "does not exist yet; the first start makes it")]
+            return [Finding(.fine, "folder", self.folder, "does not exist yet; the first start creates it")]
         }
         var findings: [Finding] = []
         if unsafe access(self.folder, R_OK | W_OK | X_OK) != 0 {
@@ -51,11 +51,11 @@ struct MachineChecks {
             findings.append(
                 Finding(
                     .warning, "folder", self.folder,
-                    "others than its owner may look into it (mode \(octal(status.st_mode)))",
+                    "other users can access it (mode \(octal(status.st_mode)))",
                     mend: "chmod 700 \(self.folder)"))
         }
         findings += ["node.key", "keyring", "mesh.token", "admin.token", "api.sock"].compactMap(self.openToOthers)
-        return findings.isEmpty ? [Finding(.fine, "folder", self.folder, "belongs to its user alone")] : findings
+        return findings.isEmpty ? [Finding(.fine, "folder", self.folder, "only its owner can access it")] : findings
     }
 
     private func openToOthers(_ name: String) -> Finding? {
@@ -63,7 +63,7 @@ struct MachineChecks {
         var status = stat()
         guard unsafe stat(path, &status) == 0, status.st_mode & 0o077 != 0 else { return nil }
         return Finding(
-            .problem, "folder", path, "holds a secret, and others may use it (mode \(octal(status.st_mode)))",
+            .problem, "folder", path, "holds a secret, and other users can access it (mode \(octal(status.st_mode)))",
             mend: "chmod 600 \(path), and rotate the keys if somebody may have read it")
     }
 
@@ -88,7 +88,7 @@ struct MachineChecks {
             if files.rlim_max < Self.openFilesMin {
                 Finding(
                     .problem, "limits", "open files",
-                    "\(files.rlim_max) are allowed, and \(Self.openFilesMin) are the least",
+                    "the limit is \(files.rlim_max), and at least \(Self.openFilesMin) are required",
                     mend: "raise it: \(mend)")
             } else if UInt(self.openFiles) > files.rlim_cur / 10 * 8 {
                 Finding(
@@ -97,7 +97,7 @@ struct MachineChecks {
             } else if files.rlim_max < Self.openFilesGood {
                 Finding(
                     .warning, "limits", "open files",
-                    "\(files.rlim_max) are few for a node with many clients or members",
+                    "a limit of \(files.rlim_max) is low for a node with many clients or members",
                     mend: "allow \(Self.openFilesGood) or more: \(mend)")
             } else {
                 Finding(.fine, "limits", "open files", "\(files.rlim_max) are allowed")
@@ -106,7 +106,7 @@ struct MachineChecks {
             locked.rlim_cur < Self.lockedMin
             ? Finding(
                 .warning, "limits", "locked memory",
-                "\(locked.rlim_cur >> 10) KiB are allowed: keys may reach the swap",
+                "the limit is \(locked.rlim_cur >> 10) KiB: keys may be written to swap",
                 mend: "allow 8 MiB: LimitMEMLOCK=8M in the unit, or ulimit -l")
             : Finding(.fine, "limits", "locked memory", "enough for the keys")
         return [filesFinding, lockedFinding]
@@ -116,7 +116,7 @@ struct MachineChecks {
 
     private func clock() -> [Finding] {
         switch clockIsSynchronised() {
-        case nil: return [Finding(.fine, "clock", "kernel", "may not be asked whether the clock is synchronised")]
+        case nil: return [Finding(.fine, "clock", "kernel", "not permitted to check whether the clock is synchronised")]
         case false:
             return [
                 Finding(

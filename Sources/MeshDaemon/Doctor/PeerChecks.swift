@@ -19,7 +19,7 @@ struct PeerChecks {
     let peers: [Peer]
 
     func findings() -> [Finding] {
-        guard !self.peers.isEmpty else { return [Finding(.fine, "members", self.own.name, "no other member to ask")] }
+        guard !self.peers.isEmpty else { return [Finding(.fine, "members", self.own.name, "no other member to check")] }
         return self.answers() + self.datagrams() + self.sizes() + self.dials() + self.clocks() + self.versions()
     }
 
@@ -32,8 +32,8 @@ struct PeerChecks {
         let findings = silent.map {
             Finding(
                 .problem, "members", self.place($0), "does not answer over a stream",
-                mend: "allow TCP port \($0.endpoint.port) to it, and look whether it is overloaded: "
-                    + "meshnode status --why \($0.name)")
+                mend: "allow TCP port \($0.endpoint.port) to it, and check whether it is overloaded: meshnode "
+                    + "status --why \($0.name)")
         }
         guard silent.isEmpty else { return findings }
         let slowest = self.answering.compactMap(\.report.roundTrip).max().map { $0.inSeconds * 1000 }
@@ -52,7 +52,7 @@ struct PeerChecks {
             // Without its word only what came here is known.
             guard let there else {
                 return Finding(
-                    .warning, "udp", self.place(peer), "did not say which datagrams reached it", mend: "ask again")
+                    .warning, "udp", self.place(peer), "did not report which datagrams reached it", mend: "ask again")
             }
             let (own, its) = (self.own.endpoint.port, peer.endpoint.port)
             switch (there.contains(.small), here.contains(.small)) {
@@ -66,7 +66,7 @@ struct PeerChecks {
             case (false, true):
                 return Finding(
                     .problem, "udp", self.place(peer),
-                    "UDP from here does not reach it, while its own reaches this node and the stream (TCP) works",
+                    "UDP from here does not reach it, while UDP from it and the stream (TCP) work",
                     mend: "allow UDP port \(its) on \(peer.name) from \(self.own.endpoint.address)")
             case (true, false):
                 return Finding(
@@ -91,7 +91,10 @@ struct PeerChecks {
             let way = isLostThere && isLostHere ? "either way" : isLostThere ? "from here to it" : "from it to here"
             return Finding(
                 .problem, "mtu", self.place(peer),
-                "datagrams of \(bytes) bytes do not pass whole \(way), and small ones do: the path MTU is below \(bytes + 28)",
+                """
+                datagrams of \(bytes) bytes do not arrive intact \(way), but small ones do: the path MTU is \
+                below \(bytes + 28)
+                """,
                 mend: "raise the MTU of the tunnel or VPN between them to \(bytes + 48) or more")
         }
         guard findings.isEmpty, !passing.isEmpty else { return findings }
@@ -115,15 +118,15 @@ struct PeerChecks {
                     Finding(
                         .problem, "ports", "\(dial.endpoint)",
                         "\(peer.name) is refused there: nothing listens, or a firewall rejects it",
-                        mend: "check --advertise, and what \(dial.endpoint) leads to from \(peer.name)"))
+                        mend: "check --advertise, and where \(dial.endpoint) leads from \(peer.name)"))
             case .unreachable:
                 findings.append(
                     Finding(
                         .problem, "ports", "\(dial.endpoint)",
                         "\(peer.name) cannot open a connection to this node there",
                         mend:
-                            "allow TCP port \(dial.endpoint.port) here from \(peer.endpoint.address); behind NAT, say with "
-                            + "--advertise where others reach this node"))
+                            "allow TCP port \(dial.endpoint.port) here from \(peer.endpoint.address); "
+                            + "behind NAT, set --advertise to this node's external address"))
             }
         }
         guard findings.isEmpty, reached > 0 else { return findings }
@@ -158,7 +161,7 @@ struct PeerChecks {
         guard findings.isEmpty else { return findings }
         let worst = sorted.map(\.magnitude).max() ?? .zero
         return [
-            Finding(.fine, "clock", self.own.name, "at most \(self.text(worst)) from those of \(ahead.count) members")
+            Finding(.fine, "clock", self.own.name, "within \(self.text(worst)) of the clocks of \(ahead.count) members")
         ]
     }
 
@@ -178,7 +181,7 @@ struct PeerChecks {
             return Finding(
                 .warning, "versions", names.prefix(5).joined(separator: ", ") + (names.count > 5 ? ", …" : ""),
                 "\(peers.count == 1 ? "runs" : "run") \(version), and this node \(self.own.version)",
-                mend: "finish the upgrade; a mesh of two versions is meant to last hours")
+                mend: "finish the upgrade; a mesh should run two versions for a few hours at most")
         }
     }
 }

@@ -41,11 +41,11 @@ struct PortChecks {
                 let holder = SocketHolder.of(port: endpoint.port, transport: transport)
                 return Finding(
                     .problem, "ports", place, "is taken by \(holder?.description ?? "another process")",
-                    mend: "stop that, or choose another port with --bind or --http")
+                    mend: "stop that process, or choose another port with --bind or --http")
             case EADDRNOTAVAIL:
                 return Finding(
-                    .problem, "ports", place, "is no address of this machine",
-                    mend: "bind one of its own, or 0.0.0.0, and tell others the outer one with --advertise")
+                    .problem, "ports", place, "is not an address of this machine",
+                    mend: "bind a local address or 0.0.0.0, and set the external address with --advertise")
             case EACCES:
                 return Finding(.problem, "ports", place, "may not be bound by this user", mend: "use a port above 1023")
             default:
@@ -75,7 +75,10 @@ struct PortChecks {
         } catch {
             return Finding(
                 .problem, "ports", place, "cannot be reached over TCP: \(reason(of: error))",
-                mend: "check its address and that its daemon runs, and allow TCP and UDP port \(seed.port) to it")
+                mend: """
+                    check its address and that its daemon is running, and allow TCP and UDP port \(seed.port) to \
+                    it
+                    """)
         }
     }
 }
@@ -84,7 +87,7 @@ struct PortChecks {
 private func reason(of error: any Error) -> String {
     switch error {
     case let error as NIOConnectionError:
-        guard let first = error.connectionErrors.first?.error else { return "its name \(error.host) is not known" }
+        guard let first = error.connectionErrors.first?.error else { return "cannot resolve its name \(error.host)" }
         return reason(of: first)
     case let error as IOError: return unsafe String(cString: strerror(error.errnoCode))
     case ChannelError.connectTimeout: return "no answer"

@@ -56,11 +56,11 @@ internal import Glibc
     private func ask() -> GPUAnswer {
         do throws(Broken) {
             if self.child == nil { self.child = try self.startChild() }
-            guard let child = self.child else { throw Broken(reason: "no process to ask") }
+            guard let child = self.child else { throw Broken(reason: "the GPU reader process is not running") }
             let line = try exchange(
                 over: child.socket, within: child.hasAnswered ? Self.answerMax : Self.firstAnswerMax)
             guard let answer = try? JSONDecoder().decode(GPUAnswer.self, from: Data(line)) else {
-                throw Broken(reason: "what the reading process answered is not a reading")
+                throw Broken(reason: "the GPU reader process sent an invalid response")
             }
             self.child?.hasAnswered = true
             return answer
@@ -76,13 +76,14 @@ internal import Glibc
     private func startChild() throws(Broken) -> Child {
         if let process = self.dying {
             guard waitpid(process, nil, WNOHANG) != 0 else {
-                throw Broken(reason: "process \(process) hangs in the driver and cannot be ended")
+                throw Broken(reason: "process \(process) hangs in the driver and cannot be killed")
             }
             self.dying = nil
         }
         var ends: [Int32] = [-1, -1]
         guard unsafe socketpair(AF_UNIX, Int32(SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue), 0, &ends) == 0 else {
-            throw Broken(reason: "no socket for the reading process: \(unsafe String(cString: strerror(errno)))")
+            throw Broken(
+                reason: "cannot create a socket for the GPU reader process: \(unsafe String(cString: strerror(errno)))")
         }
         defer { close(ends[1]) }
         let arguments = ["meshnode", "read-gpus"] + (self.setting.path.map { ["--library", $0] } ?? [])
@@ -94,7 +95,7 @@ internal import Glibc
             return Child(process: process, socket: ends[0])
         } catch {
             close(ends[0])
-            throw Broken(reason: "the reading process cannot be started: \(error.reason)")
+            throw Broken(reason: "the GPU reader process cannot be started: \(error.reason)")
         }
     }
 
@@ -117,7 +118,7 @@ private func exchange(over socket: Int32, within limit: Duration) throws(GPURead
     let deadline = ContinuousClock.now + limit
     var question = UInt8(ascii: "\n")
     guard unsafe send(socket, &question, 1, Int32(MSG_NOSIGNAL)) == 1 else {
-        throw GPUReader.Broken(reason: "the process that asks the driver has ended")
+        throw GPUReader.Broken(reason: "the GPU reader process has exited")
     }
     var line: [UInt8] = []
     var chunk = [UInt8](repeating: 0, count: 16 << 10)
@@ -129,7 +130,7 @@ private func exchange(over socket: Int32, within limit: Duration) throws(GPURead
         guard ready > 0 else { throw GPUReader.Broken(reason: "the driver did not answer within \(limit)") }
         let count = unsafe chunk.withUnsafeMutableBytes { unsafe recv(socket, $0.baseAddress, $0.count, 0) }
         if count < 0, errno == EINTR { continue }
-        guard count > 0 else { throw GPUReader.Broken(reason: "the process that asks the driver has ended") }
+        guard count > 0 else { throw GPUReader.Broken(reason: "the GPU reader process has exited") }
         line += chunk[..<count]
         guard line.count <= GPUReader.answerBytesMax else { throw GPUReader.Broken(reason: "the answer is too long") }
         if line.last == UInt8(ascii: "\n") { return line }

@@ -19,7 +19,9 @@ struct HardwareTeller: Sendable {
         case .none: return false
         case .silence:
             defer {
-                self = HardwareTeller(failures: ["hardware": "/proc or the data folder's file system does not answer"])
+                self = HardwareTeller(failures: [
+                    "hardware": "/proc or the data directory's file system does not answer"
+                ])
             }
             return !self.labels.isEmpty || self.failures.isEmpty
         case .reading(let reading):

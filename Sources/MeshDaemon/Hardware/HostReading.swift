@@ -28,7 +28,7 @@ struct HostReading: Hashable, Sendable {
     init(dataFolder: String) {
         self.init(read: fileText)
         self.disk = room(below: dataFolder)
-        if self.disk == nil { self.failures["disk"] = "the file system of \(dataFolder) does not tell its size" }
+        if self.disk == nil { self.failures["disk"] = "the file system of \(dataFolder) does not report its size" }
     }
 
     /// From files as `read` gives them.

@@ -39,7 +39,7 @@ extension RoutedRequest {
         if let text = self.query["after"] { page.after = try DeadLetterID(checking: String(text)) }
         if let text = self.query["limit"] {
             guard let limit = Int(text), 1...DeadLetterPage.limitMax ~= limit else {
-                throw MeshError(.invalidArgument, "limit is a whole number from 1 to \(DeadLetterPage.limitMax)")
+                throw MeshError(.invalidArgument, "limit must be a whole number from 1 to \(DeadLetterPage.limitMax)")
             }
             page.limit = limit
         }
@@ -52,7 +52,7 @@ extension RoutedRequest {
             var ids: [String]?
             var prefix: String?
         }
-        let hint = #"write {"ids":["17-3"]}, or {"prefix":"/text/"} for all of the paths that begin so"#
+        let hint = #"write {"ids":["17-3"]}, or {"prefix":"/text/"} for all paths with that prefix"#
         guard let body = try? JSONDecoder().decode(Body.self, from: Data(self.body)) else {
             throw MeshError(.invalidArgument, "the body does not name dead letters", hint: hint)
         }
@@ -64,10 +64,12 @@ extension RoutedRequest {
         case (nil, let prefix?):
             guard prefix.hasPrefix("/"), prefix.utf8.count <= ActorPath.bytesMax else {
                 throw MeshError(
-                    .invalidArgument, "a prefix begins with / and has at most \(ActorPath.bytesMax) bytes", hint: hint)
+                    .invalidArgument, "a prefix must begin with / and have at most \(ActorPath.bytesMax) bytes",
+                    hint: hint)
             }
             return .under(prefix)
-        default: throw MeshError(.invalidArgument, "the body names neither ids nor a prefix, or both", hint: hint)
+        default:
+            throw MeshError(.invalidArgument, "the body must have either ids or a prefix, but not both", hint: hint)
         }
     }
 }
@@ -76,7 +78,7 @@ extension DeadLetterID {
     init(checking text: String) throws(MeshError) {
         guard let id = DeadLetterID(text) else {
             throw MeshError(
-                .invalidArgument, "'\(text.prefix(64))' is no dead letter",
+                .invalidArgument, "'\(text.prefix(64))' is not a dead letter id",
                 hint: "an id is a partition and a number, such as 17-3")
         }
         self = id

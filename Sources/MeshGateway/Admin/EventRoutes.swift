@@ -51,14 +51,14 @@ struct EventRoutes: RouteGroup {
         if let text = request.query["level"] {
             guard let level = Logger.Level(rawValue: String(text)) else {
                 throw MeshError(
-                    .invalidArgument, "'\(text.prefix(64))' is no level",
+                    .invalidArgument, "'\(text.prefix(64))' is not a log level",
                     hint: "levels are \(Logger.Level.allCases.map(\.rawValue).joined(separator: ", "))")
             }
             query.level = level
         }
         if let text = request.query["age_ms"] {
             guard let milliseconds = Int64(text), milliseconds >= 0 else {
-                throw MeshError(.invalidArgument, "age_ms is a whole number of milliseconds, 0 or more")
+                throw MeshError(.invalidArgument, "age_ms must be a whole number of milliseconds, 0 or more")
             }
             query.age = .milliseconds(min(milliseconds, 1 << 53))
         }
@@ -100,7 +100,7 @@ extension RoutedRequest {
     fileprivate func limit(_ name: String, default standard: Int) throws(MeshError) -> Int {
         guard let text = self.query[name] else { return standard }
         guard let number = Int(text), 0...LogQuery.linesMax ~= number else {
-            throw MeshError(.invalidArgument, "\(name) is a whole number from 0 to \(LogQuery.linesMax)")
+            throw MeshError(.invalidArgument, "\(name) must be a whole number from 0 to \(LogQuery.linesMax)")
         }
         return number
     }
@@ -119,7 +119,7 @@ private struct EventBody: Decodable {
     func checkedName() throws(MeshError) -> String {
         guard 1...Self.nameBytesMax ~= self.name.utf8.count, self.name.utf8.allSatisfy({ $0 >= 0x20 && $0 != 0x7F })
         else {
-            throw MeshError(.invalidArgument, "the name of an event has 1 to \(Self.nameBytesMax) printable bytes")
+            throw MeshError(.invalidArgument, "an event name must have 1 to \(Self.nameBytesMax) printable bytes")
         }
         return self.name
     }
@@ -129,14 +129,15 @@ private struct EventBody: Decodable {
         if let encoded = self.payload_base64 {
             guard self.payload == nil, let data = Data(base64Encoded: encoded) else {
                 throw MeshError(
-                    .invalidArgument, "payload_base64 is not base64, or stands beside payload", hint: "send one of both"
+                    .invalidArgument, "payload_base64 is not base64, or is given together with payload",
+                    hint: "send only one of them"
                 )
             }
             bytes = Array(data)
         }
         guard bytes.count <= UserEvent.payloadBytesMax else {
             throw MeshError(
-                .tooLarge, "the payload has \(bytes.count) bytes; an event carries \(UserEvent.payloadBytesMax)",
+                .tooLarge, "the payload has \(bytes.count) bytes; the limit is \(UserEvent.payloadBytesMax)",
                 hint: "send the data to an actor and only its path in the event")
         }
         return bytes

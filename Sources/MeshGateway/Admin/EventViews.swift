@@ -13,8 +13,8 @@ extension EventKind {
         for part in text.split(separator: ",", omittingEmptySubsequences: false) {
             guard let kind = EventKind(rawValue: String(part)) else {
                 throw MeshError(
-                    .invalidArgument, "'\(part.prefix(64))' is no type of event",
-                    hint: "types are \(self.allCases.map(\.rawValue).joined(separator: ", ")), with commas between them"
+                    .invalidArgument, "'\(part.prefix(64))' is not an event type",
+                    hint: "give a comma-separated list of \(self.allCases.map(\.rawValue).joined(separator: ", "))"
                 )
             }
             kinds.insert(kind)
@@ -28,7 +28,7 @@ extension EventID {
         guard let id = EventID(text) else {
             throw MeshError(
                 .invalidArgument, "\(source): '\(text.prefix(64))' is not the id of an event",
-                hint: "an id is such as 7-1042: send back the one of the last event you read, or leave it out")
+                hint: "an id looks like 7-1042: send the id of the last event you read, or omit it")
         }
         return id
     }

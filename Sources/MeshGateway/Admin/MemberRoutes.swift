@@ -50,7 +50,7 @@ extension RoutedRequest {
     fileprivate func patience() throws(MeshError) -> Duration? {
         guard let text = self.query["timeout_ms"] else { return nil }
         guard let milliseconds = Int64(text), 1...Self.deadlineMax ~= milliseconds else {
-            throw MeshError(.invalidArgument, "timeout_ms is a whole number from 1 to \(Self.deadlineMax)")
+            throw MeshError(.invalidArgument, "timeout_ms must be a whole number from 1 to \(Self.deadlineMax)")
         }
         return .milliseconds(milliseconds)
     }
@@ -60,14 +60,14 @@ extension RoutedRequest {
         func number(_ name: String) throws(MeshError) -> Int64? {
             guard let text = self.query[name] else { return nil }
             guard let number = Int64(text), 1...(1 << 40) ~= number else {
-                throw MeshError(.invalidArgument, "\(name) is a whole number above 0")
+                throw MeshError(.invalidArgument, "\(name) must be a whole number above 0")
             }
             return number
         }
         let (replicas, replaceAfter) = (try number("replicas"), try number("replace_after_ms"))
         guard replicas != nil || replaceAfter != nil else {
             throw MeshError(
-                .invalidArgument, "nothing is to be set", hint: "add ?replicas=3 or ?replace_after_ms=300000")
+                .invalidArgument, "no setting was given", hint: "add ?replicas=3 or ?replace_after_ms=300000")
         }
         return SettingsWish(
             replicas: replicas.map { Int(clamping: $0) }, replaceAfter: replaceAfter.map { .milliseconds($0) })

@@ -35,7 +35,7 @@ extension RoutedRequest {
         if let type = self.headers[.contentType], type.hasPrefix("application/json"), !isJSON(self.body) {
             throw MeshError(
                 .invalidArgument, "the body is not JSON, though its Content-Type says so",
-                hint: "mend the body, or send it as application/octet-stream")
+                hint: "fix the body, or send it as application/octet-stream")
         }
         var message = OutgoingMessage(path: path, body: self.body)
         message.sender = try self.text(.sender) ?? ""
@@ -46,19 +46,19 @@ extension RoutedRequest {
         message.delay = try self.duration(.delay, max: Self.waitMax)
         if let priority = self.headers[.priority] {
             guard let priority = Envelope.Priority(name: priority) else {
-                throw MeshError(.invalidArgument, "Meshnode-Priority is high, normal or low")
+                throw MeshError(.invalidArgument, "Meshnode-Priority must be high, normal or low")
             }
             message.priority = priority
         }
         if let delivery = self.headers[.delivery] {
             guard let delivery = Delivery(rawValue: delivery) else {
-                throw MeshError(.invalidArgument, "Meshnode-Delivery is durable or ephemeral")
+                throw MeshError(.invalidArgument, "Meshnode-Delivery must be durable or ephemeral")
             }
             message.delivery = delivery
         }
         if let batch = self.headers[.batch] {
             guard batch == "lines" else {
-                throw MeshError(.invalidArgument, "Meshnode-Batch is lines: each line of the body is a message")
+                throw MeshError(.invalidArgument, "Meshnode-Batch must be lines: each line of the body is a message")
             }
             message.body = try MessageBatch.body(of: self.lines())
             message.isBatch = true
@@ -76,7 +76,7 @@ extension RoutedRequest {
             if isJSONLines, !isJSON(Array(line)) {
                 throw MeshError(
                     .invalidArgument, "line \(number + 1) is not JSON, though the Content-Type says so",
-                    hint: "mend the line, or send them as text/plain")
+                    hint: "fix the line, or send the batch as text/plain")
             }
             lines.append(line)
             // More are refused by their number, and need not be read.

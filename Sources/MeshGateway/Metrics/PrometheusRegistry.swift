@@ -102,7 +102,8 @@ public final class PrometheusRegistry: MetricsFactory {
             }
         }
         let own = "meshnode_metrics_refused_series_total"
-        text.begin(own, kind: .counter, help: "Series refused because there are too many, or their name is taken.")
+        text.begin(
+            own, kind: .counter, help: "Series rejected because there are too many, or their name is already in use.")
         text.add(own, labels: "", .value(Double(refused)))
         return text.text
     }

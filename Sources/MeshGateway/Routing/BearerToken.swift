@@ -11,15 +11,15 @@ struct BearerToken: Sendable {
         guard let header = headers[.authorization] else {
             throw HTTPFailure(
                 MeshError(
-                    .unauthenticated, "this listener asks for a token",
+                    .unauthenticated, "this listener requires a token",
                     hint: "send 'Authorization: Bearer' with the content of DATA/admin.token"))
         }
         let parts = header.split(separator: " ", maxSplits: 1)
         guard parts.count == 2, parts[0].lowercased() == "bearer", self.matches(Array(parts[1].utf8)) else {
             throw HTTPFailure(
                 MeshError(
-                    .unauthenticated, "the token is not this node's",
-                    hint: "it is the content of DATA/admin.token on the machine of the node"))
+                    .unauthenticated, "the token is not valid for this node",
+                    hint: "use the content of DATA/admin.token on the node's machine"))
         }
     }
 

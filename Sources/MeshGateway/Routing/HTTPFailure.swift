@@ -45,11 +45,11 @@ struct HTTPFailure: Error, Sendable {
         case is CancellationError:
             self.init(
                 MeshError(
-                    .unavailable, "the node is shutting down", hint: "ask another node, or again when it is back",
+                    .unavailable, "the node is shutting down", hint: "use another node, or retry when this one is back",
                     accepted: .unknown))
         default:
             self.init(
-                MeshError(.internalError, "the node failed", hint: "its log names the cause", accepted: .unknown))
+                MeshError(.internalError, "the node failed", hint: "see its log for the cause", accepted: .unknown))
         }
     }
 

@@ -36,7 +36,9 @@ struct RoutedRequest: Sendable {
         for pair in (query ?? "").split(separator: "&") {
             let parts = pair.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false)
             guard let name = percentDecoded(parts[0]), accepted.contains(name) else {
-                let known = accepted.isEmpty ? "it takes none" : "it takes \(accepted.joined(separator: ", "))"
+                let known =
+                    accepted.isEmpty
+                    ? "this route takes no query parameters" : "this route takes \(accepted.joined(separator: ", "))"
                 throw MeshError(.invalidArgument, "unknown query parameter '\(parts[0].prefix(64))'", hint: known)
             }
             guard let value = percentDecoded(parts.count > 1 ? parts[1] : "") else {
@@ -65,7 +67,7 @@ struct RoutedRequest: Sendable {
         switch self.query[name] {
         case nil, "false": return false
         case "true": return true
-        case .some: throw MeshError(.invalidArgument, "\(name) is true or false")
+        case .some: throw MeshError(.invalidArgument, "\(name) must be true or false")
         }
     }
 
@@ -73,7 +75,7 @@ struct RoutedRequest: Sendable {
     func duration(_ name: HTTPField.Name, max: Int64) throws(MeshError) -> Duration? {
         guard let text = self.headers[name] else { return nil }
         guard let milliseconds = Int64(text), 1...max ~= milliseconds else {
-            throw MeshError(.invalidArgument, "\(name.rawName) is a whole number from 1 to \(max)")
+            throw MeshError(.invalidArgument, "\(name.rawName) must be a whole number from 1 to \(max)")
         }
         return .milliseconds(milliseconds)
     }
@@ -83,7 +85,8 @@ struct RoutedRequest: Sendable {
         guard let text = self.headers[name] else { return nil }
         guard 1...Self.headerValueBytesMax ~= text.utf8.count, text.utf8.allSatisfy({ 0x20..<0x7F ~= $0 }) else {
             throw MeshError(
-                .invalidArgument, "\(name.rawName) has 1 to \(Self.headerValueBytesMax) printable ASCII characters")
+                .invalidArgument,
+                "\(name.rawName) must have 1 to \(Self.headerValueBytesMax) printable ASCII characters")
         }
         return text
     }

@@ -69,6 +69,7 @@ final class BodyReader: @unchecked Sendable {
 extension MeshError {
     fileprivate static func bodyTooLarge(_ limit: Int) -> MeshError {
         MeshError(
-            .tooLarge, "the body has more than \(limit) bytes", hint: "split it, or send where the data lies instead")
+            .tooLarge, "the body has more than \(limit) bytes",
+            hint: "split it, or send a reference to the data instead")
     }
 }

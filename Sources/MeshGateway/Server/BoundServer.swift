@@ -58,7 +58,7 @@ extension HTTPGateway.Address {
         guard case .unix(let path) = self, path.utf8.count > Self.pathBytesMax else { return }
         throw MeshError(
             .invalidArgument, "the path of the socket \(path) has more than \(Self.pathBytesMax) bytes",
-            hint: "choose a shorter data folder")
+            hint: "choose a data directory with a shorter path")
     }
 
     /// What the system chose; for a socket also the mode: the folder keeps others out, the mode does it again.
@@ -89,11 +89,11 @@ extension HTTPGateway.Address {
         case EADDRINUSE:
             MeshError(
                 .unavailable, "cannot listen on \(self): the address is taken",
-                hint: "stop what listens there (ss -ltnp shows it), or choose another port with --http")
+                hint: "stop the process that listens there (ss -ltnp shows it), or choose another port with --http")
         case EACCES, EPERM:
             MeshError(
                 .unavailable, "cannot listen on \(self): not permitted",
-                hint: "choose a port above 1023 with --http, and a data folder that is yours")
+                hint: "choose a port above 1023 with --http, and a data directory that you own")
         case EADDRNOTAVAIL:
             MeshError(
                 .unavailable, "cannot listen on \(self): no such address on this machine",

@@ -17,8 +17,8 @@ final class RefusalBody: ChannelOutboundHandler, RemovableChannelHandler {
             return
         }
         let failure = HTTPFailure(
-            .badRequest, "invalid_argument", "this is not a request of HTTP/1.1, or its head is too large",
-            hint: "a head has at most 32 KiB and 100 fields", headers: [.connection: "close"])
+            .badRequest, "invalid_argument", "the request is not valid HTTP/1.1, or its headers are too large",
+            hint: "headers are limited to 32 KiB and 100 fields", headers: [.connection: "close"])
         var fields = failure.headers
         let body = ByteBuffer(bytes: failure.body)
         fields[.contentType] = "application/json"

@@ -74,7 +74,7 @@ public struct ActivationPlacer: Sendable {
                     question.askedAt = before.askedAt
                 } else {
                     question.refusals[asked] =
-                        before.isHeard ? "it has not started there in \(Self.startMax)" : "it does not answer"
+                        before.isHeard ? "it did not start there within \(Self.startMax)" : "it does not answer"
                 }
             }
             self.advance(question, key, at: now, into: &effects)
@@ -153,7 +153,7 @@ public struct ActivationPlacer: Sendable {
     private func refusal(of question: Question) -> PartitionRequest.Placed {
         if let reason = question.unstartable { return .unstartable(reason) }
         guard !question.isTiedToLeader else {
-            return .nowhere(missing: "its leader's node will not have it: \(question.refusals[self.local] ?? "")")
+            return .nowhere(missing: "the leader's node rejected it: \(question.refusals[self.local] ?? "")")
         }
         return .nowhere(missing: self.choice(for: question).missing)
     }
@@ -187,8 +187,8 @@ public struct ActivationPlacer: Sendable {
         switch self.choice(for: question).judgements.first(where: { $0.node == holder.node })?.finding {
         case .barred(let obstacle)?: return "\(obstacle)"
         case .lacks(let verdict)?: return verdict.explanation
-        case .fits?: return "it was started anew"
-        case nil: return "it is no member any more"
+        case .fits?: return "it was restarted"
+        case nil: return "it is no longer a member"
         }
     }
 

@@ -157,7 +157,7 @@ extension PartitionNode {
             let record = replica.state.actor(path)
             let activity = replica.lead.activity(of: path)
             let failures = activity?.failures ?? 0
-            let pause = failures > 0 ? "it pauses before the next try: \(failures) failed in a row" : nil
+            let pause = failures > 0 ? "it is backing off before the next attempt: \(failures) failed in a row" : nil
             return ActorPlace(
                 host: activity?.host, token: record?.token, waiting: record?.count ?? 0,
                 obstacle: activity?.obstacle ?? pause,

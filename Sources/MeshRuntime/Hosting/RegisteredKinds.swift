@@ -78,14 +78,15 @@ struct RegisteredKinds: ActorKinds {
             if let builtIn = BuiltIn(path) { return .builtIn(builtIn) }
             guard let kind = self.installed.kind(at: path) else {
                 throw MeshError(
-                    .notFound, "there is no built-in actor at \(path)", hint: "built in are \(BuiltIn.known)")
+                    .notFound, "there is no built-in actor at \(path)", hint: "the built-in actors are \(BuiltIn.known)"
+                )
             }
             return .installed(kind)
         }
         guard let applied = self.definitions.resolve(path), let definition = applied.definition else {
             throw MeshError(
                 .notFound, "no definition matches \(path)",
-                hint: "apply one with `meshnode apply -f FILE`; `meshnode get` lists those that are there")
+                hint: "apply one with `meshnode apply -f FILE`; `meshnode get` lists the existing definitions")
         }
         return .defined(applied, definition)
     }

@@ -271,8 +271,11 @@ public struct Residences: Sendable {
         guard self.occupancy[pool, default: Occupancy()].line.admits(key, free: free, at: now) else {
             let reason =
                 free > 0
-                ? "no room: what is free there is kept for actors that asked earlier"
-                : "no room: \(capacity) \(pool.map { "\($0) actors" } ?? "programs") run there, as many as may"
+                ? "no capacity: the free resources are reserved for actors that asked earlier"
+                : """
+                no capacity: \(capacity) \(pool.map { "\($0) actors" } ?? "programs") run there, which is the \
+                limit
+                """
             tell(.placed(id, key.path, .nowhere(missing: reason)))
             self.evictIdle(of: pool, into: &effects)
             return
@@ -362,8 +365,8 @@ public struct Residences: Sendable {
     }
 
     static let endedEarly =
-        "its program ended before it took a message; run the command of the definition by hand, and see what it says in the "
-        + "node's log"
+        "its program exited before it took a message; run the definition's command by hand, and check its "
+        + "output in the node's log"
 
     mutating func failed(
         _ key: Key, because reason: String, at now: Instant, into effects: inout [Effect]

@@ -51,8 +51,8 @@ extension MetaService {
         guard silent.isEmpty else {
             throw MeshError(
                 .unavailable,
-                "\(silent.joined(separator: ", ")) cannot be asked, and may hold the beginning of the mesh",
-                hint: "start what is down and try again, or, if it is gone for good, use --force")
+                "\(silent.joined(separator: ", ")) cannot be reached, and may have bootstrapped the mesh already",
+                hint: "start the nodes that are down and try again, or use --force if they are permanently gone")
         }
         self.vote(.wish(others.map(\.id)))
     }
@@ -77,24 +77,32 @@ extension MetaService {
 
 extension FoundingVote.Obstacle {
     func told(_ name: (NodeID) -> String) -> (text: String, mend: String) {
-        let force = "if it is gone for good, say 'meshnode init --force' on one node"
+        let force = "if it is permanently gone, run 'meshnode init --force' on one node"
         switch self {
         case .nobodyAsked:
-            return ("the mesh has no partitions yet, so it takes no messages", "say 'meshnode init' on one node, once")
+            return (
+                "the mesh has no partitions yet, so it accepts no messages", "run 'meshnode init' once, on any node"
+            )
         case .tooFew(let here, let founders):
             return (
-                "the mesh begins when \(founders) nodes are here, as its token says; this one sees \(here)",
+                """
+                the mesh bootstraps when \(founders) nodes have joined, as its token specifies; this node \
+                sees \(here)
+                """,
                 "start the others"
             )
-        case .promised(let node): return ("\(name(node)) is to begin the mesh, and has not", "start it; \(force)")
+        case .promised(let node):
+            return ("\(name(node)) is expected to bootstrap the mesh, but has not yet", "start it; \(force)")
         case .refused(let node, let other):
-            return ("\(name(node)) waits for \(name(other)) to begin the mesh", "start \(name(other)); \(force)")
+            return (
+                "\(name(node)) is waiting for \(name(other)) to bootstrap the mesh", "start \(name(other)); \(force)"
+            )
         case .waiting(let nodes):
             return (
-                "the mesh waits for \(nodes.map(name).joined(separator: ", ")) to agree on its beginning",
-                "see that they run"
+                "the mesh is waiting for \(nodes.map(name).joined(separator: ", ")) to vote on the bootstrap",
+                "check that they are running"
             )
-        case .beginning: return ("the partitions of the mesh are being made", "wait a moment")
+        case .beginning: return ("the partitions of the mesh are being created", "wait a moment")
         }
     }
 }

@@ -75,7 +75,9 @@ extension MetaService {
         }
         guard let input else {
             return done(
-                .applied(.refused(MeshError(.overloaded, "too many wishes at a time", retryAfter: .seconds(1)))))
+                .applied(
+                    .refused(MeshError(.overloaded, "too many admin requests are in progress", retryAfter: .seconds(1)))
+                ))
         }
         self.submit(input)
     }

@@ -110,10 +110,10 @@ final class MetaService: ShardService {
     func mendOfShortness(wanted: Int) -> String {
         let members = self.state.withLock { $0.members }
         guard members.count(where: \.isAlive) >= wanted else {
-            return "run \(wanted) nodes or more, and start again what is down"
+            return "run \(wanted) nodes or more, and restart those that are down"
         }
         let away = self.awaited
-        guard let first = away.first else { return "more are being made" }
+        guard let first = away.first else { return "more are being created" }
         return "start \(first)\(away.count > 1 ? " and \(away.count - 1) more" : "") again"
     }
 
@@ -231,7 +231,7 @@ final class MetaService: ShardService {
                 self.ended(id, outcomes.first.map { .applied($0) } ?? .notDone)
                 if outcomes.contains(.done) { self.lookSoon() }
                 for case .refused(let error) in outcomes {
-                    self.logger.warning("the mesh refuses what its keeper wanted", metadata: ["reason": "\(error)"])
+                    self.logger.warning("the meta group rejected an automatic change", metadata: ["reason": "\(error)"])
                 }
             case .refused(let id, _): self.ended(id, .notDone)
             case .unresolved(let id, _): self.ended(id, .unknown)

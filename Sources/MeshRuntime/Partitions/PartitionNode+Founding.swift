@@ -19,7 +19,7 @@ extension PartitionNode {
     /// As an operator's wish: with the word of every member, unless it is forced.
     public func found(isForced: Bool, unmet: [String] = []) async throws {
         let late = MeshError(
-            .conflict, "the mesh is founded already", hint: "'meshnode partitions' shows what there is")
+            .conflict, "the mesh is already bootstrapped", hint: "'meshnode partitions' lists its partitions")
         guard !self.meta.isFounded else { throw late }
         if isForced { return try await self.begin() }
         try self.meta.wish(unmet: unmet)
@@ -28,7 +28,8 @@ extension PartitionNode {
             if self.meta.isFounded, !self.meta.isChosen { throw late }
             let obstacle = self.meta.obstacle
             guard self.configuration.clock().now < deadline, obstacle?.isFinal != true else {
-                let (text, mend) = obstacle.map(self.meta.told) ?? ("the partitions are not made yet", "wait a moment")
+                let (text, mend) =
+                    obstacle.map(self.meta.told) ?? ("the partitions are not created yet", "wait a moment")
                 throw MeshError(.unavailable, text, hint: mend, retryAfter: .seconds(1))
             }
             try await Task.sleep(for: .milliseconds(20))
@@ -38,7 +39,7 @@ extension PartitionNode {
     func beginWhenChosen() async {
         for await _ in self.chosen {
             do { try await self.begin() } catch {
-                self.logger.error("the mesh could not be begun", metadata: ["error": "\(error)"])
+                self.logger.error("the mesh could not be bootstrapped", metadata: ["error": "\(error)"])
             }
         }
     }

@@ -39,7 +39,7 @@ extension PartitionNode {
         if self.meta.isLeaderless(at: now) {
             warnings.append(
                 Warning(
-                    "nobody leads the meta group, so that nothing can be defined or moved",
+                    "the meta group has no leader, so definitions and placement cannot change",
                     mend: "start the members that are down"))
         }
         let health = self.surroundings.lanes.reduce(into: PartitionHealth()) { sum, lane in
@@ -54,10 +54,10 @@ extension PartitionNode {
         if health.stranded > 0 {
             warnings.append(
                 Warning(
-                    "\(health.stranded) partitions have their only copy here, and this disk holds less than it had promised to hold",
+                    "\(health.stranded) partitions have their only copy here, and this disk has lost fsynced writes",
                     mend:
-                        "nobody else has what is lost: put back a copy of the whole data folder, db.watermark included, or "
-                        + "begin with an empty one", isGrave: true))
+                        "no other node has the lost data: restore a copy of the whole data directory, "
+                        + "including db.watermark, or start with an empty one", isGrave: true))
         }
         if health.leaderless > 0 {
             warnings.append(
@@ -74,7 +74,7 @@ extension PartitionNode {
             guard case .draining(let reason) = member.standing else { return nil }
             return Warning(
                 "\(member.name) is marked for a drain" + (reason.isEmpty ? "" : " (\(reason))"),
-                mend: "'meshnode drain --status \(member.name)' shows how far it is, --cancel ends it")
+                mend: "'meshnode drain --status \(member.name)' shows the progress, and --cancel stops it")
         }
     }
 
@@ -219,7 +219,7 @@ private struct PartitionHealth: Sendable {
     /// What is not promised now, in a few words.
     var risk: String {
         if self.least.copies <= 1 { return ", some only one copy" }
-        return self.least.spare <= 0 ? ", and stop with one less" : ""
+        return self.least.spare <= 0 ? ", and one more failure stops them" : ""
     }
 
     mutating func note(_ other: (copies: Int, spare: Int)) { if other < self.least { self.least = other } }

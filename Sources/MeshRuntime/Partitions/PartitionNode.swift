@@ -368,7 +368,7 @@ public final class PartitionNode: Sendable {
             return
         }
         let full = MeshError(
-            .overloaded, "more requests wait here than this node takes",
+            .overloaded, "too many requests are waiting on this node",
             retryAfter: self.configuration.limits.overloadPause)
         _ = self.surroundings.send(.answer(.refused(full)), number: requester.number, to: node)
     }

@@ -175,7 +175,7 @@ final class PartitionSurroundings: Sendable {
         _ command: DeadLetterCommand, in partition: Partition, done: @escaping @Sendable (PartitionAnswer) -> Void
     ) {
         let full = MeshError(
-            .overloaded, "more is asked of dead letters than this node does at a time", retryAfter: .seconds(1))
+            .overloaded, "too many dead letter requests are in progress on this node", retryAfter: .seconds(1))
         let number = self.parts.withLock { parts -> UInt64? in
             guard parts.operations.count < Self.operationsMax else { return nil }
             parts.lastOperation += 1
@@ -210,7 +210,7 @@ final class PartitionSurroundings: Sendable {
     /// There are many elections: with --log-level debug they tell how long a partition stood still.
     func note(_ partition: Partition, leader: NodeID?, in term: Term) {
         self.logger.debug(
-            leader == nil ? "a partition looks for a leader" : "a partition has a leader",
+            leader == nil ? "a partition has no leader" : "a partition has a leader",
             metadata: [
                 "partition": "\(partition.index)", "term": "\(term)", "leader": "\(leader.map { "\($0)" } ?? "nobody")",
             ])

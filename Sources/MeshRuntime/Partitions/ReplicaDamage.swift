@@ -6,8 +6,8 @@ struct ReplicaDamage: Sendable {
     var error: StorageError
 
     static let mend =
-        "if their other replicas run: run 'meshnode leave --data' with this node's folder, move the folder away, and start "
-        + "with --join and the token; otherwise put back a copy of the folder"
+        "if their other replicas are running: run 'meshnode leave --data' with this node's directory, move "
+        + "the directory away, and start with --join and the token; otherwise restore a copy of the directory"
 
     var name: String { FirstGroups.partition(of: self.group).map { "\($0)" } ?? "the meta group" }
 }

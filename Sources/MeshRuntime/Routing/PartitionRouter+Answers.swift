@@ -209,8 +209,8 @@ extension PartitionRouter {
             return self.advance(pending, at: moment, into: &effects)
         }
         let error = MeshError(
-            .unavailable, "what became of the message to \(pending.path) was forgotten while it was looked for",
-            hint: "send it again under an idempotency key, if it may take effect twice",
+            .unavailable, "the outcome of the message to \(pending.path) is no longer known",
+            hint: "if a duplicate is acceptable, send it again with an idempotency key",
             accepted: pending.isAccepted ? .yes : .unknown)
         self.end(pending, pending.id, .failed(error), at: moment, into: &effects)
     }
@@ -335,7 +335,7 @@ extension PartitionRouter {
         let isUnderWay = pending.isUnknown || pending.current != nil
         let reason =
             pending.current == nil && self.leader(of: pending.request.partition) == nil
-            ? "; nobody who leads its partition could be found" : ""
+            ? "; no leader of its partition was found" : ""
         let error = MeshError(
             .deadlineExceeded, "no answer from \(pending.path) before the deadline\(reason)",
             accepted: pending.isAccepted ? .yes : isUnderWay ? .unknown : .no)

@@ -102,7 +102,7 @@ actor KeyExchange {
             return true
         } catch {
             self.logger.error(
-                "the keys of a member were not taken over", metadata: ["member": "\(node)", "error": "\(error)"])
+                "rejected the keys of a member", metadata: ["member": "\(node)", "error": "\(error)"])
             return false
         }
     }

@@ -173,10 +173,11 @@ public struct TransportError: Error, Sendable, CustomStringConvertible {
     /// What the operator can do about it; empty where the description says so.
     public var hint: String {
         switch self.code {
-        case .portTaken: "stop what listens there ('ss -lntup' shows it), or choose another port with --bind"
+        case .portTaken:
+            "stop the process that listens there ('ss -lntup' shows it), or choose another port with --bind"
         case .cannotBind: "give --bind an address of this machine ('ip address' shows them), or 0.0.0.0 for all"
         case .cannotResolve: "check the spelling of the name, and that this machine can look it up"
-        case .cannotAdvertise: "say with --advertise HOST:PORT where the others reach this node"
+        case .cannotAdvertise: "set --advertise HOST:PORT to the address where other nodes reach this one"
         case .refusedBySeed: ""
         }
     }

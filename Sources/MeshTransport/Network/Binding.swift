@@ -90,9 +90,10 @@ struct Binding: Sendable {
                 throw TransportError(
                     .portTaken, "\(proto) port \(endpoint.port) of \(endpoint.address) is taken by another process")
             case EACCES:
-                throw TransportError(.cannotBind, "no right to bind \(proto) port \(endpoint.port): use one above 1023")
+                throw TransportError(
+                    .cannotBind, "no permission to bind \(proto) port \(endpoint.port): use one above 1023")
             case EADDRNOTAVAIL:
-                throw TransportError(.cannotBind, "\(endpoint.address) is no address of this machine")
+                throw TransportError(.cannotBind, "\(endpoint.address) is not an address of this machine")
             default: throw TransportError(.cannotBind, "cannot bind \(proto) \(endpoint): \(error)")
             }
         }

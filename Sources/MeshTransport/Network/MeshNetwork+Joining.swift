@@ -73,12 +73,12 @@ extension MeshNetwork {
                 switch try await self.knock(at: seed) {
                 case .met(let id):
                     found[seed] = id
-                    self.logger.info("met a seed", metadata: ["seed": "\(seed)", "id": "\(id.short)"])
+                    self.logger.info("connected to a seed", metadata: ["seed": "\(seed)", "id": "\(id.short)"])
                 case .missed(_, let refusal?):
                     seeds.removeAll { $0 == seed }
                     onRefusal(refusal)
                 case .missed(let reasons, nil):
-                    self.logger.debug("a seed is away", metadata: ["why": "\(reasons.joined(separator: "; "))"])
+                    self.logger.debug("a seed is unreachable", metadata: ["why": "\(reasons.joined(separator: "; "))"])
                 }
             }
         }
@@ -125,7 +125,7 @@ extension MeshNetwork {
         self.step(.exchange(seed))
         let deadline = Instant.now() + Self.welcomeTimeout
         while self.directory.reachable(seed) == nil {
-            guard Instant.now() < deadline else { throw DialFailure.unreachable("it tells nothing of the mesh") }
+            guard Instant.now() < deadline else { throw DialFailure.unreachable("it sent no membership information") }
             try await Task.sleep(for: .milliseconds(10))
         }
         return seed
@@ -137,24 +137,24 @@ extension DialFailure {
         switch self {
         case .connectionRefused: "nothing listens there"
         case .unreachable(let reason): reason
-        case .ended: "it closed the connection while shaking hands"
+        case .ended: "it closed the connection during the handshake"
         case .refused(let reason):
             switch reason {
             case .unknownKey:
-                "knows no key of this token: it is of another mesh, or its keys were rotated out; print it anew on a "
-                    + "member with 'meshnode token'"
+                "knows no key of this token: the token belongs to another mesh, or its keys were rotated "
+                    + "out; print a new one on a member with 'meshnode token'"
             case .wrongMesh: "belongs to another mesh than this token"
             case .unsupportedVersion:
-                "speaks another version of the protocol than this node, which speaks \(ProtocolVersion.current): all nodes of a "
-                    + "mesh need a meshnode of the same protocol; 'meshnode members' shows theirs"
+                "uses a different protocol version than this node, which uses \(ProtocolVersion.current): "
+                    + "all nodes of a mesh need compatible meshnode versions; 'meshnode members' shows them"
             case .notAdmitted: "does not admit this node"
-            case .isHTTP: "speaks HTTP: nodes listen for each other at another port, of --bind; the default is 7946"
+            case .isHTTP: "is an HTTP port: use the node's --bind port, 7946 by default"
             case .busy: "is busy"
             case .isSelf: "is this node itself"
-            case .staleBoot: "knows a later start of this node: its data folder is an older copy of itself"
+            case .staleBoot: "has seen a later start of this node: the data directory is an outdated copy"
             case .duplicate: "is connecting to this node already"
             case .timedOut: "did not finish the handshake in time"
-            default: "broke off the handshake (\(reason.rawValue))"
+            default: "aborted the handshake (\(reason.rawValue))"
             }
         }
     }

@@ -118,7 +118,8 @@ extension MeshNetwork {
         let candidates = try await Resolver.resolve(name).filter { isIPv6 || $0.ipv4 != nil }
         guard let chosen = candidates.first(where: { !$0.isUnspecified }) else {
             throw TransportError(
-                .cannotAdvertise, "nobody could reach this node at '\(name)': advertise an address others can use")
+                .cannotAdvertise,
+                "other nodes cannot reach this node at '\(name)': advertise an address that they can use")
         }
         return name.port == 0 ? chosen.with(port: bound.port) : chosen
     }

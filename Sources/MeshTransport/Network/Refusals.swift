@@ -44,7 +44,7 @@ public final class Refusals: Sendable {
         }
         guard let suppressed else { return }
         self.logger.warning(
-            "refused what came from outside",
+            "rejected incoming traffic",
             metadata: [
                 "reason": "\(refusal.label)", "from": "\(source())", "not_logged_before": "\(suppressed)",
             ])

@@ -187,7 +187,7 @@ final class Streams: StreamOwner {
         self.events.lockedOut(node, true)
         guard self.lockedOutLog.admit(node, at: .now()) != nil else { return }
         self.logger.warning(
-            "a member knows none of this node's keys: they were rotated out while this node was away",
+            "a member knows none of this node's keys: they were rotated out while this node was offline",
             metadata: [
                 "member": "\(self.directory.name(of: node) ?? node.description)",
                 "mend":

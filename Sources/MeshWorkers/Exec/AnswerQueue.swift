@@ -66,7 +66,7 @@ final class AnswerQueue: Sendable {
     /// the next message is not to blame.
     func requireEmpty() throws(TurnFailure) {
         let (isEmpty, hasAnswered) = self.state.withLock { ($0.lines.isEmpty, $0.hasAnswered) }
-        let reason = "it wrote a line that nobody asked for"
+        let reason = "it wrote a line without a request"
         guard isEmpty else { throw hasAnswered ? .gone(reason) : .crashed(reason) }
     }
 
@@ -90,7 +90,7 @@ final class AnswerQueue: Sendable {
             return (state.lines.popFirst(), state.reason, state.failure)
         }
         if let line { return line }
-        throw .crashed(reason ?? "its activation was ended", as: failure)
+        throw .crashed(reason ?? "its activation was stopped", as: failure)
     }
 
     /// Until there is a line, the end, or a cancellation.

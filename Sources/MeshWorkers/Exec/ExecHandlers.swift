@@ -59,7 +59,7 @@ public struct ExecHandlers: ActorHandlers {
             await process.end()
             group.cancelAll()
         }
-        logger.debug("ended a program")
+        logger.debug("stopped a program")
     }
 
     static func configuration(of exec: ActorDefinition.Exec) -> Configuration {
@@ -85,8 +85,8 @@ public struct ExecHandlers: ActorHandlers {
                 .error
         case .failedToChangeWorkingDirectory:
             return HandlerStartError(
-                "the folder '\(exec.directory ?? "")' of the program '\(program)' cannot be entered",
-                hint: "make it on this node, or correct spec.handler.exec.directory")
+                "cannot enter the directory '\(exec.directory ?? "")' of the program '\(program)'",
+                hint: "create it on this node, or correct spec.handler.exec.directory")
         default:
             return HandlerStartError(
                 "the program '\(program)' could not be run: \(error)",
@@ -108,7 +108,8 @@ private func relay(_ output: SubprocessOutputSequence, to logger: Logger) async 
             for line in lines.add(buffer.bytes) {
                 if ContinuousClock.now - window >= .seconds(1) {
                     if unsaid > 0 {
-                        logger.warning("a program says too much", metadata: ["lines_dropped": "\(unsaid)"])
+                        logger.warning(
+                            "a program writes too much to standard error", metadata: ["lines_dropped": "\(unsaid)"])
                     }
                     (window, said, unsaid) = (ContinuousClock.now, 0, 0)
                 }
@@ -123,5 +124,7 @@ private func relay(_ output: SubprocessOutputSequence, to logger: Logger) async 
     } catch {
         logger.debug("standard error cannot be read", metadata: ["error": "\(error)"])
     }
-    if unsaid > 0 { logger.warning("a program said too much", metadata: ["lines_dropped": "\(unsaid)"]) }
+    if unsaid > 0 {
+        logger.warning("dropped part of a program's standard error", metadata: ["lines_dropped": "\(unsaid)"])
+    }
 }

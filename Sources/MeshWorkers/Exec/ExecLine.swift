@@ -84,21 +84,21 @@ public enum ExecLine {
     /// The bytes of `reply` and `state` in `{"id":…,"reply":…,"state":…,"send":[…],"timers":[…]}`, as the program wrote them, and
     /// what it wants to be sent and to be woken for.
     public static func answer(in line: [UInt8], to id: String) throws(TurnFailure) -> Answer {
-        guard let members = jsonMembers(of: line) else { throw .crashed("it wrote a line that is no JSON object") }
+        guard let members = jsonMembers(of: line) else { throw .crashed("it wrote a line that is not a JSON object") }
         guard let written = members["id"], trimmed(line[written]) == Array("\"\(id)\"".utf8)[...] else {
-            throw .crashed("it answered another message than it was asked")
+            throw .crashed("it answered a different message than the one it was given")
         }
         switch (members["reply"], members["error"]) {
         case (let reply?, nil):
             let state = members["state"].map { Array(trimmed(line[$0])) }
             if let state, state.count > StateChange.valueBytesMax {
-                throw .crashed("its state has \(state.count) bytes; \(StateChange.valueBytesMax) are the most")
+                throw .crashed("its state has \(state.count) bytes; the limit is \(StateChange.valueBytesMax)")
             }
             var turn = TurnAnswer(Array(trimmed(line[reply])))
             guard turn.reply.count <= Message.bodyBytesMax else {
                 throw .refused(
                     MeshError(
-                        .handlerFailed, "its reply has \(turn.reply.count) bytes; \(Message.bodyBytesMax) are the most",
+                        .handlerFailed, "its reply has \(turn.reply.count) bytes; the limit is \(Message.bodyBytesMax)",
                         accepted: .yes),
                     as: .invalidResult)
             }
@@ -113,7 +113,7 @@ public enum ExecLine {
             return Answer(turn: turn, state: state)
         case (nil, let failure?):
             guard members["state"] == nil, members["send"] == nil, members["timers"] == nil else {
-                throw .crashed("its answer has an error and more: a turn that fails changes and sends nothing")
+                throw .crashed("its answer has an error and other fields: a failed turn cannot change or send anything")
             }
             guard let failure = try? JSONDecoder().decode(Failure.self, from: Data(line[failure])) else {
                 throw .crashed("its error is not {\"code\":…,\"message\":…}")
@@ -124,7 +124,7 @@ public enum ExecLine {
                     "\(clipped(failure.code, toBytes: 128)): \(clipped(failure.message, toBytes: 4_096))",
                     accepted: .yes),
                 as: FailureType(failure.code))
-        default: throw .crashed("its answer has neither reply nor error, or both")
+        default: throw .crashed("its answer must have either reply or error, but not both")
         }
     }
 
@@ -137,7 +137,7 @@ public enum ExecLine {
     ) throws(JSONFields.Mistake) -> [Element] {
         guard let list = range.map({ Array(line[$0]) }) else { return [] }
         guard let places = jsonElements(of: list), places.count <= max else {
-            throw JSONFields.Mistake("\(name) of its answer is a list of up to \(max)")
+            throw JSONFields.Mistake("\(name) of its answer must be a list of at most \(max) items")
         }
         var elements: [Element] = []
         for (index, place) in places.enumerated() {

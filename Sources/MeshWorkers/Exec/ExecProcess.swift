@@ -12,7 +12,7 @@ struct ExecProcess: ActorHandler, Sendable {
     /// Where the program's state is among the actor's values.
     private static let stateKey = "state"
     private static let atomicBytesMax = 4096
-    private static let endOfOutput = "it ended, or closed its standard output"
+    private static let endOfOutput = "it exited, or closed its standard output"
 
     private let execution: Running
     private let timeout: Duration
@@ -63,7 +63,7 @@ struct ExecProcess: ActorHandler, Sendable {
                         return self.answers.end(because: "it wrote a line of more than \(Self.lineBytesMax) bytes")
                     }
                     guard self.answers.offer(line.bytes) else {
-                        return self.answers.end(because: "it wrote lines that nobody asked for")
+                        return self.answers.end(because: "it wrote lines without a request")
                     }
                 }
             }

@@ -25,9 +25,9 @@ struct ExitStatus: CustomStringConvertible {
     }
 
     var description: String {
-        guard self.isSignal else { return "it ended with exit status \(self.number)" }
+        guard self.isSignal else { return "it exited with status \(self.number)" }
         let name = Self.signals[self.number].map { " (\($0))" } ?? ""
-        return "it was ended by signal \(self.number)\(name)"
+        return "it was killed by signal \(self.number)\(name)"
     }
 
     private static let signals = [

@@ -40,16 +40,19 @@ enum MissingProgram {
                     + "spec.handler.exec.command")
         case .folder(let path):
             HandlerStartError(
-                "'\(path)' is a folder, not a program", hint: "name the program in spec.handler.exec.command")
+                "'\(path)' is a directory, not a program", hint: "name the program in spec.handler.exec.command")
         case .notExecutable(let path):
             HandlerStartError(
-                "the program '\(path)' is there, but not executable by the user of the daemon",
+                "the program '\(path)' exists, but is not executable by the user of the daemon",
                 hint: "chmod +x it on this node, or name its interpreter first in spec.handler.exec.command")
         case .interpreter(let interpreter, let path):
             HandlerStartError(
-                "the program '\(path)' asks for '\(interpreter)' in its first line, which is not on this node",
+                """
+                the program '\(path)' needs the interpreter '\(interpreter)' from its first line, which is \
+                not on this node
+                """,
                 hint:
-                    "install that here, or correct the first line (also its end: a Windows line end belongs to the name)"
+                    "install the interpreter, or correct the first line (a Windows line ending is part of the name)"
             )
         }
     }

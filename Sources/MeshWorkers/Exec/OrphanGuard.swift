@@ -42,7 +42,7 @@ public final class OrphanGuard: Sendable {
                 try await self.keepInformed()
             } catch {
                 self.logger.warning(
-                    "programs may outlive a killed daemon: their guard does not run",
+                    "programs may outlive a killed daemon: the orphan guard is not running",
                     metadata: ["reason": "\(error)"])
             }
             guard !Task.isCancelled else { return }

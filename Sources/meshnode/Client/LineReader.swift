@@ -65,7 +65,7 @@ struct LineReader: ~Copyable {
             if self.rest.isEmpty { return ([], 0) }
             throw CommandFailure(
                 "line \(self.linesBefore + 1) of \(self.name) has more than \(self.bytesMax) bytes",
-                hint: "send it alone, without --lines", status: .usage)
+                hint: "send it as a single message, without --lines", status: .usage)
         }
         let lines = Array(self.rest[..<end])
         self.rest.removeFirst(end)

@@ -85,7 +85,7 @@ struct MessageCourier {
         }
         return try await NodeClient.with(address) { node in
             try await node.request(
-                self.method, path, headers: headers, body: self.body, timeout: limit, mend: "allow more with --timeout")
+                self.method, path, headers: headers, body: self.body, timeout: limit, mend: "increase --timeout")
         }
     }
 
@@ -107,7 +107,7 @@ struct MessageCourier {
 
     private func givenUp(_ failure: CommandFailure?, _ fate: Fate) -> CommandFailure {
         var told =
-            failure ?? CommandFailure("no node answered within \(self.timeout)", hint: "allow more with --timeout")
+            failure ?? CommandFailure("no node answered within \(self.timeout)", hint: "increase --timeout")
         if !told.isOutcome {
             switch fate {
             case .refused: break
@@ -116,13 +116,13 @@ struct MessageCourier {
             }
             if told.accepted != .yes, fate == .accepted { told.message += " (the message was accepted)" }
             if told.accepted == .no || told.accepted == nil && !told.isLost, fate == .unknown {
-                told.message += " (whether the message was accepted is unknown: an earlier try got no answer)"
+                told.message += " (whether the message was accepted is unknown: an earlier attempt got no answer)"
                 if self.key == nil {
-                    told.hint = "with an --idempotency-key of your own you can send it again, and it takes effect once"
+                    told.hint = "pass your own --idempotency-key to retry safely; the message then takes effect once"
                 }
             }
             if fate != .refused, let key = self.key {
-                let repetition = "repeated with --idempotency-key \(key) it takes effect once"
+                let repetition = "retry with --idempotency-key \(key); the message takes effect once"
                 told.hint = told.hint.isEmpty ? repetition : "\(told.hint); \(repetition)"
             }
         }

@@ -29,7 +29,8 @@ struct NodeAddress: Sendable {
         for (what, count) in [("--token-file", files.count), ("MESHNODE_ADMIN_TOKEN", tokens.count)]
         where count > 1 && count != nodes.count {
             throw CommandFailure(
-                "\(what) names \(count) tokens for \(nodes.count) nodes", hint: "one for all, or one for each",
+                "\(what) names \(count) tokens for \(nodes.count) nodes",
+                hint: "give one token for all nodes, or one for each",
                 status: .usage)
         }
         return try nodes.enumerated().map { place, node in
@@ -96,7 +97,7 @@ struct NodeAddress: Sendable {
         }
         let token = text?.split(whereSeparator: \.isWhitespace).joined() ?? ""
         guard token.utf8.allSatisfy({ 0x20..<0x7F ~= $0 }) else {
-            throw CommandFailure("the token holds more than printable ASCII", status: .usage)
+            throw CommandFailure("the token contains characters that are not printable ASCII", status: .usage)
         }
         return token.isEmpty ? nil : token
     }

@@ -15,7 +15,8 @@ struct NodeClient: Sendable {
     /// A node that has no events says so every 15 seconds: after so long it hangs, or the way to it is cut.
     static let streamSilenceMax = Duration.seconds(45)
 
-    static let mendOfSilence = "it hangs, or its machine is overloaded: its log and 'top' there tell more; try again"
+    static let mendOfSilence =
+        "the node hangs or its machine is overloaded; check its log and 'top' there, then try again"
 
     let address: NodeAddress
     private let client: HTTPClient
@@ -80,8 +81,8 @@ struct NodeClient: Sendable {
         ).body
         do { return (try JSONDecoder().decode(type, from: Data(bytes)), bytes) } catch {
             throw CommandFailure(
-                "the answer of \(self.address.description) is not what this version reads",
-                hint: "use the meshnode of the node's version; 'meshnode version' tells it")
+                "this version cannot read the response from \(self.address.description)",
+                hint: "use the same meshnode version as the node; 'meshnode version' prints it")
         }
     }
 
@@ -143,10 +144,10 @@ struct NodeClient: Sendable {
         }
         if status == .unauthorized {
             return CommandFailure(
-                "\(self.address.description) asks for its admin token"
-                    + (self.address.token == nil ? "" : ", and the one given is not it"),
-                hint: "it is the file admin.token in that node's data folder: give it with --token-file FILE or "
-                    + "MESHNODE_ADMIN_TOKEN")
+                "\(self.address.description) requires its admin token"
+                    + (self.address.token == nil ? "" : ", and the given token is wrong"),
+                hint: "the token is the file admin.token in that node's data directory; pass it with "
+                    + "--token-file FILE or MESHNODE_ADMIN_TOKEN")
         }
         var message = printable(error.message)
         switch error.accepted {
@@ -179,8 +180,8 @@ struct NodeClient: Sendable {
             return CommandFailure(
                 "no node answers at \(self.address.description)",
                 hint:
-                    "start one with 'meshnode start' or 'meshnode dev', or name its data folder with --data (--data-dir "
-                    + "where that is the body) or its URL with --node",
+                    "start one with 'meshnode start' or 'meshnode dev', or give its data directory with "
+                    + "--data (--data-dir where --data is the body) or its URL with --node",
                 status: .unreachable)
         case _ where mayHaveActed:
             var failure = CommandFailure(

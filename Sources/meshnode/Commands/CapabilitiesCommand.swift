@@ -6,20 +6,22 @@ internal import MeshDaemon
 
 struct CapabilitiesCommand: FolderCommand {
     static let configuration = CommandConfiguration(
-        commandName: "capabilities", abstract: "Show what members can do: hardware, and what operators said.",
-        discussion: "With --probe no node is asked: shows what one started here would advertise of this machine.")
+        commandName: "capabilities", abstract: "Show the hardware and configured capabilities of the members.",
+        discussion: "With --probe, no node is contacted. The output is what a node on this machine would advertise.")
 
     @OptionGroup var client: ClientOptions
     @OptionGroup var folder: FolderOptions
-    @Argument(help: "Only this member, with every key.") var member: String?
-    @Flag(help: "Read this machine; no daemon needs to run.") var probe = false
-    @Option(help: ArgumentHelp("With --probe: as for 'start'.", valueName: "auto|none|PATH")) var nvml: String?
+    @Argument(help: "Show only this member, with every key.") var member: String?
+    @Flag(help: "Inspect this machine; no daemon is needed.") var probe = false
+    @Option(help: ArgumentHelp("With --probe: the same as for 'start'.", valueName: "auto|none|PATH")) var nvml: String?
 
     private struct Nodes: Decodable { var nodes: [CapabilitiesView] }
 
     func validate() throws {
-        guard !(self.probe && self.member != nil) else { throw ValidationError("--probe asks no member: leave it out") }
-        guard self.probe || self.nvml == nil else { throw ValidationError("--nvml is for --probe") }
+        guard !(self.probe && self.member != nil) else {
+            throw ValidationError("--probe inspects only this machine: omit the member")
+        }
+        guard self.probe || self.nvml == nil else { throw ValidationError("--nvml requires --probe") }
     }
 
     func run() async throws {

@@ -5,13 +5,16 @@ internal import FoundationEssentials
 struct ClientOptions: ParsableArguments {
     @Option(
         help: ArgumentHelp(
-            "A node's HTTP address; default the socket in the data folder. 'send' and 'call' try several, with commas between them.",
+            """
+            HTTP address of a node; default the socket in the data directory. 'send' and 'call' accept a \
+            comma-separated list and try each node.
+            """,
             valueName: "URL"))
     var node: String?
 
     @Option(
         name: .customLong("data-dir"),
-        help: ArgumentHelp("The data folder of a node on this machine (or MESHNODE_DATA).", valueName: "DIR"))
+        help: ArgumentHelp("Data directory of a node on this machine (or MESHNODE_DATA).", valueName: "DIR"))
     var dataFolder: String?
 
     @Option(

@@ -5,7 +5,7 @@ internal import MeshDaemon
 struct ConfigCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "config", abstract: "Show every setting, its value and where it comes from.",
-        discussion: "Takes the flags of 'start' and shows what 'start' would run with.")
+        discussion: "Takes the flags of 'start' and shows the settings that 'start' would use.")
 
     @OptionGroup var options: NodeOptions
     @OptionGroup var output: OutputOptions

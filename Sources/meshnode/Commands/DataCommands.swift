@@ -7,15 +7,16 @@ internal import MeshStorage
 /// What lies on the disk of a stopped node.
 struct DataCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "data", abstract: "Look into the data folder of a stopped node.",
-        discussion: "Nothing is changed. A running node keeps its folder to itself: stop it first.",
+        commandName: "data", abstract: "Inspect the data directory of a stopped node.",
+        discussion: "These commands change nothing. A running node locks its data directory, so stop it first.",
         subcommands: [VerifyDataCommand.self, DumpDataCommand.self])
 }
 
 /// Where the data are. The lock is held while they are read: a daemon that started meanwhile would change them.
 struct DataOptions: ParsableArguments {
     @OptionGroup var folder: FolderOptions
-    @Option(name: .customLong("data-dir"), help: ArgumentHelp("The data folder (or MESHNODE_DATA).", valueName: "DIR"))
+    @Option(
+        name: .customLong("data-dir"), help: ArgumentHelp("The data directory (or MESHNODE_DATA).", valueName: "DIR"))
     var dataFolder: String?
 
     func inspect<Result>(_ body: (DataInspection) throws -> Result) throws -> Result {
@@ -26,7 +27,8 @@ struct DataOptions: ParsableArguments {
         let folder = try DataFolder(existing: path)
         guard folder.hasDatabase else {
             throw CommandFailure(
-                "there is no database in \(path)", hint: "name the data folder of a node with --data", status: .notFound
+                "there is no database in \(path)", hint: "give the data directory of a node with --data",
+                status: .notFound
             )
         }
         let lock = try Self.lock(folder)
@@ -39,17 +41,18 @@ struct DataOptions: ParsableArguments {
     private static func lock(_ folder: DataFolder) throws -> FolderLock {
         do { return try folder.lock() } catch let error as MeshError where error.code == .conflict {
             throw CommandFailure(
-                "a daemon runs on \(folder.path)", hint: "stop it first: its files change while they are read")
+                "a daemon is running on \(folder.path)",
+                hint: "stop it first: its files would change while they are read")
         }
     }
 }
 
 struct VerifyDataCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "verify", abstract: "Read everything and check every checksum, chain and promise.",
+        commandName: "verify", abstract: "Verify all checksums, the log order, and that no fsynced write was lost.",
         discussion: """
-            Ends with 1 if something is damaged or lost. What the next start mends by itself is a note, and alone ends with \
-            0.
+            Exits with 1 if data is damaged or lost. Anything that the next start repairs automatically is reported \
+            as a note and does not affect the exit code.
             """)
 
     @OptionGroup var data: DataOptions
@@ -64,24 +67,25 @@ struct VerifyDataCommand: ParsableCommand {
 
 struct DumpDataCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "dump", abstract: "List the groups whose replicas lie there, or the entries of one group's log.")
+        commandName: "dump",
+        abstract: "List the groups with a replica in the directory, or the log entries of one group.")
 
     private static let limitMax = 100_000
 
     @OptionGroup var data: DataOptions
     @Option(help: ArgumentHelp("List the entries of this group's log.", valueName: "NUMBER")) var group: UInt32?
-    @Option(help: ArgumentHelp("The first entry, for --group.", valueName: "INDEX")) var from: UInt64 = 0
-    @Option(help: ArgumentHelp("At most so many entries, for --group.", valueName: "COUNT")) var limit = 1_000
-    @Flag(help: "The entries' payloads too, in hexadecimal.") var payload = false
+    @Option(help: ArgumentHelp("With --group: index of the first entry.", valueName: "INDEX")) var from: UInt64 = 0
+    @Option(help: ArgumentHelp("With --group: maximum number of entries.", valueName: "COUNT")) var limit = 1_000
+    @Flag(help: "Also print the entries' payloads, in hexadecimal.") var payload = false
     @OptionGroup var output: OutputOptions
 
     func validate() throws {
         guard 1...Self.limitMax ~= self.limit else {
             throw ValidationError("--limit \(self.limit) is not between 1 and \(Self.limitMax)")
         }
-        guard self.group != .max else { throw ValidationError("--group \(UInt32.max) is no group") }
+        guard self.group != .max else { throw ValidationError("--group \(UInt32.max) is not a valid group") }
         guard self.group != nil || (self.from == 0 && !self.payload) else {
-            throw ValidationError("--from and --payload are about the entries of one group: name it with --group")
+            throw ValidationError("--from and --payload require --group")
         }
     }
 
@@ -93,7 +97,7 @@ struct DumpDataCommand: ParsableCommand {
         let entries = try self.data.inspect { data in
             guard try data.holds(GroupID(group)) else {
                 throw CommandFailure(
-                    "there is no group \(group)", hint: "list those that are there with 'meshnode data dump'",
+                    "there is no group \(group)", hint: "list the groups with 'meshnode data dump'",
                     status: .notFound)
             }
             return try data.entries(of: GroupID(group), from: self.from, limit: self.limit, withPayload: self.payload)

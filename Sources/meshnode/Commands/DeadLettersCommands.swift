@@ -5,10 +5,11 @@ internal import MeshCore
 
 struct DeadLettersCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "deadletters", abstract: "Look at messages that could not be processed, and replay or purge them.",
+        commandName: "deadletters", abstract: "List, replay or purge messages that could not be processed.",
         discussion: """
-            A message becomes a dead letter when its turns failed as often as its actor's retry policy allows, or when it \
-            has ended three activations. Whoever waited for its reply was told. The youngest 1000 of each partition are kept.
+            A message becomes a dead letter when it has used all attempts of its actor's retry policy, or when three \
+            activations were lost before processing it. A caller that waits for the reply gets an error. Each \
+            partition keeps its newest 1000 dead letters.
             """,
         subcommands: [
             DeadLettersListCommand.self, DeadLettersShowCommand.self, DeadLettersReplayCommand.self,
@@ -18,13 +19,13 @@ struct DeadLettersCommand: AsyncParsableCommand {
 
 struct DeadLettersListCommand: FolderCommand {
     static let configuration = CommandConfiguration(
-        commandName: "list", abstract: "List them by partition, the oldest first, one page at a time.")
+        commandName: "list", abstract: "List dead letters by partition, oldest first, one page at a time.")
 
     @OptionGroup var client: ClientOptions
     @OptionGroup var folder: FolderOptions
-    @Argument(help: "Only of paths that begin so, such as /text/.") var prefix = ""
-    @Option(help: ArgumentHelp("Those behind this one.", valueName: "ID")) var after: String?
-    @Option(help: ArgumentHelp("At most so many, up to 256.", valueName: "N")) var limit = 100
+    @Argument(help: "Only paths with this prefix, such as /text/.") var prefix = ""
+    @Option(help: ArgumentHelp("Start after this id.", valueName: "ID")) var after: String?
+    @Option(help: ArgumentHelp("Maximum number to list, up to 256.", valueName: "N")) var limit = 100
 
     func run() async throws {
         try await self.withNode { node in
@@ -49,18 +50,22 @@ struct DeadLettersListCommand: FolderCommand {
         printLine(table.text(width: Terminal.width, color: Terminal.hasColor))
         if let next = view.next { warn("there may be more: --after \(next)") }
         if !view.missing.isEmpty {
-            warn("no answer in time from \(printable(view.missing.joined(separator: ", "))): what they lead is missing")
+            warn(
+                """
+                no answer in time from \(printable(view.missing.joined(separator: ", "))): the partitions they \
+                lead are missing
+                """)
         }
         warn(ofLeaderless: view.leaderless)
     }
 }
 
 struct DeadLettersShowCommand: FolderCommand {
-    static let configuration = CommandConfiguration(commandName: "show", abstract: "Show one with its body.")
+    static let configuration = CommandConfiguration(commandName: "show", abstract: "Show a dead letter with its body.")
 
     @OptionGroup var client: ClientOptions
     @OptionGroup var folder: FolderOptions
-    @Argument(help: "As 'list' names it, such as 17-3.") var id: String
+    @Argument(help: "An id from 'list', such as 17-3.") var id: String
 
     func run() async throws {
         try await self.withNode { node in
@@ -100,7 +105,7 @@ protocol DeadLetterActCommand: FolderCommand {
 extension DeadLetterActCommand {
     func checkSelection() throws {
         guard self.ids.isEmpty != (self.prefix == nil) else {
-            throw ValidationError("name dead letters by their ids, or all of some paths with --prefix")
+            throw ValidationError("give the ids of dead letters, or select paths with --prefix")
         }
     }
 
@@ -112,16 +117,20 @@ extension DeadLetterActCommand {
                 timeout: .seconds(120))
             try self.output.show(bytes) { printLine("\(Self.verb) \(view.done.count)") }
             if !view.absent.isEmpty {
-                warn("not there, or not any more: \(printable(view.absent.prefix(16).joined(separator: ", ")))")
+                warn("not found: \(printable(view.absent.prefix(16).joined(separator: ", ")))")
             }
-            if view.more { warn("there are more: say it again") }
+            if view.more { warn("there are more: run the command again") }
             if !view.unreached.isEmpty {
-                warn("no answer in time from \(printable(view.unreached.joined(separator: ", "))): say it again later")
+                warn(
+                    """
+                    no answer in time from \(printable(view.unreached.joined(separator: ", "))): run the command \
+                    again later
+                    """)
             }
             guard view.leaderless == 0 else {
                 throw CommandFailure(
-                    "the dead letters of \(counted(view.leaderless, "partition")) without a leader were not looked at",
-                    hint: "'meshnode partitions --lacking' shows what they lack; then say it again")
+                    "skipped the dead letters of \(counted(view.leaderless, "partition")) without a leader",
+                    hint: "check them with 'meshnode partitions --lacking', then run the command again")
             }
             guard self.prefix != nil || !view.done.isEmpty else { throw ExitCode(ExitStatus.notFound.rawValue) }
         }
@@ -130,28 +139,28 @@ extension DeadLetterActCommand {
 
 struct DeadLettersReplayCommand: DeadLetterActCommand {
     static let configuration = CommandConfiguration(
-        commandName: "replay", abstract: "Put them back at the end of their mailboxes, without a deadline.")
+        commandName: "replay", abstract: "Put dead letters back at the end of their mailboxes, without a deadline.")
     static let action = "replay"
     static let verb = "replayed"
 
     @OptionGroup var client: ClientOptions
     @OptionGroup var folder: FolderOptions
-    @Argument(help: "As 'list' names them.") var ids: [String] = []
-    @Option(help: ArgumentHelp("All of the paths that begin so; / is all there are.", valueName: "PATH"))
+    @Argument(help: "Ids from 'list'.") var ids: [String] = []
+    @Option(help: ArgumentHelp("Select all paths with this prefix; / selects everything.", valueName: "PATH"))
     var prefix: String?
 
     func validate() throws { try self.checkSelection() }
 }
 
 struct DeadLettersPurgeCommand: DeadLetterActCommand {
-    static let configuration = CommandConfiguration(commandName: "purge", abstract: "Delete them for good.")
+    static let configuration = CommandConfiguration(commandName: "purge", abstract: "Delete dead letters permanently.")
     static let action = "purge"
     static let verb = "purged"
 
     @OptionGroup var client: ClientOptions
     @OptionGroup var folder: FolderOptions
-    @Argument(help: "As 'list' names them.") var ids: [String] = []
-    @Option(help: ArgumentHelp("All of the paths that begin so; / is all there are.", valueName: "PATH"))
+    @Argument(help: "Ids from 'list'.") var ids: [String] = []
+    @Option(help: ArgumentHelp("Select all paths with this prefix; / selects everything.", valueName: "PATH"))
     var prefix: String?
 
     func validate() throws { try self.checkSelection() }

@@ -10,7 +10,7 @@ private struct Definitions: Codable { var definitions: [DefinitionView] }
 
 struct ApplyCommand: FolderCommand {
     static let configuration = CommandConfiguration(
-        commandName: "apply", abstract: "Create or change definitions from YAML or JSON: all of them or none.")
+        commandName: "apply", abstract: "Create or update definitions from YAML or JSON, atomically.")
 
     @OptionGroup var client: ClientOptions
     @OptionGroup var folder: FolderOptions
@@ -20,7 +20,7 @@ struct ApplyCommand: FolderCommand {
             "A file, a directory (its *.yaml, *.yml and *.json, recursively), or - for standard input. Repeatable.",
             valueName: "PATH"), completion: .file())
     var files: [String]
-    @Flag(help: "Validate at the node and print what would change, but change nothing.") var dryRun = false
+    @Flag(help: "Validate on the node and print what would change, but change nothing.") var dryRun = false
 
     func run() async throws {
         let files = try self.readFiles()
@@ -48,7 +48,7 @@ struct ApplyCommand: FolderCommand {
             let found = try DefinitionDirectory.read(path).files
             guard !found.isEmpty else {
                 throw CommandFailure(
-                    "there are no definitions in \(path)", hint: "their files end with .yaml, .yml or .json",
+                    "there are no definitions in \(path)", hint: "definition files must end in .yaml, .yml or .json",
                     status: .usage)
             }
             files += found

@@ -7,22 +7,22 @@ internal import MeshDocuments
 struct DoctorCommand: FolderCommand {
     static let configuration = CommandConfiguration(
         commandName: "doctor",
-        abstract: "Look for what is wrong with a node, its machine and the ways to other members.",
+        abstract: "Diagnose a node, its machine and its network paths to other members.",
         discussion: """
-            Asks the daemon, which examines the ways to all members: UDP and TCP in both directions, packet sizes, \
-            clocks, versions. Where no daemon runs, what can be seen before the first start is looked at: the data folder, \
-            the disk, limits, ports and seeds. Ends with 1 if there is a problem; warnings alone end with 0.
+            The daemon checks the network paths to all members: UDP and TCP in both directions, packet sizes, clocks \
+            and versions. If no daemon is running, the command checks the data directory, the disk, limits, ports and \
+            seeds. Exits with 1 if there is a problem, and with 0 if there are only warnings.
             """)
 
     private static let patience = Duration.seconds(60)
 
     @OptionGroup var client: ClientOptions
     @OptionGroup var folder: FolderOptions
-    @Option(help: ArgumentHelp("Ports to look at where no daemon runs.", valueName: "HOST:PORT")) var bind: String?
+    @Option(help: ArgumentHelp("Ports to check if no daemon is running.", valueName: "HOST:PORT")) var bind: String?
     @Option(help: ArgumentHelp("Likewise.", valueName: "HOST:PORT|none")) var http: String?
-    @Option(help: ArgumentHelp("Seeds to look at where no daemon runs.", valueName: "HOST:PORT[,...]")) var join:
+    @Option(help: ArgumentHelp("Seeds to check if no daemon is running.", valueName: "HOST:PORT[,...]")) var join:
         [String] = []
-    @Option(help: ArgumentHelp("The YAML file that 'start' is given.", valueName: "FILE")) var config: String?
+    @Option(help: ArgumentHelp("The YAML configuration file of 'start'.", valueName: "FILE")) var config: String?
 
     func run() async throws {
         let (view, bytes) = try await self.examined()

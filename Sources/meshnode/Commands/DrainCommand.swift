@@ -7,24 +7,24 @@ internal import MeshDocuments
 struct DrainCommand: FolderCommand {
     static let configuration = CommandConfiguration(
         commandName: "drain",
-        abstract: "Make a node give away what it leads and holds, for as long as its machine is worked on.",
+        abstract: "Move leadership, replicas and actors off a node for maintenance.",
         discussion: """
-            Without a name it is the node that is asked. Leadership moves after the turns under way, a \
-            few partitions at a time, and replicas where another member can take them; where none can they stay, and the \
-            node may be stopped all the same. Actors that were placed there move after their turn; those that no other \
-            member qualifies for wait. The mark is kept over restarts, until --cancel.
+            The default is the node that receives the command. Leadership moves a few partitions at a time, after \
+            running turns finish. A replica moves if another member can take it. Otherwise it stays, and the node can \
+            still be stopped. Actors move after their current turn; an actor waits if no other member qualifies. The \
+            drain stays in effect across restarts, until --cancel.
             """)
 
     private static let interval = Duration.milliseconds(250)
 
     @OptionGroup var client: ClientOptions
     @OptionGroup var folder: FolderOptions
-    @Argument(help: "Name, id or beginning of the id of a member.") var member: String?
-    @Flag(help: "End the drain: the node gets its share again.") var cancel = false
-    @Flag(help: "Only show how far it is.") var status = false
-    @Flag(help: "Do not wait until it is done.") var noWait = false
-    @Option(help: ArgumentHelp("Why, for those who ask later.", valueName: "TEXT")) var reason = ""
-    @Option(help: ArgumentHelp("How long to wait until it is done.", valueName: "DURATION")) var timeout = "10m"
+    @Argument(help: "Name, id or id prefix of a member.") var member: String?
+    @Flag(help: "Cancel the drain, so that the node takes work again.") var cancel = false
+    @Flag(help: "Only show the progress.") var status = false
+    @Flag(help: "Do not wait for the drain to finish.") var noWait = false
+    @Option(help: ArgumentHelp("A reason to show in the drain's status.", valueName: "TEXT")) var reason = ""
+    @Option(help: ArgumentHelp("How long to wait for the drain to finish.", valueName: "DURATION")) var timeout = "10m"
 
     func validate() throws {
         guard !(self.cancel && self.status) else { throw ValidationError("give one of --cancel and --status") }
@@ -49,7 +49,10 @@ struct DrainCommand: FolderCommand {
                         throw CommandFailure(
                             "\(printable(view.name)) is not drained after \(self.timeout): \(Self.rest(of: view))",
                             hint:
-                                "it goes on as far as other members can take over; look with --status, or end it with --cancel",
+                                """
+                                the drain continues as other members take over; check it with --status, or \
+                                stop it with --cancel
+                                """,
                             status: .timedOut
                         )
                     }

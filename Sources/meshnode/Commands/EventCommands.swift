@@ -4,7 +4,7 @@ internal import MeshAPI
 
 struct EventCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "event", abstract: "Watch what happens in the mesh, or tell every member something small.",
+        commandName: "event", abstract: "Watch the mesh's events, or broadcast a small event to all members.",
         subcommands: [EventSendCommand.self, EventListCommand.self, EventFollowCommand.self],
         defaultSubcommand: EventFollowCommand.self, aliases: ["events"])
 }
@@ -15,7 +15,7 @@ struct EventSendCommand: FolderCommand {
 
     @OptionGroup var client: ClientOptions
     @OptionGroup var folder: FolderOptions
-    @Argument(help: "Up to 64 bytes.") var name: String
+    @Argument(help: "The event's name, up to 64 bytes.") var name: String
     @Argument(help: "Text; - reads standard input, which may be any bytes.") var payload = ""
 
     private struct Body: Encodable {
@@ -45,7 +45,7 @@ struct EventOptions: ParsableArguments {
         help: ArgumentHelp(
             "Any of membership, definitions, user, logs; default the first three.", valueName: "TYPE[,TYPE]"))
     var type: String?
-    @Option(help: ArgumentHelp("Only what came after the event with this id, such as 7-1042.", valueName: "ID"))
+    @Option(help: ArgumentHelp("Only events after this id, such as 7-1042.", valueName: "ID"))
     var after: String?
 
     /// Of the query.
@@ -57,12 +57,12 @@ struct EventOptions: ParsableArguments {
 
 struct EventListCommand: FolderCommand {
     static let configuration = CommandConfiguration(
-        commandName: "list", abstract: "Print the last events that the node keeps.")
+        commandName: "list", abstract: "Print the node's most recent events.")
 
     @OptionGroup var client: ClientOptions
     @OptionGroup var folder: FolderOptions
     @OptionGroup var events: EventOptions
-    @Option(help: ArgumentHelp("How many, at most.", valueName: "N")) var lines = 100
+    @Option(help: ArgumentHelp("Maximum number of events.", valueName: "N")) var lines = 100
 
     private struct List: Decodable {
         var events: [EventRecord]
@@ -84,10 +84,10 @@ struct EventListCommand: FolderCommand {
 
 struct EventFollowCommand: FolderCommand {
     static let configuration = CommandConfiguration(
-        commandName: "follow", abstract: "Print events as they come, one per line, until interrupted.",
+        commandName: "follow", abstract: "Print events as they arrive, one per line, until interrupted.",
         discussion: """
-            When the node goes away, it is asked again every second and told the last event that was printed: nothing \
-            is printed twice, and a line on standard error says what is missing.
+            If the connection is lost, the command reconnects every second and resumes after the last printed event. \
+            No event is printed twice. Missed events are reported on standard error.
             """, aliases: ["watch"])
 
     @OptionGroup var client: ClientOptions
@@ -105,9 +105,9 @@ struct EventFollowCommand: FolderCommand {
                         last = event.id
                         try self.show(event)
                     }
-                    warn("the node ended the stream; it is asked again every second")
+                    warn("the node ended the stream; reconnecting every second")
                 } catch let failure as CommandFailure where failure.isAbsence && wasConnected {
-                    warn("\(failure.message); it is asked again every second")
+                    warn("\(failure.message); reconnecting every second")
                 }
                 try await self.reconnect(to: node)
             }

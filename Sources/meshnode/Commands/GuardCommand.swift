@@ -5,7 +5,7 @@ internal import MeshWorkers
 /// The process beside the daemon that ends its programs when it is killed; `OrphanGuard` starts it.
 struct GuardCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "guard", abstract: "Kill the process groups named on standard input, when that ends.",
+        commandName: "guard", abstract: "Kill the process groups listed on standard input when it closes.",
         shouldDisplay: false)
 
     func run() throws {

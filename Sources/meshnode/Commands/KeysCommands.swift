@@ -4,17 +4,18 @@ internal import MeshDocuments
 
 struct KeysCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "keys", abstract: "List or rotate the keys that the mesh is sealed with.",
+        commandName: "keys", abstract: "List or rotate the mesh's encryption keys.",
         discussion: """
-            A rotation is 'keys install', 'keys use KEY', 'keys remove OLD', each when the one before is everywhere. \
-            The mesh goes on meanwhile; a step that was interrupted is repeated.
+            To rotate keys, run 'keys install', 'keys use KEY' and 'keys remove OLD'. Start each step after the \
+            previous one has reached all members. The mesh keeps running during a rotation. If a step is interrupted, \
+            repeat it.
             """,
         subcommands: [KeysListCommand.self, KeysInstallCommand.self, KeysUseCommand.self, KeysRemoveCommand.self])
 }
 
 struct KeysListCommand: FolderCommand {
     static let configuration = CommandConfiguration(
-        commandName: "list", abstract: "Show the keys by their ids, and which member has which.")
+        commandName: "list", abstract: "List the key ids and the members that have each key.")
 
     @OptionGroup var client: ClientOptions
     @OptionGroup var folder: FolderOptions
@@ -56,7 +57,7 @@ extension KeyStepCommand {
         try await self.withNode { node in
             let timeout = try self.patience.checked()
             var view = try await node.decoded(KeysView.self, self.step.path, method: self.step.method).value
-            guard let key = view.key else { throw CommandFailure("the answer names no such key") }
+            guard let key = view.key else { throw CommandFailure("the response does not contain the key") }
             let deadline = ContinuousClock.now + timeout
             var told: Set<String> = []
             while true {
@@ -80,7 +81,7 @@ extension KeyStepCommand {
         let names = waiting.map(\.name).joined(separator: ", ")
         return CommandFailure(
             printable("\(key) is not \(self.verb) at \(names) yet"),
-            hint: "they follow by themselves when they can; repeat the command to see whether they have",
+            hint: "they catch up automatically; repeat the command to check",
             status: .timedOut)
     }
 
@@ -90,14 +91,14 @@ extension KeyStepCommand {
         let away = view.members.filter { !$0.isLive && !self.isDone($0, key) }
         guard !away.isEmpty else { return }
         let names = away.map { "\($0.name) (\($0.state))" }.joined(separator: ", ")
-        printLine(printable("away, and told when they are back: \(names)"))
+        printLine(printable("unreachable, will be updated when they return: \(names)"))
     }
 }
 
 struct KeysInstallCommand: KeyStepCommand {
     static let configuration = CommandConfiguration(
-        commandName: "install", abstract: "Give every member a new key, which it accepts and does not use yet.",
-        discussion: "If a key was installed and not used yet, this goes on with that one.")
+        commandName: "install", abstract: "Install a new key on every member, without encrypting with it yet.",
+        discussion: "If a key was installed but not used yet, the command continues with that key.")
 
     @OptionGroup var client: ClientOptions
     @OptionGroup var folder: FolderOptions
@@ -110,13 +111,13 @@ struct KeysInstallCommand: KeyStepCommand {
 
 struct KeysUseCommand: KeyStepCommand {
     static let configuration = CommandConfiguration(
-        commandName: "use", abstract: "Seal with a key from now on, on every member; the others are still accepted.",
+        commandName: "use", abstract: "Encrypt with this key on every member; the other keys are still accepted.",
         discussion: "Refused while a live member does not have the key.")
 
     @OptionGroup var client: ClientOptions
     @OptionGroup var folder: FolderOptions
-    @Argument(help: "The id of the key, or its beginning.") var key: String
-    @Flag(help: "Also where live members lack the key: they cannot read what the others send until they get it.")
+    @Argument(help: "The key's id, or a prefix of it.") var key: String
+    @Flag(help: "Switch even if live members lack the key. They cannot decrypt traffic until they get it.")
     var force = false
     @OptionGroup var patience: KeyPatience
 
@@ -129,13 +130,13 @@ struct KeysUseCommand: KeyStepCommand {
 
 struct KeysRemoveCommand: KeyStepCommand {
     static let configuration = CommandConfiguration(
-        commandName: "remove", abstract: "Accept a key no more, on every member; tokens that hold no other are void.",
-        discussion: "Refused while a member, alive or away, is not known to have another key of the mesh.")
+        commandName: "remove", abstract: "Remove a key from every member; tokens with no other key become invalid.",
+        discussion: "Refused unless every member, reachable or not, is known to have another key of the mesh.")
 
     @OptionGroup var client: ClientOptions
     @OptionGroup var folder: FolderOptions
-    @Argument(help: "The id of the key, or its beginning.") var key: String
-    @Flag(help: "Also where members have no other key: they are shut out until they are given a new token.")
+    @Argument(help: "The key's id, or a prefix of it.") var key: String
+    @Flag(help: "Remove even if members have no other key. They are locked out until they get a new token.")
     var force = false
     @OptionGroup var patience: KeyPatience
 

@@ -6,31 +6,31 @@ internal import MeshTransport
 
 struct TokenCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "token", abstract: "Print the join token of the mesh that the data folder belongs to.",
+        commandName: "token", abstract: "Print the join token of the mesh that the data directory belongs to.",
         discussion: """
-            Whoever has the token can join the mesh. It is read from the folder: no daemon needs to run. With --new it \
-            is the token of a mesh that nobody is in yet: nodes that are given it, and each other with --join, make \
-            that mesh, and none of them is the first. With --nodes it says how many of them there are: the mesh begins \
-            when that many are together.
+            Anyone who has the token can join the mesh. The token is read from the data directory, so no daemon is \
+            needed. With --new, the command generates a token for a new mesh. Start each node with that token and \
+            list the others with --join. With --nodes N, the mesh bootstraps itself once N nodes have joined.
             """)
 
     @OptionGroup var folder: FolderOptions
-    @Option(name: .customLong("data-dir"), help: ArgumentHelp("The data folder (or MESHNODE_DATA).", valueName: "DIR"))
+    @Option(
+        name: .customLong("data-dir"), help: ArgumentHelp("The data directory (or MESHNODE_DATA).", valueName: "DIR"))
     var dataFolder: String?
-    @Flag(help: "Make the token of a new mesh; nothing is read and nothing is kept.") var new = false
-    @Option(help: ArgumentHelp("With --new: how many nodes make the mesh, 2 to 255.", valueName: "N"))
+    @Flag(help: "Generate a token for a new mesh; no file is read or written.") var new = false
+    @Option(help: ArgumentHelp("With --new: number of nodes that bootstrap the mesh, 2 to 255.", valueName: "N"))
     var nodes: Int?
     @OptionGroup var output: OutputOptions
 
     func validate() throws {
         if let nodes = self.nodes {
-            guard self.new else { throw ValidationError("--nodes is of the token of a new mesh: add --new") }
+            guard self.new else { throw ValidationError("--nodes applies only to the token of a new mesh: add --new") }
             guard JoinToken.foundersRange ~= nodes else {
-                throw ValidationError("--nodes is \(nodes); equals that make a mesh are 2 to 255")
+                throw ValidationError("--nodes is \(nodes); it must be from 2 to 255")
             }
         }
         guard !self.new || (self.folder.dataFolder == nil && self.dataFolder == nil) else {
-            throw ValidationError("--new reads no data folder: leave --data out")
+            throw ValidationError("--new does not read a data directory: omit --data")
         }
     }
 

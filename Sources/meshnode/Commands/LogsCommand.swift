@@ -9,36 +9,37 @@ struct LogsCommand: FolderCommand {
     static let configuration = CommandConfiguration(
         commandName: "logs", abstract: "Print the last log lines of this node, of another member, or of all.",
         discussion: """
-            Every node keeps its last 4096 lines, at most 1 MiB, in memory; older ones are where its standard error goes. \
-            Lines below the node's --log-level were never written. With --format json, each line is an object.
+            Every node keeps its last 4096 lines, at most 1 MiB, in memory. For older lines, read the daemon's \
+            standard error. Lines below the node's --log-level are not recorded. With --format json, each line is an \
+            object.
             """)
 
     @OptionGroup var client: ClientOptions
     @OptionGroup var folder: FolderOptions
     @Argument(
-        help: "A member, by name, id or unique prefix of the id; default the node that is asked.",
+        help: "Name, id or unique id prefix of a member; default the node that is contacted.",
         completion: .members)
     var member: String?
-    @Flag(help: "Of all members, in the order of their clocks.") var all = false
-    @Flag(name: .shortAndLong, help: "Go on until interrupted, looking every half second.") var follow = false
-    @Option(help: ArgumentHelp("Only lines that are no older, such as 30s, 10m or 2h.", valueName: "DURATION"))
+    @Flag(help: "Show the lines of all members, ordered by timestamp.") var all = false
+    @Flag(name: .shortAndLong, help: "Poll for new lines every half second until interrupted.") var follow = false
+    @Option(help: ArgumentHelp("Only lines newer than this, such as 30s, 10m or 2h.", valueName: "DURATION"))
     var since: String?
-    @Option(help: ArgumentHelp("How many of the last lines, at most 4096; of each member with --all.", valueName: "N"))
+    @Option(help: ArgumentHelp("Number of lines, at most 4096; per member with --all.", valueName: "N"))
     var lines = LogQuery.linesDefault
     @Option(
         help: ArgumentHelp(
-            "Only lines at least so severe: trace, debug, info, notice, warning, error.", valueName: "LEVEL"),
+            "Minimum level: trace, debug, info, notice, warning, error.", valueName: "LEVEL"),
         completion: .list(Logger.Level.allCases.map(\.rawValue)))
     var level: String?
 
     func validate() throws {
         guard !(self.all && self.member != nil) else { throw ValidationError("give a member or --all, not both") }
         guard 0...LogQuery.linesMax ~= self.lines else {
-            throw ValidationError("--lines is from 0 to \(LogQuery.linesMax)")
+            throw ValidationError("--lines must be from 0 to \(LogQuery.linesMax)")
         }
         if let level = self.level, Logger.Level(rawValue: level) == nil {
             throw ValidationError(
-                "--level: '\(level)' is none of \(Logger.Level.allCases.map(\.rawValue).joined(separator: ", "))")
+                "--level: '\(level)' is not one of \(Logger.Level.allCases.map(\.rawValue).joined(separator: ", "))")
         }
     }
 

@@ -11,23 +11,24 @@ struct MessageOptions: ParsableArguments {
     private static let timeouts: ClosedRange<Duration> = .milliseconds(1) ... .seconds(3600)
 
     @Argument(help: "The actor's path, such as /text/wordcount/a.") var path: String
-    @Argument(help: ArgumentHelp("Reads the body from standard input.", valueName: "-")) var standardInput: String?
+    @Argument(help: ArgumentHelp("Read the body from standard input.", valueName: "-")) var standardInput: String?
 
     @Option(help: ArgumentHelp("The body itself, such as '{\"add\":1}'.", valueName: "JSON")) var data: String?
-    @Option(help: ArgumentHelp("A file that is the body; - is standard input.", valueName: "FILE")) var file: String?
-    @Option(help: ArgumentHelp("How long it may take, such as 500ms or 30s.", valueName: "DURATION"))
+    @Option(help: ArgumentHelp("Read the body from this file; - is standard input.", valueName: "FILE")) var file:
+        String?
+    @Option(help: ArgumentHelp("How long to wait, such as 500ms or 30s.", valueName: "DURATION"))
     var timeout: String?
-    @Option(help: ArgumentHelp("The same key and body are processed once.", valueName: "KEY"))
+    @Option(help: ArgumentHelp("A retry with the same key and body is processed only once.", valueName: "KEY"))
     var idempotencyKey: String?
     @Option(help: "durable survives crashes; ephemeral is faster and may be lost.") var delivery: MeshAPI.Delivery =
         .durable
-    @Option(help: "Which of the actor's waiting messages go first; default normal.") var priority: Envelope.Priority?
+    @Option(help: "Priority among the actor's waiting messages; default normal.") var priority: Envelope.Priority?
 
     /// Not as a part of parsing: what is behind a flag that does not exist would be told as a mistake before the flag is.
     private func checkSource() throws {
         guard self.standardInput ?? "-" == "-" else {
             throw CommandFailure(
-                "unexpected '\(self.standardInput ?? "")'", hint: "the body comes with --data, --file or -",
+                "unexpected '\(self.standardInput ?? "")'", hint: "pass the body with --data, --file or -",
                 status: .usage)
         }
         guard [self.data, self.file, self.standardInput].count(where: { $0 != nil }) <= 1 else {
@@ -42,12 +43,13 @@ struct MessageOptions: ParsableArguments {
             let placeholder = rest.firstIndex(of: "}").map { String(rest[...$0]) } ?? String(rest)
             throw CommandFailure(
                 "the path \(self.path) has a placeholder, which stands for the name of one actor",
-                hint: "put a name in the place of \(placeholder), such as "
+                hint: "replace \(placeholder) with a name, such as "
                     + self.path.replacing(placeholder, with: "a"), status: .usage)
         }
         do { return try ActorPath(self.path) } catch {
             throw CommandFailure(
-                error.description, hint: "a path is such as /text/wordcount/a; encode other characters as %20",
+                error.description,
+                hint: "a path looks like /text/wordcount/a; percent-encode other characters, such as %20",
                 status: .usage)
         }
     }
@@ -57,13 +59,13 @@ struct MessageOptions: ParsableArguments {
         if let data = self.data {
             let body = Array(data.utf8)
             if let first = body.first, "{[".utf8.contains(first), !isJSON(body) {
-                warn("--data is not JSON, though it begins like it: the actor gets it as text")
+                warn("--data is not JSON, although it starts like JSON: the actor gets it as text")
             }
             return body
         }
         guard let file = self.file ?? self.standardInput else { return [] }
         return try readInput(
-            file, limit: Self.bodyBytesMax, mend: "split it, or send where the data lies instead of the data")
+            file, limit: Self.bodyBytesMax, mend: "split it, or send a reference to the data instead")
     }
 
     func lineReader() throws -> LineReader {
@@ -81,7 +83,7 @@ struct MessageOptions: ParsableArguments {
         guard Self.timeouts.contains(timeout) else {
             throw CommandFailure(
                 "--timeout: '\(text)' is not from 1ms to 1h",
-                hint: "for what takes longer, 'send' the message: it is processed however long that takes",
+                hint: "for longer work, use 'send': the message is processed however long it takes",
                 status: .usage)
         }
         return timeout
@@ -128,11 +130,12 @@ extension Envelope.Priority: ExpressibleByArgument {
 
 /// How long a sent message waits: before its time comes, and for its turn.
 struct WaitingOptions: ParsableArguments {
-    @Option(help: ArgumentHelp("It enters the mailbox so much later.", valueName: "DURATION")) var delay: String?
+    @Option(help: ArgumentHelp("Deliver the message after this delay.", valueName: "DURATION")) var delay: String?
     @Option(
-        help: ArgumentHelp("It enters the mailbox at that time, such as 2026-12-24T18:00:00Z.", valueName: "TIME"))
+        help: ArgumentHelp("Deliver the message at this time, such as 2026-12-24T18:00:00Z.", valueName: "TIME"))
     var at: String?
-    @Option(help: ArgumentHelp("It is not run if its turn has not begun by then.", valueName: "DURATION"))
+    @Option(
+        help: ArgumentHelp("Expire the message if its turn has not started within this time.", valueName: "DURATION"))
     var ttl: String?
 
     func validate() throws {
@@ -145,7 +148,7 @@ struct WaitingOptions: ParsableArguments {
         )
         if let life, life <= delay ?? .zero {
             throw CommandFailure(
-                "--ttl is over before the message is due", hint: "both count from now: allow more with --ttl",
+                "--ttl expires before the message is due", hint: "both count from now: increase --ttl",
                 status: .usage)
         }
         return [("Meshnode-Delay-Ms", delay), (MessageCourier.life, life)].compactMap { name, duration in
@@ -176,22 +179,23 @@ struct SendCommand: ClientCommand {
     static let configuration = CommandConfiguration(
         commandName: "send", abstract: "Send a message to an actor; returns when it is durable.",
         discussion: """
-            The data folder is named with --data-dir here, since --data is the body.
+            Give the data directory with --data-dir here, because --data is the body.
 
-            With --lines each line of the file is a message of its own. They keep their order, and --batch of them enter the \
-            mailbox at once, all or none; each batch waits for room as long as --timeout allows, 10 minutes by default. With an \
-            --idempotency-key the command can be repeated with the same lines: what was accepted is not sent again.
+            With --lines, each line of the file is a separate message, and their order is kept. They enter the \
+            mailbox atomically in batches of --batch. Each batch waits for mailbox capacity until --timeout, 10 \
+            minutes by default. With an --idempotency-key, you can repeat the command with the same lines: accepted \
+            messages are not sent again.
             """)
 
     @OptionGroup var message: MessageOptions
     @OptionGroup var waiting: WaitingOptions
-    @Flag(help: "Each line is a message of its own.") var lines = false
-    @Option(help: ArgumentHelp("With --lines: so many at once.", valueName: "N")) var batch = MessageBatch.countMax
+    @Flag(help: "Send each line as a separate message.") var lines = false
+    @Option(help: ArgumentHelp("With --lines: messages per batch.", valueName: "N")) var batch = MessageBatch.countMax
     @OptionGroup var client: ClientOptions
 
     func validate() throws {
         guard 1...MessageBatch.countMax ~= self.batch else {
-            throw ValidationError("--batch is 1 to \(MessageBatch.countMax)")
+            throw ValidationError("--batch must be from 1 to \(MessageBatch.countMax)")
         }
     }
 
@@ -239,10 +243,10 @@ struct SendCommand: ClientCommand {
                 let answer = try await courier.deliver("/v1/send\(path)")
                 count += try JSONDecoder().decode(MessageReceipt.self, from: Data(answer.body)).count ?? 0
             } catch var failure as CommandFailure {
-                if count > 0 { failure.message += "; \(count) messages before were accepted" }
+                if count > 0 { failure.message += "; \(count) earlier messages were accepted" }
                 if count > 0 || failure.status == .unknown, self.message.idempotencyKey == nil, reader.isRepeatable {
                     failure.hint =
-                        "go on with the same lines and --idempotency-key \(key): what was accepted is not sent again"
+                        "retry with the same lines and --idempotency-key \(key): accepted messages are not sent again"
                 }
                 throw failure
             }
@@ -259,7 +263,7 @@ private struct LinesReceipt: Encodable {
 struct CallCommand: ClientCommand {
     static let configuration = CommandConfiguration(
         commandName: "call", abstract: "Send a message to an actor and print its reply.",
-        discussion: "The data folder is named with --data-dir here, since --data is the body.")
+        discussion: "Give the data directory with --data-dir here, because --data is the body.")
 
     @OptionGroup var message: MessageOptions
     @OptionGroup var client: ClientOptions

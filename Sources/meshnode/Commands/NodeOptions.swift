@@ -27,7 +27,7 @@ struct NodeOptions: ParsableArguments {
     @Option(help: .of("join")) var join: [String] = []
     @Option(help: .of("token-file")) var tokenFile: String?
     @Option(help: .of("token")) var token: String?
-    @Option(help: ArgumentHelp("YAML file with any of these, each under the name of its flag.", valueName: "FILE"))
+    @Option(help: ArgumentHelp("YAML file with any of these settings, keyed by flag name.", valueName: "FILE"))
     var config: String?
 
     /// By the setting's name.

@@ -6,7 +6,7 @@ enum OutputFormat: String, ExpressibleByArgument, CaseIterable { case text, json
 struct OutputOptions: ParsableArguments {
     @Option(
         name: [.customShort("o"), .long],
-        help: "How to print: text for people, JSON or YAML (of the same schema) for programs.")
+        help: "Output format: text for people, JSON or YAML (same schema) for programs.")
     var format = OutputFormat.text
 
     /// Whether people read it.

@@ -7,10 +7,10 @@ struct PartitionsCommand: FolderCommand {
 
     @OptionGroup var client: ClientOptions
     @OptionGroup var folder: FolderOptions
-    @Flag(help: "Only those that lack replicas or a leader.") var lacking = false
+    @Flag(help: "Only partitions that are under-replicated or have no leader.") var lacking = false
     @Flag(
         help:
-            "Compare what the replicas of each have on their disks; reads all of it. Exit status 1 unless all are equal."
+            "Compare the replicas of each partition by reading all their data. Exits with 1 unless all are equal."
     )
     var verify = false
 
@@ -77,14 +77,18 @@ struct PartitionsCommand: FolderCommand {
         }
         printLine(table.text(width: Terminal.width, color: Terminal.hasColor))
         if !view.missing.isEmpty {
-            warn("no answer in time from \(printable(view.missing.joined(separator: ", "))): what they lead is missing")
+            warn(
+                """
+                no answer in time from \(printable(view.missing.joined(separator: ", "))): the partitions they \
+                lead are missing
+                """)
         }
     }
 }
 
 struct ExplainCommand: FolderCommand {
     static let configuration = CommandConfiguration(
-        commandName: "explain", abstract: "Tell where an actor is, and why there.")
+        commandName: "explain", abstract: "Show where an actor runs, and why.")
 
     @OptionGroup var client: ClientOptions
     @OptionGroup var folder: FolderOptions
@@ -144,15 +148,15 @@ extension ExplainCommand {
 struct InitCommand: FolderCommand {
     static let configuration = CommandConfiguration(
         commandName: "init",
-        abstract: "Begin the partitions of a mesh that no node created, at this node. Once.",
+        abstract: "Bootstrap a mesh that was started from 'token --new'. Run once, on any node.",
         discussion: """
-            A mesh that was made by 'meshnode start' without a token needs no such word, nor does one whose token says \
-            how many nodes make it ('meshnode token --new --nodes N'). All members must run, for each gives its word.
+            This is not needed for a mesh created by 'meshnode start' without a token, or from 'meshnode token --new \
+            --nodes N'. All members must be running, because each one votes.
             """)
 
     @OptionGroup var client: ClientOptions
     @OptionGroup var folder: FolderOptions
-    @Flag(help: "Without the word of the others: only if those that cannot be asked are gone for good.") var force =
+    @Flag(help: "Bootstrap without unreachable members; only if they are permanently gone.") var force =
         false
 
     func run() async throws {

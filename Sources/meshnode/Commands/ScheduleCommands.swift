@@ -5,10 +5,10 @@ internal import MeshCore
 
 struct ScheduleCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "schedule", abstract: "Have a message sent at a time, or again and again.",
+        commandName: "schedule", abstract: "Send a message once at a later time, or repeatedly.",
         discussion: """
-            A schedule is an actor of the mesh, /meshnode/schedule/NAME: it outlives every node that a message would. An \
-            occurrence that was missed is made up for once, however many there were.
+            A schedule is an actor at /meshnode/schedule/NAME, so it survives the same node failures as a message. If \
+            occurrences were missed, one message is sent for all of them.
             """,
         subcommands: [
             ScheduleSetCommand.self, ScheduleListCommand.self, ScheduleShowCommand.self, ScheduleCancelCommand.self,
@@ -22,8 +22,8 @@ extension ScheduleClient {
     func ask(_ name: String, _ command: [UInt8]) async throws -> (view: ScheduleView, bytes: [UInt8]) {
         guard !name.isEmpty, let path = try? ActorPath("/meshnode/schedule/\(name)"), path.segments.count == 3 else {
             throw CommandFailure(
-                "'\(printable(name))' is not the name of a schedule",
-                hint: "a name is such as nightly-report; encode other characters as %20", status: .usage)
+                "'\(printable(name))' is not a valid schedule name",
+                hint: "a name looks like nightly-report; percent-encode other characters, such as %20", status: .usage)
         }
         let courier = MessageCourier(
             addresses: try self.addresses(), method: "POST",
@@ -67,28 +67,28 @@ struct ScheduleView: Decodable {
 
 struct ScheduleSetCommand: ScheduleClient {
     static let configuration = CommandConfiguration(
-        commandName: "set", abstract: "Set a schedule, in place of one of the same name.",
-        discussion: "The data folder is named with --data-dir here, since --data is the body.")
+        commandName: "set", abstract: "Create a schedule, or replace the one with the same name.",
+        discussion: "Give the data directory with --data-dir here, because --data is the body.")
 
     @OptionGroup var client: ClientOptions
-    @Argument(help: "What the schedule is called, such as nightly-report.") var name: String
+    @Argument(help: "The schedule's name, such as nightly-report.") var name: String
     @Option(help: ArgumentHelp("The path that the messages go to.", valueName: "PATH")) var to: String
     @Option(
         help: ArgumentHelp(
             "Minute, hour, day of the month, month and day of the week in UTC, such as '0 9 * * MON-FRI'.",
             valueName: "FIELDS"))
     var cron: String?
-    @Option(help: ArgumentHelp("Again after so long, from 1s to a year.", valueName: "DURATION")) var every: String?
-    @Option(help: ArgumentHelp("Once, so much later.", valueName: "DURATION")) var after: String?
+    @Option(help: ArgumentHelp("Repeat at this interval, from 1s to a year.", valueName: "DURATION")) var every: String?
+    @Option(help: ArgumentHelp("Send once, after this delay.", valueName: "DURATION")) var after: String?
     @Option(help: ArgumentHelp("The body of each message.", valueName: "JSON")) var data = "null"
-    @Option(help: ArgumentHelp("A message whose turn has not begun by then is not run.", valueName: "DURATION"))
+    @Option(help: ArgumentHelp("Expire a message if its turn has not started within this time.", valueName: "DURATION"))
     var ttl: String?
 
     func validate() throws {
         guard [self.cron, self.every, self.after].compactMap({ $0 }).count == 1 else {
             throw ValidationError("give one of --cron, --every and --after")
         }
-        guard isJSON(Array(self.data.utf8)) else { throw ValidationError("--data is JSON, such as '{\"add\":1}'") }
+        guard isJSON(Array(self.data.utf8)) else { throw ValidationError("--data must be JSON, such as '{\"add\":1}'") }
         if let cron = self.cron {
             do { _ = try Cron(parsing: cron) } catch { throw ValidationError("--cron '\(printable(cron))': \(error)") }
         }
@@ -106,7 +106,7 @@ struct ScheduleSetCommand: ScheduleClient {
             try await node.decoded(ExplainView.self, "/v1/explain/\(path.dropFirst())").value
         }
         guard let place, place.definition.isEmpty else { return }
-        warn("no definition matches \(printable(path)): what is sent there waits until one does")
+        warn("no definition matches \(printable(path)): messages wait until one does")
     }
 
     private func command() throws -> [UInt8] {
@@ -119,7 +119,7 @@ struct ScheduleSetCommand: ScheduleClient {
         if let every = self.every {
             let interval = try milliseconds(every, "--every")
             guard UInt64(interval).map(Schedule.intervals.contains) ?? false else {
-                throw CommandFailure("--every is from 1s to a year, not \(printable(every))", status: .usage)
+                throw CommandFailure("--every must be from 1s to a year, not \(printable(every))", status: .usage)
             }
             members.append("\"every_ms\":\(interval)")
         }
@@ -191,7 +191,7 @@ struct ScheduleShowCommand: FolderCommand, ScheduleClient {
 
 struct ScheduleCancelCommand: FolderCommand, ScheduleClient {
     static let configuration = CommandConfiguration(
-        commandName: "cancel", abstract: "End a schedule; what it has sent already is not taken back.")
+        commandName: "cancel", abstract: "Cancel a schedule; messages that it already sent are not affected.")
 
     @OptionGroup var client: ClientOptions
     @OptionGroup var folder: FolderOptions
@@ -201,7 +201,7 @@ struct ScheduleCancelCommand: FolderCommand, ScheduleClient {
         guard try await self.ask(self.name, Array("{\"read\":true}".utf8)).0.schedule != nil else {
             throw CommandFailure(
                 "no schedule is called '\(printable(self.name))'",
-                hint: "'meshnode schedule list' names those that are set",
+                hint: "'meshnode schedule list' lists the schedules",
                 status: .notFound)
         }
         let (_, bytes) = try await self.ask(self.name, Array("{\"cancel\":true}".utf8))

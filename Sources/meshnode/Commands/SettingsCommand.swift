@@ -4,33 +4,33 @@ internal import MeshCore
 
 struct SettingsCommand: FolderCommand {
     static let configuration = CommandConfiguration(
-        commandName: "settings", abstract: "Show or change what holds for the mesh as a whole.",
+        commandName: "settings", abstract: "Show or change mesh-wide settings.",
         discussion: """
-            With more replicas a message survives more nodes that are lost at once, and costs more: of 3 one may go, of 5 \
-            two. Partitions get or give up replicas one after the other, and go on meanwhile.
+            More replicas tolerate more simultaneous node failures, at a higher cost: 3 replicas tolerate one \
+            failure, and 5 tolerate two. Partitions add or remove replicas one at a time and stay available.
             """)
 
     @OptionGroup var client: ClientOptions
     @OptionGroup var folder: FolderOptions
-    @Option(help: ArgumentHelp("Copies of every message, each on another node.", valueName: "1|3|5"))
+    @Option(help: ArgumentHelp("Number of copies of every message, each on a different node.", valueName: "1|3|5"))
     var replicas: Int?
     @Option(
         help: ArgumentHelp(
-            "For how long a node may be dead before others get its replicas, from 1s to 168h.", valueName: "DURATION"))
+            "How long a node may be dead before its replicas are replaced, from 1s to 168h.", valueName: "DURATION"))
     var replaceAfter: String?
 
     func run() async throws {
         var changes: [String] = []
         if let replicas = self.replicas {
             guard MeshSettings.replicas.contains(replicas) else {
-                throw CommandFailure("--replicas is 1, 3 or 5, not \(replicas)", status: .usage)
+                throw CommandFailure("--replicas must be 1, 3 or 5, not \(replicas)", status: .usage)
             }
             changes.append("replicas=\(replicas)")
         }
         if let text = self.replaceAfter {
             let duration = try MessageOptions.duration(text, of: "--replace-after")
             guard MeshSettings.replaceAfter.contains(duration) else {
-                throw CommandFailure("--replace-after is from 1s to 168h, not \(printable(text))", status: .usage)
+                throw CommandFailure("--replace-after must be from 1s to 168h, not \(printable(text))", status: .usage)
             }
             changes.append("replace_after_ms=\(duration.nanoseconds / 1_000_000)")
         }

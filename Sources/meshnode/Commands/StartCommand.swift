@@ -6,9 +6,9 @@ struct StartCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "start", abstract: "Run the daemon in the foreground.",
         discussion: """
-            Creates a mesh, resumes the one of the data folder, or joins one with --join and a token. Every flag can \
-            also be given as MESHNODE_NAME in the environment or in the file of --config; 'meshnode config' shows \
-            what holds and why.
+            Creates a mesh, resumes the mesh in the data directory, or joins one with --join and a token. Every flag \
+            can also be set as MESHNODE_NAME in the environment or in the --config file. 'meshnode config' shows each \
+            effective value and its source.
             """)
 
     @OptionGroup var options: NodeOptions
@@ -18,7 +18,7 @@ struct StartCommand: AsyncParsableCommand {
     func run() async throws {
         var configuration = try self.options.resolve()
         if case .flag = configuration.origins["token"] {
-            warn("the token of --token shows in ps; use --token-file or MESHNODE_TOKEN")
+            warn("the value of --token shows in ps; use --token-file or MESHNODE_TOKEN")
         }
         if configuration.token == nil, let file = configuration.tokenFile {
             let bytes = try readInput(file, limit: 64 << 10)

@@ -9,16 +9,17 @@ struct StatusCommand: FolderCommand {
 
     @OptionGroup var client: ClientOptions
     @OptionGroup var folder: FolderOptions
-    @Flag(help: "Show it again every second until interrupted.") var watch = false
-    @Flag(help: "Show each member's processors, memory and GPUs too.") var wide = false
-    @Option(help: ArgumentHelp("Tell the story of one member instead.", valueName: "NODE"), completion: .members)
+    @Flag(help: "Refresh every second until interrupted.") var watch = false
+    @Flag(help: "Also show each member's CPUs, memory and GPUs.") var wide = false
+    @Option(
+        help: ArgumentHelp("Show the state history of one member instead.", valueName: "NODE"), completion: .members)
     var why: String?
-    @Flag(help: "Only ask whether the node is in its mesh and serves: exit status 0 if so. For health checks.")
+    @Flag(help: "Exit with 0 if the node has joined its mesh and is serving. For health checks.")
     var ready = false
 
     func validate() throws {
         let asked = [self.watch, self.why != nil, self.ready].count { $0 }
-        guard asked <= 1 else { throw ValidationError("--watch, --why and --ready exclude each other") }
+        guard asked <= 1 else { throw ValidationError("--watch, --why and --ready are mutually exclusive") }
     }
 
     func run() async throws {
@@ -70,7 +71,7 @@ struct MembersCommand: FolderCommand {
     @OptionGroup var client: ClientOptions
     @OptionGroup var folder: FolderOptions
 
-    @Flag(help: "Show each member's processors, memory and GPUs too.") var wide = false
+    @Flag(help: "Also show each member's CPUs, memory and GPUs.") var wide = false
 
     private struct Members: Decodable { var members: [MemberView] }
 
@@ -92,7 +93,7 @@ struct ActorsCommand: FolderCommand {
 
     @OptionGroup var client: ClientOptions
     @OptionGroup var folder: FolderOptions
-    @Argument(help: "Only paths that begin so, such as /text/.") var prefix = ""
+    @Argument(help: "Only paths with this prefix, such as /text/.") var prefix = ""
 
     func run() async throws {
         try await self.withNode { node in
@@ -128,16 +129,16 @@ struct ActorsCommand: FolderCommand {
 func warn(ofLeaderless count: Int) {
     guard count > 0 else { return }
     warn(
-        "\(count) partitions have no leader that answers, and what is in them is missing: 'meshnode partitions --lacking' "
-            + "tells why")
+        "\(count) partitions have no reachable leader, so their actors are missing: 'meshnode partitions "
+            + "--lacking' shows why")
 }
 
 struct LeaveCommand: FolderCommand {
     static let configuration = CommandConfiguration(
-        commandName: "leave", abstract: "Make the node leave the mesh and end its daemon.",
+        commandName: "leave", abstract: "Remove the node from the mesh and stop its daemon.",
         discussion: """
-            It gives away what it leads and holds first, so that the others need it no more. If that is not done in time the \
-            node stays and says why. For a node that comes back soon a stop is enough, or 'drain'.
+            The node first moves its leadership and replicas to other members. If that times out, the node stays in \
+            the mesh and reports why. If the node will return soon, stop it or use 'drain' instead.
             """)
 
     /// For turns under way, once nothing holds the node back.
@@ -145,8 +146,9 @@ struct LeaveCommand: FolderCommand {
 
     @OptionGroup var client: ClientOptions
     @OptionGroup var folder: FolderOptions
-    @Flag(help: "Go at once: the others may have no quorum without what is here.") var force = false
-    @Option(help: ArgumentHelp("How long giving away what it holds may take, up to 1h.", valueName: "DURATION"))
+    @Flag(help: "Leave immediately; the other members may lose quorum.") var force = false
+    @Option(
+        help: ArgumentHelp("How long to wait for leadership and replicas to move, up to 1h.", valueName: "DURATION"))
     var timeout = "2m"
 
     func run() async throws {
@@ -177,7 +179,8 @@ struct LeaveCommand: FolderCommand {
             try await Task.sleep(for: .milliseconds(100))
         }
         throw CommandFailure(
-            "the node is leaving, and still runs after \(Self.patience)", hint: "its log tells what it waits for",
+            "the node is leaving, but is still running after \(Self.patience)",
+            hint: "its log shows what it is waiting for",
             status: .timedOut)
     }
 }

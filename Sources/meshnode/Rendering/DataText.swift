@@ -10,7 +10,7 @@ public enum DataText {
             for finding in report.findings where finding.severity == severity {
                 let mark = self.style(severity).applied(to: severity.rawValue, color: color)
                 lines.append("\(mark)  \(printable(finding.place)): \(printable(finding.text))")
-                lines.append("        mend: \(printable(finding.mend))")
+                lines.append("        fix: \(printable(finding.mend))")
             }
         }
         return lines.joined(separator: "\n")

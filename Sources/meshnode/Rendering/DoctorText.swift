@@ -14,7 +14,7 @@ public enum DoctorText {
             let mark = style.applied(to: pad(finding.severity.rawValue, to: 8), color: color)
             lines.append(
                 "\(mark) \(pad(finding.check, to: 9))\(printable(finding.place)): \(printable(finding.what))")
-            if !finding.mend.isEmpty { lines.append("                  mend: \(printable(finding.mend))") }
+            if !finding.mend.isEmpty { lines.append("                  fix: \(printable(finding.mend))") }
         }
         return lines.joined(separator: "\n")
     }
@@ -23,7 +23,7 @@ public enum DoctorText {
         let (problems, warnings) = (view.count(.problem), view.count(.warning))
         let style: Style = problems > 0 ? .bad : warnings > 0 ? .warning : .good
         let counts = "\(counted(problems, "problem")), \(counted(warnings, "warning"))"
-        let how = view.running ? "" : "; no daemon runs, so only its machine was looked at"
+        let how = view.running ? "" : "; no daemon is running, so only the machine was checked"
         return "\(printable(view.node)): " + style.applied(to: counts, color: color) + how
     }
 }

@@ -56,10 +56,10 @@ struct GapRecord: Decodable {
 
     var text: String {
         switch self.reason {
-        case EventJournal.Gap.Reason.restarted.rawValue: "the node was restarted: what happened before is not kept"
+        case EventJournal.Gap.Reason.restarted.rawValue: "the node was restarted: earlier events are not kept"
         case EventJournal.Gap.Reason.dropped.rawValue:
-            "events after \(self.after) are missing: they gave way to younger ones"
-        default: "the node knows no event \(self.after): it tells all that it keeps"
+            "events after \(self.after) are missing: newer events replaced them"
+        default: "the node has no event \(self.after): showing all events that it has"
         }
     }
 }

@@ -18,7 +18,10 @@ public enum StatusText {
                 + "API at \(printable(node.http ?? "its socket only"))",
         ]
         if node.local_health > 0 {
-            let text = "local health \(node.local_health) of 7: late itself, this node waits longer before it accuses"
+            let text = """
+                local health \(node.local_health) of 7: this node is slow, so it waits longer before it suspects \
+                others
+                """
             lines.append(Style.warning.applied(to: text, color: color))
         }
         lines += node.warnings.map { Style.warning.applied(to: "warning: " + printable($0), color: color) }
@@ -74,7 +77,7 @@ public enum StatusText {
                 + "\(Human.duration(seconds: member.since_s)), incarnation \(member.incarnation), boot "
                 + "\(member.boot_epoch)"
         ]
-        guard !why.changes.isEmpty else { return lines[0] + "\nno change is remembered" }
+        guard !why.changes.isEmpty else { return lines[0] + "\nno state change is recorded" }
         var table = Table([
             .right("AGO"), .left("CHANGE"), .left("CAUSE"), .right("INC"), .right("BOOT"), .flexible("ACCUSER", min: 8),
             .flexible("CONFIRMED BY", min: 12), .right("HEALTH"), .flexible("LAST ROUND TRIPS", min: 16),

@@ -129,7 +129,7 @@ private let berlin = ZoneOffsets(
     @Test(
         "what no clock shows, and what is not written as a field is, is refused",
         arguments: [
-            ("", "five fields"), ("* * * *", "here are 4"), ("* * * * * * *", "here are 7"), ("@reboot", "@daily"),
+            ("", "five fields"), ("* * * *", "not 4"), ("* * * * * * *", "not 7"), ("@reboot", "@daily"),
             ("@", "@daily"),
             ("60 * * * *", "the minute '60' is not 0 to 59"), ("* 24 * * *", "the hour"),
             ("* * 0 * *", "the day of the month"),
@@ -137,8 +137,8 @@ private let berlin = ZoneOffsets(
             ("-1 * * * *", "the minute"), ("1- * * * *", "the minute"), ("1,,2 * * * *", "the minute ''"),
             ("*/0 * * * *", "step '0'"), ("*/60 * * * *", "step '60'"), ("*/ * * * *", "step ''"),
             ("5-2 * * * *", "ends before"),
-            ("* * * * FRI-MON", "write two ranges"), ("* * 30 2 *", "never comes"),
-            ("* * 31 4,6,9,11 *", "never comes"),
+            ("* * * * FRI-MON", "write two ranges"), ("* * 30 2 *", "never occurs"),
+            ("* * 31 4,6,9,11 *", "never occurs"),
             ("* * L * *", "the day of the month 'L'"), ("* * ? * *", "the day of the month '?'"),
             ("٣ * * * *", "the minute"),
             ("99999999999999999999 * * * *", "the minute"), ("1-2-3 * * * *", "the minute"),

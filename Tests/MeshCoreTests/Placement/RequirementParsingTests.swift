@@ -133,7 +133,7 @@ import Testing
         #expect(try Requirement(parsing: requirement.description) == requirement)
         let long = { (count: Int) in (0..<count).map { _ in "has(zone)" }.joined(separator: "||") }
         let error = #expect(throws: RequirementError.self) { try Requirement(parsing: long(180)) }
-        #expect(error?.code == .tooLong && error?.message.contains("written out") == true)
+        #expect(error?.code == .tooLong && error?.message.contains("in canonical form") == true)
         #expect(throws: RequirementError.self) { try Requirement(parsing: long(1000)) }
     }
 

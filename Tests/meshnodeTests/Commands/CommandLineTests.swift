@@ -34,12 +34,12 @@ struct CommandLineTests {
             (["start", "--log-level", "loud"], "such as --log-level info"),
             (["start", "--tag", "team"], "such as --tag team=vision"),
             (["call", "/a", "--timeout", "2h"], "1ms to 1h"), (["call", "/a", "--timeout", "0s"], "1ms to 1h"),
-            (["call", "/text/wordcount/{key}"], "put a name in the place of {key}"),
+            (["call", "/text/wordcount/{key}"], "replace {key} with a name"),
             (["call", "/a", "--delivery", "pigeon"], "'durable' and 'ephemeral'"),
             (["send", "/a", "--priority", "urgent"], "'high', 'normal' or 'low'"),
             (["send", "/a", "--at", "noon"], "such as 2026-12-24T18:00:00Z"),
             (["send", "/a", "--at", "2999-12-24T18:00:00+01:00"], "more than a year away"),
-            (["send", "/a", "--delay", "2m", "--ttl", "1m"], "allow more with --ttl"),
+            (["send", "/a", "--delay", "2m", "--ttl", "1m"], "increase --ttl"),
             (["statsu"], "did you mean 'meshnode status'?"), (["frobnicate"], "the commands are dev, "),
             (["event", "snd", "x"], "did you mean 'meshnode event send'?"),
             (["keys", "instal"], "did you mean 'meshnode keys install'?"),
@@ -274,7 +274,7 @@ struct NodeCommandsTests {
         let none = try await MeshnodeProcess.run(
             ["status", "--node", node.url], environment: ["MESHNODE_DATA": "/nonexistent"])
         #expect(none.status == ExitStatus.failed.rawValue)
-        #expect(none.errors.contains("asks for its admin token") && none.errors.contains("--token-file"))
+        #expect(none.errors.contains("requires its admin token") && none.errors.contains("--token-file"))
         let wrong = try await MeshnodeProcess.run(
             ["status", "--node", node.url], environment: ["MESHNODE_ADMIN_TOKEN": "wr0ng"])
         #expect(wrong.status == ExitStatus.failed.rawValue)
@@ -288,6 +288,6 @@ struct NodeCommandsTests {
         #expect(taken.errors.contains("the address is taken"), "\(taken.errors)")
         let second = try await MeshnodeProcess.run(["start", "--data", node.data, "--http", "none"])
         #expect(second.status == ExitStatus.failed.rawValue)
-        #expect(second.errors.contains("another daemon runs on"))
+        #expect(second.errors.contains("another daemon is running on"))
     }
 }

@@ -83,7 +83,7 @@ struct ConfigurationLayersTests {
             ("bind", "[::1:7", "flag --bind: the bracket of '[::1:7' is not closed"),
             ("bind", ":7946", "flag --bind: ':7946' has no host"),
             ("http", "non", "flag --http: 'non' has no port: write HOST:PORT"),
-            ("profile", "lam", "flag --profile: 'lam' is none of lan, local, wan; did you mean lan?"),
+            ("profile", "lam", "flag --profile: 'lam' is not one of lan, local, wan; did you mean lan?"),
             ("log-level", "inof", "did you mean info?"),
             ("tag", "novalue", "flag --tag: 'novalue' is not KEY=VALUE"),
             ("tag", "=v", "flag --tag: '=v' is not KEY=VALUE"),
@@ -106,16 +106,16 @@ struct ConfigurationLayersTests {
             ("zone: a\n\nprofile:\n  - lan\n", "node.yaml: line 4, column 3: profile is lan|local|wan", ""),
             ("bind: 1\n", "node.yaml: line 1, column 7: bind: '1' has no port: write HOST:PORT", ""),
             (
-                "tags: [a=1, {b: 2}]\n", "node.yaml: line 1, column 13: each of tags is a text, and here is a mapping",
+                "tags: [a=1, {b: 2}]\n", "node.yaml: line 1, column 13: each of tags must be a string, not a mapping",
                 ""
             ),
             (
-                "- a\n", "node.yaml: line 1, column 1: the configuration is a mapping, and here is a list",
+                "- a\n", "node.yaml: line 1, column 1: the configuration must be a mapping, not a list",
                 "its fields are"
             ),
             ("a: [\n", "node.yaml: line 2, column 1: not YAML:", ""),
-            ("zone: a\nzone: b\n", "the field 'zone' stands twice", ""),
-            ("zone: a\n---\nzone: b\n", "one document is expected", ""),
+            ("zone: a\nzone: b\n", "the field 'zone' appears twice", ""),
+            ("zone: a\n---\nzone: b\n", "must contain only one document", ""),
             ("token: mesh1.secret\n", "the configuration has no field 'token'", ""),
             ("zone: \tx: y\n", "node.yaml: line 1", ""),
         ])

@@ -23,11 +23,11 @@ import Testing
             text == """
                 /srv/db of node abc: 1 damage, 1 loss; read 1 entry with 30B in 1 table, 0 groups
                 damage  group 2: b
-                        mend: remove
+                        fix: remove
                 loss  watermark: c
-                        mend: start
+                        fix: start
                 note  group 1: a
-                        mend: none
+                        fix: none
                 """)
     }
 

@@ -19,9 +19,9 @@ struct DoctorTextTests {
             DoctorText.text(view, color: false) == """
                 alpha: 1 problem, 1 warning
                 problem  udp      beta?[2J: is blocked
-                                  mend: open the port
+                                  fix: open the port
                 warning  clock    kernel: is off
-                                  mend: set it
+                                  fix: set it
                 fine     disk     /data: 9 GiB are free
                 """)
     }

@@ -71,7 +71,7 @@ extension MetaCommand {
         case .adopt(let definitions):
             try check(definitions.count <= Self.definitionsMax, "\(definitions.count) definitions at once")
         case .setReplicas(let count):
-            try check(MeshSettings.replicas.contains(count), "a partition has 1, 3 or 5 replicas, not \(count)")
+            try check(MeshSettings.replicas.contains(count), "a partition must have 1, 3 or 5 replicas, not \(count)")
         case .setReplaceAfter(let duration):
             try check(
                 MeshSettings.replaceAfter.contains(duration),

@@ -94,7 +94,7 @@ public struct MetaState: ReplicatedState {
         if case .found(let partitions, let member) = command {
             return try self.found(partitions, member, at: time, index: index, &changes)
         }
-        guard self.isFounded else { throw MeshError(.unavailable, "the mesh is not founded yet") }
+        guard self.isFounded else { throw MeshError(.unavailable, "the mesh is not bootstrapped yet") }
         switch command {
         case .found: return .unchanged
         case .admit(let member): return try self.admit(member, at: time, index: index, &changes)
@@ -137,7 +137,7 @@ public struct MetaState: ReplicatedState {
         _ changes: inout Changes
     ) throws(MeshError) -> MetaOutcome {
         guard !self.isFounded else {
-            throw MeshError(.conflict, "the mesh is founded already, with \(self.partitions) partitions")
+            throw MeshError(.conflict, "the mesh is already bootstrapped, with \(self.partitions) partitions")
         }
         self.mesh.partitions = partitions
         self.placement = Array(repeating: PlacedPartition(replicas: [member.id]), count: partitions)
@@ -158,7 +158,7 @@ public struct MetaState: ReplicatedState {
         guard let known = self.member(member.id) else {
             guard self.members.count < AdmittedMember.countMax else {
                 throw MeshError(
-                    .overloaded, "the mesh remembers \(AdmittedMember.countMax) members, and that is the most")
+                    .overloaded, "the mesh has reached its limit of \(AdmittedMember.countMax) members")
             }
             var admitted = member
             (admitted.standing, admitted.since) = (.active, time)
@@ -171,7 +171,7 @@ public struct MetaState: ReplicatedState {
         if case .evicted(let reason) = known.standing {
             throw MeshError(
                 .conflict, "\(known.name) was evicted: \(reason)",
-                hint: "remove its data folder, so that it comes back as another node")
+                hint: "remove its data directory, so that it rejoins as a new node")
         }
         var told = member
         (told.standing, told.since) = (known.standing, known.since)

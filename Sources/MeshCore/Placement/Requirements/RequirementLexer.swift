@@ -27,7 +27,8 @@ struct RequirementLexer {
         var lexer = RequirementLexer(text)
         guard text.utf8.count <= Requirement.bytesMax else {
             throw lexer.error(
-                .tooLong, "the requirement has \(text.utf8.count) bytes of at most \(Requirement.bytesMax)", at: 0..<1)
+                .tooLong, "the requirement has \(text.utf8.count) bytes; the limit is \(Requirement.bytesMax)",
+                at: 0..<1)
         }
         var tokens: [RequirementToken] = []
         while true {
@@ -80,7 +81,7 @@ struct RequirementLexer {
             }
             guard let escaped = self.peek, escaped == "\"" || escaped == "\\" else {
                 throw self.error(
-                    .unexpectedCharacter, "nothing but \" and \\ is written with a \\ before it",
+                    .unexpectedCharacter, "only \" and \\ can be escaped with \\",
                     hint: "write \\\\ for a single \\", at: self.position - 1..<self.position)
             }
             result.append(escaped)
@@ -89,7 +90,7 @@ struct RequirementLexer {
         guard self.peek == "\"" else {
             if let scalar = self.peek, scalar != "\n" { _ = try self.symbol(scalar) }
             throw self.error(
-                .unterminatedText, "this text does not end", hint: "close it with \" on the same line",
+                .unterminatedText, "this string is not closed", hint: "close it with \" on the same line",
                 at: start..<self.position)
         }
         self.position += 1
@@ -122,14 +123,14 @@ struct RequirementLexer {
         case "&": hint = "write && for 'and'"
         case "|": hint = "write || for 'or'"
         case "=": hint = "write == to compare"
-        case "'", "“", "”", "`": hint = "texts stand in double quotes: \"…\""
-        case "-": hint = "no value is below zero; a name with a - is written capability(\"…\") or label(\"…\")"
+        case "'", "“", "”", "`": hint = "put strings in double quotes: \"…\""
+        case "-": hint = "values cannot be negative; write a name that contains - as capability(\"…\") or label(\"…\")"
         default: hint = ""
         }
         let shown =
             isControl(scalar)
             ? "the control character U+\(hexadecimal(UInt64(scalar.value)).suffix(4).uppercased())" : "'\(scalar)'"
-        throw self.error(.unexpectedCharacter, "\(shown) means nothing here", hint: hint, at: start..<start + 1)
+        throw self.error(.unexpectedCharacter, "\(shown) is not valid here", hint: hint, at: start..<start + 1)
     }
 
     private var peek: Unicode.Scalar? { self.position < self.scalars.count ? self.scalars[self.position] : nil }

@@ -23,7 +23,7 @@ struct RequirementParser {
         let requirement = try self.any()
         switch self.token.kind {
         case .end: return requirement
-        case .close: throw self.unexpected("this parenthesis closes nothing", hint: "remove it")
+        case .close: throw self.unexpected("this parenthesis has no matching (", hint: "remove it")
         default: throw self.unexpected("&& or || is missing before \(self.shown)", hint: self.spelledOut)
         }
     }
@@ -83,7 +83,7 @@ struct RequirementParser {
         let value = try self.value(for: subject)
         if case .text = value, relation != .equal, relation != .notEqual {
             throw self.lexer.error(
-                .wrongKind, "texts have no order, so \(relation.rawValue) compares nothing", hint: "write == or !=",
+                .wrongKind, "strings cannot be compared with \(relation.rawValue)", hint: "write == or !=",
                 at: place)
         }
         return relation == .notEqual
@@ -190,15 +190,15 @@ extension RequirementParser {
             let quantity = try self.quantity(text, of: unit)
             guard quantity.unit == unit else {
                 let (kind, example) = unit.explained
-                throw self.wrongKind("\(subject) is \(kind), and \(text) is none", hint: "write it such as \(example)")
+                throw self.wrongKind("\(subject) must be \(kind), not \(text)", hint: "write it like \(example)")
             }
             value = .quantity(quantity)
         case (.text, .quantity(let unit)):
             let (kind, example) = unit.explained
             throw self.wrongKind(
-                "\(subject) is \(kind), not a text", hint: "write it without quotes, such as \(example)")
+                "\(subject) is \(kind), not a string", hint: "write it without quotes, such as \(example)")
         case (.number(let text), .text):
-            throw self.wrongKind("\(subject) is a text", hint: "write \"\(text)\" in quotes")
+            throw self.wrongKind("\(subject) is a string", hint: "write \"\(text)\" in quotes")
         default: throw self.unexpected("a value is missing before \(self.shown)", hint: self.mendOfMissingValue)
         }
         self.position += 1
@@ -211,14 +211,14 @@ extension RequirementParser {
         }
         do { return try Quantity(text) } catch {
             switch error {
-            case .notANumber: throw fail("\(text) is not a number", hint: "write it such as 24GiB, 12.5% or 1.5")
+            case .notANumber: throw fail("\(text) is not a number", hint: "write it like 24GiB, 12.5% or 1.5")
             case .unknownUnit(let suffix):
                 let known = Quantity.suffixes(of: unit)
                 let guess =
                     known.first { $0.lowercased() == suffix.lowercased() } ?? nearest(to: suffix, among: known)
                 let list =
-                    known.isEmpty ? "write it such as 8 or 1.5" : "units here are \(known.joined(separator: " "))"
-                throw fail("\(suffix) is no unit", hint: guess.map { "did you mean '\($0)'?" } ?? list)
+                    known.isEmpty ? "write it like 8 or 1.5" : "units here are \(known.joined(separator: " "))"
+                throw fail("\(suffix) is not a unit", hint: guess.map { "did you mean '\($0)'?" } ?? list)
             case .notExact: throw fail("\(text) is not exact", hint: "use at most six decimals, and whole bytes")
             case .tooLarge: throw fail("\(text) is too large")
             }
@@ -228,7 +228,8 @@ extension RequirementParser {
     // MARK: What is wrong
 
     fileprivate func tooLong(_ count: Int) -> RequirementError {
-        self.lexer.error(.tooLong, "written out it has \(count) bytes of at most \(Requirement.bytesMax)", at: 0..<1)
+        self.lexer.error(
+            .tooLong, "in canonical form it has \(count) bytes; the limit is \(Requirement.bytesMax)", at: 0..<1)
     }
 
     private func unexpected(_ message: String, hint: String = "") -> RequirementError {
@@ -247,7 +248,10 @@ extension RequirementParser {
             hint = "did you mean '\(guess)'?"
         } else {
             hint =
-                "a node's own are capability(\"\(name)\") and label(\"\(name)\"); known: \(Subject.names.joined(separator: ", "))"
+                """
+                for custom names, write capability(\"\(name)\") or label(\"\(name)\"); known: \
+                \(Subject.names.joined(separator: ", "))
+                """
         }
         return self.lexer.error(.unknownName, "unknown name '\(name.prefix(64))'", hint: hint, at: self.token.range)
     }
@@ -263,14 +267,14 @@ extension RequirementParser {
 
     private var mendOfMissingName: String {
         switch self.token.kind {
-        case .text, .number: "the name stands on the left, the value on the right"
-        default: "a condition is such as gpu.memory.free >= 24GiB"
+        case .text, .number: "put the name on the left and the value on the right"
+        default: "a condition looks like gpu.memory.free >= 24GiB"
         }
     }
 
     private var mendOfMissingValue: String {
         switch self.token.kind {
-        case .name(let name): "texts stand in double quotes: \"\(name.prefix(64))\""
+        case .name(let name): "put strings in double quotes: \"\(name.prefix(64))\""
         default: ""
         }
     }
