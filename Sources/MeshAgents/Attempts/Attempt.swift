@@ -184,7 +184,7 @@ extension JSONValue {
         let bytes = JSON.encode(self).count
         guard bytes <= AgentLimits.valueBytesMax else {
             throw AgentError(
-                "too_large", "\(name) has \(bytes) bytes as JSON; the limit is \(AgentLimits.valueBytesMax)",
+                "too_large", "\(name) has \(bytes) bytes as JSON; the limit is \(AgentLimits.valueBytesMax >> 10) KiB",
                 hint: "store large data elsewhere, and pass a reference to it")
         }
     }
