@@ -79,7 +79,8 @@ struct RunTests {
 
     @Test("on a drained node the step in progress finishes, and another attempt takes the next")
     func drain() async throws {
-        let (mesh, steps) = (Mutex<TestMesh?>(nil), Recorder<String>())
+        let mesh = Mutex<TestMesh?>(nil)
+        let steps = Recorder<String>()
         let agent = Agent("a") { run in
             for _ in 0..<2 {
                 _ = try await run.step("tool") { step in

@@ -38,7 +38,7 @@ struct Toolbox: Sendable {
         case .agent(let name, let transform):
             let input = arguments.object?.count == 1 ? arguments["query"] ?? arguments : arguments
             let variables = try run.variables.merging(Self.context(transform, of: arguments)) { $1 }
-            return try await run.call(name, input, variables: variables, key: key).text
+            return try await run.call(name, input, variables: variables, timeout: tool.timeout, key: key).text
         }
     }
 

@@ -55,15 +55,18 @@ public final class RunContext: Sendable {
     }
 
     /// Runs another agent as a child, and returns its output. The run parks if that takes long.
+    ///
+    /// - Parameter timeout: applies to the child if it is shorter than the child's own.
     public func call(
         _ agent: String, _ input: JSONValue, variables: [String: JSONValue] = [:], session: String? = nil,
-        key: String? = nil
+        timeout: Duration? = nil, key: String? = nil
     ) async throws -> JSONValue {
         let start = self.start("agent", name: agent, key: key, input: input)
         let end = try await self.attempt.wait(start) {
             var request = try self.attempt.service.request(
                 for: RunStart(agent: agent, input: input, variables: variables, session: session))
             request.parent = try self.parent(of: request, step: start.key)
+            request.timeout = [request.timeout, timeout?.wholeMilliseconds].compactMap(\.self).min()
             return .child(request)
         }
         return try Self.recorded(end).value

@@ -70,7 +70,9 @@ struct RunMachine {
         case .timedOut:
             let limit = Duration.milliseconds(self.record.open?.timeout ?? 0)
             let error = AgentError(
-                "timeout", "the run did not end within \(limit)", hint: "raise orchestration.timeout_seconds")
+                "timeout", "the run did not end within \(limit)",
+                hint: "raise orchestration.timeout_seconds"
+                    + (self.record.parent == nil ? "" : ", or the timeout of the agent tool"))
             self.stop(RunEnd(status: .failed, error: error))
         case .stopOverdue: if let stop = self.record.open?.stop { self.finish(stop) }
         case .retryStalled: if self.record.open?.isParked == true { self.dispatch() }

@@ -41,7 +41,10 @@ extension ToolSpec: Decodable {
         guard let read = Self.types[type] else { preconditionFailure("an unlisted tool type") }
         try fields.refuseUnsupported("requires_approval", "rate_limit")
         self.action = try read(fields)
-        self.timeout = try fields.duration("timeout", in: .milliseconds(1) ... .seconds(86400)) ?? .seconds(30)
+        // A child run has its own limits.
+        self.timeout =
+            try fields.duration("timeout", in: .milliseconds(1) ... .seconds(86400))
+            ?? .seconds(type == "agent" ? 86400 : 30)
         self.once = try fields.optional("once") ?? false
 
         var (description, parameters): (String, JSONValue) = ("", ["type": "object", "properties": [:]])

@@ -95,7 +95,7 @@ extension ClusterSimulation {
         case .delivery(let delivery, let route):
             let later = DeliveryAnswer(destination: partition, stream: delivery.delivery.stream, verdict: .later)
             self.answer(later, to: route, process, from: host)
-        case .drain: self.drained(group, process)
+        case .drain, .drainIfIdle: self.drained(group, process)
         case .delivered, .turn, .renewed, .missing, .disowned, .hostGone, .placed, .kindsChanged, .resume:
             break
         }
