@@ -29,6 +29,13 @@ struct ExecLineTests {
         #expect(line.contains("\"sender\":\"a \\\"b\\\"\""))
     }
 
+    @Test("a line has a traceparent only if the message has one")
+    func trace() throws {
+        let message = Message(id: self.id, body: [])
+        #expect(try self.request(Envelope(message, trace: "00-ab-cd-01")).contains("\"traceparent\":\"00-ab-cd-01\""))
+        #expect(try !self.request(Envelope(message)).contains("traceparent"))
+    }
+
     @Test("a body that is text becomes a JSON string, any other becomes base64")
     func otherBodies() throws {
         #expect(try self.request(Array("plain".utf8)).contains("\"body\":\"plain\""))

@@ -254,6 +254,19 @@ struct LeadRemoteTests {
         #expect(group.reply(to: 1) == [7] && group.record(of: "/placed/a")?.isBusy != true)
     }
 
+    @Test(
+        "a handover for balance is declined only if the next leader would order another message first",
+        arguments: [Envelope.Priority.normal, .high])
+    func handover(priority: Envelope.Priority) throws {
+        let group = LeadGroup.ready()
+        _ = try Self.running(group)
+        group.send(2, to: "/placed/a", priority: priority)
+        group.settle()
+        group.request(.drainIfIdle(by: group.now + .milliseconds(100)))
+        group.pass(.seconds(1))
+        #expect([group.drained, group.declined] == (priority == .high ? [0, 1] : [1, 0]))
+    }
+
     @Test("a drain does not wait for turns on other nodes: they go on under the next leader")
     func drain() throws {
         let group = LeadGroup.ready()

@@ -268,3 +268,51 @@ private struct Mesh {
         #expect(mesh.keeper.orders(for: [stranger], mesh.state).isEmpty)
     }
 }
+
+@Suite("Raising the version of log entries")
+struct VersionRaiseTests {
+    /// A settled mesh whose last member runs the older version.
+    private static func mixed(members: UInt64) -> Mesh {
+        var mesh = Mesh(members: members)
+        mesh.members[Int(members) - 1].supports = 1
+        Self.settle(&mesh)
+        return mesh
+    }
+
+    private static func settle(_ mesh: inout Mesh) {
+        for _ in 0..<8 {
+            mesh.look()
+            mesh.report()
+        }
+    }
+
+    @Test("a new mesh has the version from its first entry, and admits no older node")
+    func fresh() {
+        var mesh = Mesh(members: 1)
+        mesh.look()
+        #expect(mesh.state.entryVersion == MeshVersion.extensions)
+        mesh.join(2)
+        mesh.members[1].supports = 1
+        #expect(mesh.look().commands.isEmpty)
+    }
+
+    @Test("it follows the upgrade of the last member")
+    func upgrade() {
+        var mesh = Self.mixed(members: 3)
+        #expect(mesh.state.entryVersion == 1)
+        mesh.members[2].supports = MeshVersion.extensions
+        Self.settle(&mesh)
+        #expect(mesh.state.entryVersion == MeshVersion.extensions)
+    }
+
+    @Test("an older member that is dead blocks it until its replicas are replaced", arguments: [3, 4] as [UInt64])
+    func dead(members: UInt64) {
+        var mesh = Self.mixed(members: members)
+        mesh.members[Int(members) - 1].health = .dead(since: mesh.now)
+        Self.settle(&mesh)
+        #expect(mesh.state.entryVersion == 1)
+        mesh.now = mesh.now + mesh.state.settings.replaceAfter
+        Self.settle(&mesh)
+        #expect(mesh.state.entryVersion == (members == 4 ? MeshVersion.extensions : 1))
+    }
+}
