@@ -48,6 +48,8 @@ public struct MetaKeeper: Sendable {
     private var settledAt: LogIndex?
     /// Partitions that will be moved later, for want of room or of a quorum.
     private var waiting: Set<Partition> = []
+    /// When partitions were last given replicas that they lacked.
+    private(set) var grewAt: Instant?
     /// Since when the leaders of these partitions have been asked to hand over.
     private var askedSince: [Partition: Instant] = [:]
     /// Partitions whose leaders did not hand over, and until when they are left alone.
@@ -100,6 +102,7 @@ public struct MetaKeeper: Sendable {
         // A plan is made on one version of the state: what changes it comes first, and the plan with the next look.
         if duties.commands.isEmpty, !plan.changes.isEmpty {
             duties.commands = [.place(plan.changes, expects: state.version)]
+            if plan.changes.contains(where: { $0.reason == .missing }) { self.grewAt = now }
         }
         return duties
     }
@@ -277,7 +280,6 @@ public struct MetaKeeper: Sendable {
                     partition: partition, replicas: report.replicas, leader: report.leader,
                     caughtUp: report.caughtUp, byteCount: Int(clamping: report.byteCount))
                 group.isBusy = self.busyUntil[partition] != nil
-                group.isNew = report.byteCount == 0
                 return group
             }
         }

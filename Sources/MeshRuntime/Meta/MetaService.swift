@@ -143,7 +143,10 @@ final class MetaService: ShardService {
     private func look() {
         guard !self.state.withLock({ $0.isStopped }) else { return }
         self.lookOnce()
-        self.executor.execute(at: self.clock().now + PlacementController.interval) { [weak self] in self?.look() }
+        let now = self.clock().now
+        self.executor.execute(at: now + self.state.withLock { $0.controller.interval(at: now) }) { [weak self] in
+            self?.look()
+        }
     }
 
     /// An extra look of the meta group's leader, so that admitting, placing and ordering do not wait an interval each.

@@ -36,6 +36,9 @@ public struct PlacementController: Sendable {
     }
 
     public static let interval = Duration.milliseconds(500)
+    /// The interval while missing replicas are added, and how long it lasts after the latest batch.
+    private static let growthInterval = Duration.milliseconds(50)
+    private static let growthLasts = Duration.milliseconds(500)
     /// Reports go out so often though nothing has changed.
     private static let reportInterval = Duration.seconds(10)
     /// An election is over sooner, and its outcome known.
@@ -71,6 +74,12 @@ public struct PlacementController: Sendable {
     }
 
     private var isLeading: Bool { self.leader == self.local }
+
+    /// The time until the next look. The planner moves a small batch of partitions at a time, so the next batch should
+    /// start as soon as one is done. A mesh too busy to finish a batch quickly gets the normal interval.
+    func interval(at now: Instant) -> Duration {
+        self.keeper.grewAt.map { now < $0 + Self.growthLasts } == true ? Self.growthInterval : Self.interval
+    }
 
     /// For so long that it is no election.
     func isLeaderless(at now: Instant) -> Bool { self.ledAt.map { $0 + Self.leaderlessAfter < now } ?? false }
@@ -240,15 +249,12 @@ extension Shard where Lead == PartitionLead {
                 replica.raft.isReady
             else { return nil }
             let totals = replica.state.totals
-            // Zero says that the partition is new: its log holds little more than changes of replicas.
-            let least: UInt64 = totals.applied < 64 ? 0 : 1
             return GroupReport(
                 partition: partition, leader: replica.raft.id, replicas: replica.raft.replicas,
                 caughtUp: replica.raft.replicas.learners.filter { replica.raft.hasCaughtUp($0) },
                 // Roughly what a new replica is sent, in steps, so that not every message makes a report; actors' values are
                 // not counted.
-                byteCount: max(
-                    least, ((totals.messageBytes + totals.timerBytes + UInt64(replica.raft.log.bytes)) >> 20) << 20))
+                byteCount: ((totals.messageBytes + totals.timerBytes + UInt64(replica.raft.log.bytes)) >> 20) << 20)
         }
     }
 }

@@ -28,6 +28,8 @@ final class PartitionSurroundings: Sendable {
         var refusal: (error: MeshError, evenEphemeral: Bool)?
         /// Who shall lead groups that are being handed over here, until the end of that is known.
         var heirs: [GroupID: ReplicaID] = [:]
+        /// Groups that declined a handover, and when they may be asked again: each try pauses their turns.
+        var declinedUntil: [GroupID: Instant] = [:]
         var isStopping = false
         /// What operators want of leads here, until it is answered.
         var operations: [UInt64: @Sendable (PartitionAnswer) -> Void] = [:]
@@ -39,6 +41,7 @@ final class PartitionSurroundings: Sendable {
     /// For turns that are under way when leadership is to go to another. A longer turn postpones the handover, unless
     /// that is urgent; then the turn begins anew at the next leader.
     private static let handoverGrace = Duration.milliseconds(100)
+    private static let declinePause = Duration.seconds(1)
     private static let offersMax = 3
     private static let offerPause = Duration.milliseconds(200)
     private static let operationsMax = 1_024
@@ -123,15 +126,25 @@ final class PartitionSurroundings: Sendable {
     /// As planned: turns under way come to their end, and others begin at the heir.
     func handOver(_ group: GroupID, to heir: ReplicaID) {
         guard let partition = FirstGroups.partition(of: group), let lane = self.lane(of: partition) else { return }
-        let isNew = self.parts.withLock { $0.heirs.updateValue(heir, forKey: group) == nil }
-        let end = self.clock().now + Self.handoverGrace
-        guard isNew else { return }
+        let now = self.clock().now
         let isUrgent = self.isRefusing.load(ordering: .acquiring) || self.hosting?.hosted.isDraining == true
+        let isNew = self.parts.withLock { parts in
+            guard isUrgent || parts.declinedUntil[group] ?? now <= now else { return false }
+            return parts.heirs.updateValue(heir, forKey: group) == nil
+        }
+        guard isNew else { return }
+        let end = now + Self.handoverGrace
         lane.driver.submit(.request(group, isUrgent ? .drain(by: end) : .drainIfIdle(by: end)))
     }
 
     /// The lead keeps its partition for a long turn. The meta group's leader asks again later.
-    func declined(_ group: GroupID) { self.parts.withLock { $0.heirs[group] = nil } }
+    func declined(_ group: GroupID) {
+        let until = self.clock().now + Self.declinePause
+        self.parts.withLock { parts in
+            parts.heirs[group] = nil
+            parts.declinedUntil[group] = until
+        }
+    }
 
     /// The node is about to stop: what is handed over is not taken back if nobody takes it.
     func stopHandingBack() { self.parts.withLock { $0.isStopping = true } }

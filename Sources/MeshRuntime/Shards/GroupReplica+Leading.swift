@@ -154,7 +154,9 @@ extension GroupReplica {
             self.planAt = .distantFuture
             return
         }
-        self.planAt = moment.now + self.environment.settings.planInterval
+        let interval = self.environment.settings.planInterval
+        self.planDelay = min(self.planDelay * 2, interval)
+        self.planAt = moment.now + self.planDelay
         guard self.isServing else { return }
         // One that was removed is followed for a while, and its silence says nothing of the node's next replica.
         let heard = self.raft.followers.filter { self.raft.replicas.contains($0.id) }
@@ -165,7 +167,13 @@ extension GroupReplica {
                 return self.isHeard(follower, at: moment.now)
             }, hasCaughtUp: { self.raft.hasCaughtUp($0) })
         switch step {
-        case .change(let change): self.step(.change(Self.number(0, .plan), change), at: moment, into: &turn)
+        case .change(let change):
+            // A change of a small group is done in milliseconds. One that is asked for again waits longer each time.
+            if change != self.plannedChange {
+                (self.plannedChange, self.planDelay) = (change, interval / 16)
+                self.planAt = moment.now + self.planDelay
+            }
+            self.step(.change(Self.number(0, .plan), change), at: moment, into: &turn)
         case .transfer where self.lead.wouldLoseWork(over: self.state, at: moment.wall): break
         case .transfer(let target): self.step(.transfer(Self.number(0, .plan), to: target), at: moment, into: &turn)
         case nil

@@ -84,6 +84,9 @@ final class GroupReplica<Lead: GroupLead> {
     /// Where the voters shall be; empty: wherever they are.
     var wanted: [NodeID] = []
     var planAt = Instant.distantFuture
+    /// The latest change of replicas that was planned, and the time between looks since then.
+    var plannedChange: ReplicaChange?
+    var planDelay = Duration.seconds(1)
 
     /// For which moment the shard has noted a wake.
     var armedAt = Instant.distantFuture

@@ -12,7 +12,7 @@ public struct ShardSettings: Sendable {
     /// Of each group, what may be under way to the disk.
     public var unwrittenBytesMax = 4 << 20
     public var unwrittenBatchesMax = 64
-    /// How often a leader looks whether its replicas are where they are wanted, while they are not.
+    /// How often at least a leader looks whether its replicas are where they are wanted, while they are not.
     public var planInterval = Duration.milliseconds(250)
     /// A follower that was not heard for so long is passed over.
     public var reachableWithin = Duration.seconds(2)

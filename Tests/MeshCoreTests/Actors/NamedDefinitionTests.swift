@@ -37,7 +37,9 @@ struct NamedDefinitionTests {
 
     @Test(
         "a malformed key is refused",
-        arguments: ["agent/", "/a", "agent/.a", "agent/a/b", "agent/ä", "Agent/a", "agent/" + String(repeating: "a", count: 64)])
+        arguments: [
+            "agent/", "/a", "agent/.a", "agent/a/b", "agent/ä", "Agent/a", "agent/" + String(repeating: "a", count: 64),
+        ])
     func badKey(key: String) throws {
         let definition = try Self.definition(key)
         #expect(throws: MeshError.self) { try definition.validate() }
