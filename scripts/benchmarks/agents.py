@@ -57,6 +57,7 @@ class Bench:
 
     def __init__(self, mesh: Mesh, model: str) -> None:
         self.model, self.nodes = model, start_nodes(mesh)
+        self.readers: list[asyncio.Task[None]] = []
         self.access = [(node.addresses["http"], (node.data / "admin.token").read_text().strip()) for node in self.nodes]
         primary = {"provider": "openai_compat", "endpoint": f"http://{model}/v1", "model": "scripted"}
         document = {"apiVersion": "meshnode/v1", "kind": "Agent", "metadata": {"name": "bench"}}
@@ -82,12 +83,27 @@ class Bench:
             if token := event["choices"][0]["delta"].get("content"):
                 yield token
 
+    async def until(self, condition: Callable[[], bool]) -> None:
+        """Waits for the condition, and fails as soon as a reader does."""
+        while not condition():
+            done, _ = await asyncio.wait(self.readers, timeout=0.1, return_when=asyncio.FIRST_EXCEPTION)
+            for reader in done:
+                reader.result()
+
 
 @contextlib.asynccontextmanager
 async def bench_with(script: Script) -> AsyncIterator[Bench]:
     async with scripted_model(script) as model:
         with Mesh() as mesh:
-            yield Bench(mesh, model)
+            bench = Bench(mesh, model)
+            try:
+                yield bench
+            except (Failure, OSError, EOFError) as error:
+                raise Failure("\n".join([repr(error), *(node.tail(5) for node in bench.nodes)])) from error
+            finally:
+                for reader in bench.readers:
+                    reader.cancel()
+                await asyncio.gather(*bench.readers, return_exceptions=True)
 
 
 def repeat_until(done: asyncio.Event, seconds: float) -> Script:
@@ -97,14 +113,6 @@ def repeat_until(done: asyncio.Event, seconds: float) -> Script:
             await asyncio.sleep(seconds)
 
     return script
-
-
-async def until(condition: Callable[[], bool], readers: list[asyncio.Task[None]]) -> None:
-    """Waits for the condition, and fails as soon as a reader does."""
-    while not condition():
-        done, _ = await asyncio.wait(readers, timeout=0.1, return_when=asyncio.FIRST_EXCEPTION)
-        for reader in done:
-            reader.result()
 
 
 async def latency(options: argparse.Namespace) -> list[Figure]:
@@ -152,12 +160,12 @@ async def memory(options: argparse.Namespace) -> list[Figure]:
                 streaming.add(number)
 
         began = time.monotonic()
-        readers = [asyncio.create_task(read(number)) for number in range(options.runs)]
-        await until(lambda: len(streaming) == options.runs, readers)
+        bench.readers = [asyncio.create_task(read(number)) for number in range(options.runs)]
+        await bench.until(lambda: len(streaming) == options.runs)
         started = time.monotonic() - began
         await asyncio.sleep(10)
         done.set()
-        await asyncio.gather(*readers)
+        await asyncio.gather(*bench.readers)
         peak = max(map(peak_mebibytes, bench.nodes))
     return [
         Figure(f"{options.runs:,} runs at once, until all stream", started, "s"),
@@ -181,17 +189,17 @@ async def failover(_: argparse.Namespace) -> list[Figure]:
                     if event["attempt"] > 1:
                         continued.setdefault(number, time.monotonic())
 
-        readers = [asyncio.create_task(read(number)) for number in range(count)]
-        await until(lambda: len(streaming) == count, readers)
+        bench.readers = [asyncio.create_task(read(number)) for number in range(count)]
+        await bench.until(lambda: len(streaming) == count)
         victim = bench.nodes[2]
         lost = {number for number, host in hosts.items() if host == victim.name}
         if not lost:
             raise Failure(f"none of {count} runs was placed on {victim.name}")
         killed = time.monotonic()
         victim.kill()
-        await until(lambda: lost <= continued.keys(), readers)
+        await bench.until(lambda: lost <= continued.keys())
         done.set()
-        await asyncio.gather(*readers)
+        await asyncio.gather(*bench.readers)
     delays = [continued[number] - killed for number in lost]
     return [
         Figure(f"kill -9 to the next token, median of {len(lost)} runs", statistics.median(delays), "s"),
@@ -255,8 +263,8 @@ def main() -> None:
     for name in options.only or MEASUREMENTS:
         try:
             figures = asyncio.run(asyncio.wait_for(MEASUREMENTS[name](options), MEASUREMENT_SECONDS))
-        except (Failure, OSError, EOFError) as error:
-            print(f"{name}: FAILED: {error!r}", flush=True)
+        except (Failure, TimeoutError) as error:
+            print(f"{name}: FAILED: {str(error) or f'not done within {MEASUREMENT_SECONDS} s'}", flush=True)
             is_missed = True
         else:
             print(*figures, sep="\n", flush=True)

@@ -1,5 +1,6 @@
 """Starts runs and reads their events, over the API socket of a node of meshlocal."""
 
+import contextlib
 import http.client
 import json
 from collections.abc import Iterable, Iterator
@@ -9,6 +10,7 @@ from typing import Any
 from meshlocal import PATIENCE, Failure, Node, UnixConnection
 
 FINAL_EVENTS = ("completed", "failed", "canceled")
+CONNECTIONS_PER_NODE = 3
 
 
 @dataclass(frozen=True)
@@ -67,27 +69,25 @@ def start_run(node: Node, agent: str, body: dict[str, Any]) -> str:
 
 
 def follow(nodes: list[Node], run: str, timeout: float = PATIENCE) -> Iterator[Event]:
-    """All events of a run. If the node that serves them dies, the stream resumes at the next node."""
+    """All events of a run. When the stream breaks off, it resumes at the next node that is running."""
     headers: dict[str, str] = {}
-    for node in nodes:
+    reasons = []
+    for node in nodes * CONNECTIONS_PER_NODE:
         if not node.running:
             continue
-        stream = EventStream(node, f"/v1/runs/{run}/events", headers=headers, timeout=timeout)
         try:
-            for event in stream:
-                if event.id:
-                    headers["Last-Event-ID"] = event.id
-                yield event
-                if event.ends(run):
-                    return
-        except (OSError, http.client.HTTPException) as error:
-            if node.running:
-                raise Failure(f"the events of run {run} broke off at {node.name}: {error!r}") from error
-        finally:
-            stream.close()
-        if node.running:
-            raise Failure(f"{node.name} ended the events of run {run} before the run ended")
-    raise Failure(f"no node is left to serve the events of run {run}")
+            with contextlib.closing(EventStream(node, f"/v1/runs/{run}/events", None, headers, timeout)) as stream:
+                for event in stream:
+                    if event.id:
+                        headers["Last-Event-ID"] = event.id
+                    yield event
+                    if event.ends(run):
+                        return
+            reasons.append(f"{node.name} ended the stream")
+        except (OSError, http.client.HTTPException, Failure) as error:
+            reasons.append(f"{node.name}: {error}")
+    logs = [node.tail() for node in nodes]
+    raise Failure("\n".join([f"cannot read the events of run {run} to their end", *reasons, *logs]))
 
 
 def streamed_text(events: Iterable[Event], run: str) -> dict[str, str]:
