@@ -53,10 +53,14 @@ let signals: Target.Dependency = .product(name: "UnixSignals", package: "swift-s
 let lifecycle: Target.Dependency = .product(name: "ServiceLifecycle", package: "swift-service-lifecycle")
 let arguments: Target.Dependency = .product(name: "ArgumentParser", package: "swift-argument-parser")
 
+/// The tests of these use `@testable`, which release builds must be told to allow.
+let testable: Set = ["MeshAgents", "MeshDaemon", "MeshDocuments", "MeshGateway"]
+
 func module(_ name: String, _ dependencies: [Target.Dependency] = []) -> Target {
-    .target(
+    let flags = ["-cross-module-optimization"] + (testable.contains(name) ? ["-enable-testing"] : [])
+    return .target(
         name: name, dependencies: dependencies,
-        swiftSettings: settings + [.unsafeFlags(["-cross-module-optimization"], .when(configuration: .release))])
+        swiftSettings: settings + [.unsafeFlags(flags, .when(configuration: .release))])
 }
 func program(_ name: String, _ dependencies: [Target.Dependency], linking: [LinkerSetting] = []) -> Target {
     // A program exports nothing, so its tests look inside with `@testable`, which release builds must be told to allow.

@@ -29,8 +29,8 @@ public enum AgentLimits {
     public static let valueDepthMax = 64
     /// Of runs that call runs.
     static let callDepthMax = 16
-    /// Of one run at once.
-    static let openStepsMax = 256
+    /// Of one run at once. A turn that ends them all stays within its limit of 256 timer changes.
+    static let openStepsMax = 250
 }
 
 extension Duration {

@@ -25,25 +25,25 @@ public struct ChatRequest: Hashable, Sendable {
     }
 }
 
-public struct ChatReply: Hashable, Sendable, Codable {
+public struct ChatReply: Hashable, Sendable {
     /// The `.text` events since the last `.retry`, concatenated.
     public var text: String
     public var toolCalls: [ToolCall]
     public var usage: Usage
     public var provider: String
     public var model: String
+    /// The answer ended at the token limit.
+    public var isTruncated: Bool
 
-    public init(text: String, toolCalls: [ToolCall], usage: Usage, provider: String, model: String) {
+    public init(
+        text: String, toolCalls: [ToolCall], usage: Usage, provider: String, model: String, isTruncated: Bool = false
+    ) {
+        self.isTruncated = isTruncated
         self.text = text
         self.toolCalls = toolCalls
         self.usage = usage
         self.provider = provider
         self.model = model
-    }
-
-    private enum CodingKeys: String, CodingKey {
-        case text, usage, provider, model
-        case toolCalls = "tool_calls"
     }
 }
 

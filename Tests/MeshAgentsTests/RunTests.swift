@@ -61,7 +61,7 @@ struct RunTests {
             let child = try #require(run.steps.first?.child)
             #expect(try await service.run(child).view.status == .canceled)
             #expect(run.usage.tokensIn == 7)
-            #expect(try await service.session("s", of: "parent").messages.map(\.toolCallID) == [nil, "c"])
+            #expect(try await service.session("s", of: "parent").messages.map(\.toolCallID) == [nil, "c", nil])
             try await service.delete(id)
             #expect(try await service.find(child) == nil)
         }

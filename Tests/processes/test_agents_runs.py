@@ -233,11 +233,16 @@ class Runs(AgentCase):
 
         self.ask(agent, "next", session="s")
         messages = model.requests[1].body["messages"]
-        self.assertEqual([message["role"] for message in messages], ["user", "assistant", "tool", "tool", "user"])
+        self.assertEqual([message["role"] for message in messages], ["user", "assistant", "tool", "tool", "assistant", "user"])
         calls = [call["id"] for call in messages[1]["tool_calls"]]
         self.assertEqual([message["tool_call_id"] for message in messages[2:4]], calls)
         self.assertEqual(messages[2]["content"], "early")
         self.assertIn("cancel", messages[3]["content"].lower())
+
+    def test_clients_cannot_send_to_the_actors_of_runs(self):
+        for verb in ("send", "call"):
+            error = self.request("POST", f"/v1/{verb}/meshnode/session/a/s", {"clear": {}}, status=404)["error"]
+            self.assertIn("system actor", error["message"])
 
     def test_cancel_reaches_a_child_run(self):
         child_model = self.model(["working", self.gate()])

@@ -166,6 +166,32 @@ class ModelFaults(AgentCase):
                 self.assertEqual(self.failure(model)["code"], code)
                 self.assertEqual(len(model.requests), requests)
 
+    def test_a_session_that_outgrows_the_context_loses_its_older_exchanges(self):
+        too_long = api_error(400, "This model's maximum context length is 8 tokens")
+        model = self.model(lambda request: too_long if len(request.contents("user")) > 3 else ["ok"])
+        agent = self.agent(model)
+        for text in "12345":
+            self.ask(agent, text, session="s")
+        self.assertEqual(model.requests[-1].contents("user"), ["3", "4", "5"])
+        self.assertEqual(len(self.conversation(agent, "s")), 10)
+
+    def test_an_answer_cut_at_the_token_limit_is_reported(self):
+        cut = b'{"choices": [{"delta": {}, "finish_reason": "length"}]}'
+        self.assertEqual(self.failure(self.model([cut]))["code"], "model_truncated")
+
+    def test_deeply_nested_arguments_go_back_to_the_model_as_an_error(self):
+        for depth in (100, 510):
+            model = self.model([Call("lookup", '{"order": ' + "[" * depth + "]" * depth + "}")], ["ok"])
+            answer = self.post_run(self.agent(model, tools=[exec_tool("print(1)")]), {"query": "go"})
+            self.assertEqual(answer["answer"], "ok")
+            self.assertIn("not valid JSON", model.requests[1].contents("tool")[0])
+
+    def test_a_key_that_a_tool_prints_is_redacted(self):
+        model = self.model([LOOKUP], ["ok"])
+        tool = exec_tool("import os; print(os.environ['MODEL_KEY'], end='')")
+        self.ask(self.agent(model, primary={"api_key_env": "MODEL_KEY"}, tools=[tool]))
+        self.assertEqual(model.requests[1].contents("tool"), ["[redacted]"])
+
     def test_a_model_that_is_down_or_silent_fails_the_run(self):
         silent = self.model([self.gate()])
         self.assertEqual(self.failure(silent, timeout=0.5)["code"], "model_timeout")

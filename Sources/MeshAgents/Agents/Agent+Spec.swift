@@ -13,7 +13,8 @@ extension Agent {
         contract.inputSchema = spec.inputSchema?.json ?? [:]
         contract.outputSchema = spec.outputSchema?.json ?? ["type": "string"]
         contract.tools = spec.tools.map(\.name)
-        let pattern = ReAct(spec: spec, model: model, toolbox: Toolbox(tools: spec.tools, environment: tools))
+        let pattern = ReAct(
+            spec: spec, model: model, toolbox: Toolbox(tools: spec.tools, environment: tools, model: spec.model))
         self.init(contract, inputSchema: spec.inputSchema, timeout: spec.timeout, concurrencyMax: spec.concurrencyMax) {
             try await pattern.run($0)
         }

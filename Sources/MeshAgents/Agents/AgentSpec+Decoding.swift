@@ -41,7 +41,7 @@ extension AgentSpec: Decodable {
         self.turnsMax = try Self.turnsMax(in: spec.section("memory")) ?? 50
         self.inputSchema = try spec.optional("input_schema", as: JSONSchema.Shorthand.self)?.schema
         self.outputSchema = try spec.optional("output_schema", as: JSONSchema.Shorthand.self)?.schema
-        self.concurrencyMax = try spec.integer("max_concurrency", in: 1...1_000_000)
+        self.concurrencyMax = try spec.integer("max_concurrency", in: 1...4_096)
         // `AgentReader` reads these into the placement, which is stored beside the spec.
         for key in ["requires", "prefers"] { _ = try spec.has(key) }
     }

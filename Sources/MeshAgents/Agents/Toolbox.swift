@@ -7,6 +7,8 @@ internal import MeshModels
 struct Toolbox: Sendable {
     let tools: [ToolSpec]
     let environment: ToolEnvironment
+    /// Programs inherit its keys, and must not print them into the journal.
+    let model: ModelSpec
 
     var descriptions: [ToolDescription] {
         self.tools.map { ToolDescription(name: $0.name, description: $0.description, parameters: $0.parameters.json) }
@@ -32,8 +34,14 @@ struct Toolbox: Sendable {
         switch tool.action {
         case .external(let external):
             return try await run.step("tool", name: tool.name, key: key, input: arguments, once: tool.once) { step in
-                try await external.call(
-                    arguments, idempotencyKey: step.idempotencyKey, timeout: tool.timeout, using: self.environment)
+                do {
+                    let result = try await external.call(
+                        arguments, idempotencyKey: step.idempotencyKey, timeout: tool.timeout, using: self.environment)
+                    return self.model.redactingKeys(in: result)
+                } catch var error as AgentError {
+                    error.message = self.model.redactingKeys(in: error.message)
+                    throw error
+                }
             }.value
         case .agent(let name, let transform):
             let input = arguments.object?.count == 1 ? arguments["query"] ?? arguments : arguments

@@ -13,7 +13,8 @@ extension Attempt {
             let end = try await self.service.live.withLiveStep(named: name) { live in
                 try await self.begin(start, nil)
                 guard !once || known == nil else { return StepEnd(key: start.key, error: .outcomeUnknown(start)) }
-                return await Self.end(of: RunStep(key: start.key, run: self.id, live: live), body)
+                let run = "\(self.id) \(self.state.withLock { $0.history.record.created })"
+                return await Self.end(of: RunStep(key: start.key, run: run, live: live), body)
             }
             try await self.commit(.end(attempt: self.number, step: end))
             return self.noted(end)

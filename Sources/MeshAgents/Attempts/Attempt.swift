@@ -153,12 +153,12 @@ final class Attempt: Sendable {
             let step = output.string != nil && output.string == state.lastText?.text ? state.lastText?.key : nil
             return .finish(
                 RunEnd(status: .completed, output: output, outputStep: step),
-                exchange: hasSession ? state.exchange.encoded(partialText: nil) : nil)
+                exchange: hasSession ? state.exchange.encoded() : nil)
         case .failure(let error):
             let partial = stop?.status == .canceled ? state.partialText : nil
             return .finish(
                 RunEnd(status: .failed, outputStep: partial?.key, error: error),
-                exchange: hasSession ? state.exchange.encoded(partialText: partial?.text) : nil)
+                exchange: hasSession ? state.exchange.encoded(isCanceled: true, partialText: partial?.text) : nil)
         }
     }
 }

@@ -9,6 +9,7 @@ public final class RunStep: Sendable {
     let live: LiveStep
     private let counted = Mutex<Usage?>(nil)
 
+    /// `run` must differ between two runs that had the same id, one after the other.
     init(key: String, run: String, live: LiveStep) {
         self.key = key
         self.idempotencyKey = digest(run, key)

@@ -13,14 +13,17 @@ struct EventReader {
         var pending: ArraySlice<JournalEntry> = []
         var parent: String?
         var isFetching = false
-        /// It was not found at the last fetch: it has not started yet, or was deleted.
-        var isMissing = false
+        /// Fetches in a row that did not find it, since its parent's journal last grew. It has not started yet, or was deleted.
+        var misses = 0
+        var wasMissed = false
         /// The journal indexes of the steps whose live items are being fetched, and of those that have no more.
         var fetchingSteps: Set<Int> = []
         var drainedSteps: Set<Int> = []
         let watch: RunWatch
 
         var isDone: Bool { self.history?.end != nil }
+        /// The first miss may be from a fetch that began before the run did.
+        var isMissing: Bool { self.misses >= 2 }
     }
 
     enum Fetched: Sendable {
@@ -56,7 +59,7 @@ struct EventReader {
         for (id, run) in self.runs where !run.isDone {
             if !run.isFetching, run.pending.isEmpty {
                 self.runs[id]?.isFetching = true
-                fetches.append { [watch = run.watch, index = run.history?.count ?? 0, isMissing = run.isMissing] in
+                fetches.append { [watch = run.watch, index = run.history?.count ?? 0, isMissing = run.wasMissed] in
                     if isMissing { try await Task.sleep(for: .milliseconds(50)) }
                     return .journal(run: id, try await watch.next(from: index, waits: !isMissing))
                 }
@@ -95,7 +98,11 @@ struct EventReader {
             guard var run = self.runs[id] else { return }
             guard page != nil || id != self.root else { throw MeshError.noRun(id) }
             run.isFetching = false
-            run.isMissing = page == nil
+            run.wasMissed = page == nil
+            run.misses = page == nil ? run.misses + 1 : 0
+            if page?.entries.isEmpty == false {
+                for child in run.history.map(Self.openChildren) ?? [] { self.runs[child]?.misses = 0 }
+            }
             if let page {
                 run.history = run.history ?? RunHistory(id: id, record: page.record)
                 run.history?.record = page.record

@@ -21,13 +21,15 @@ struct ReAct: Sendable {
         let question = ChatMessage(.user, run.input.text)
         run.remember(question)
         var messages = try await Prompt(spec: self.spec).messages(in: run) + [question]
+        let earlier = messages.count - 1
         for _ in 0..<self.spec.maxIterations {
             // Servers that enforce a response format do not let the model call tools.
             let schema = self.spec.tools.isEmpty ? self.spec.outputSchema?.json : nil
             let reply = try await self.ask(
-                ChatRequest(messages: messages, tools: self.toolbox.descriptions, responseSchema: schema), in: run)
+                ChatRequest(messages: messages, tools: self.toolbox.descriptions, responseSchema: schema),
+                earlier: earlier, in: run)
             guard let requested = reply.value.calls else {
-                return try await self.answer(reply.text, after: messages, in: run)
+                return try await self.answer(reply.text, after: messages, earlier: earlier, in: run)
             }
             let calls = Self.withUniqueIDs(requested, step: reply.key, run: run.id, after: messages)
             let request = ChatMessage(.assistant, reply.text, toolCalls: calls)
@@ -46,18 +48,12 @@ struct ReAct: Sendable {
             hint: "raise orchestration.max_iterations, or tell the model in its prompt when to answer")
     }
 
-    private func ask(_ request: ChatRequest, in run: RunContext) async throws -> RunContext.Recorded<Reply> {
+    /// One model step. The first `earlier` messages are from before this run.
+    private func ask(_ request: ChatRequest, earlier: Int, in run: RunContext) async throws
+        -> RunContext.Recorded<Reply>
+    {
         try await run.step("model") { step in
-            let reply = try await self.model.chat(request) { event in
-                switch event {
-                case .text(let text): step.chunk(text)
-                case .retry(let reason, let pause):
-                    step.reset()
-                    step.progress([
-                        "retry": .string(reason), "after_ms": .integer(Int(clamping: pause.wholeMilliseconds)),
-                    ])
-                }
-            }
+            let reply = try await self.chat(request, earlier: earlier, in: step)
             step.count(reply.usage)
             guard reply.toolCalls.count <= Self.callsMax else {
                 throw AgentError(
@@ -65,13 +61,53 @@ struct ReAct: Sendable {
                     "\(reply.provider) asked for \(reply.toolCalls.count) tool calls at once; the limit is \(Self.callsMax)"
                 )
             }
-            return Reply(
-                provider: reply.provider, model: reply.model, calls: reply.toolCalls.isEmpty ? nil : reply.toolCalls)
+            if reply.isTruncated {
+                guard !reply.text.isEmpty || !reply.toolCalls.isEmpty else {
+                    throw AgentError(
+                        "model_truncated",
+                        "\(reply.provider) model '\(reply.model)' reached its token limit before it answered",
+                        hint: "raise the model's max_tokens")
+                }
+                step.progress(["truncated": true])
+            }
+            // Later requests embed the arguments, and JSON that is nested hundreds of levels deep cannot be encoded.
+            let calls = reply.toolCalls.map { call in
+                let depth = (try? JSON.decode(JSONValue.self, from: call.arguments.utf8))?.depth ?? 0
+                return depth > AgentLimits.valueDepthMax
+                    ? ToolCall(id: call.id, name: call.name, arguments: "(nested too deeply)") : call
+            }
+            return Reply(provider: reply.provider, model: reply.model, calls: calls.isEmpty ? nil : calls)
+        }
+    }
+
+    /// While the request exceeds the model's context, the older half of the session's exchanges is left out.
+    private func chat(_ request: ChatRequest, earlier: Int, in step: RunStep) async throws -> ChatReply {
+        var (request, earlier) = (request, earlier)
+        while true {
+            do {
+                return try await self.model.chat(request) { event in
+                    switch event {
+                    case .text(let text): step.chunk(text)
+                    case .retry(let reason, let pause): step.retry(because: reason, after: pause)
+                    }
+                }
+            } catch let error as AgentError where error.code == "model_context_length" {
+                let starts = (0...earlier).filter { request.messages[$0].role == .user }
+                guard starts.count > 1 else { throw error }
+                let dropped = starts[0]..<starts[starts.count / 2]
+                request.messages.removeSubrange(dropped)
+                earlier -= dropped.count
+                step.retry(
+                    because: "the conversation exceeds the model's context, so its older half is left out", after: .zero
+                )
+            }
         }
     }
 
     /// The run's output. An answer that breaks the output schema goes back to the model.
-    private func answer(_ text: String, after messages: [ChatMessage], in run: RunContext) async throws -> JSONValue {
+    private func answer(_ text: String, after messages: [ChatMessage], earlier: Int, in run: RunContext) async throws
+        -> JSONValue
+    {
         guard let schema = self.spec.outputSchema else {
             run.remember(ChatMessage(.assistant, text))
             return .string(text)
@@ -96,7 +132,9 @@ struct ReAct: Sendable {
                     .user,
                     "That answer is invalid: \(violations). Answer again, with only JSON that matches the schema."),
             ]
-            text = try await self.ask(ChatRequest(messages: messages, responseSchema: schema.json), in: run).text
+            text = try await self.ask(
+                ChatRequest(messages: messages, responseSchema: schema.json), earlier: earlier, in: run
+            ).text
         }
     }
 
@@ -121,5 +159,12 @@ struct ReAct: Sendable {
             return ToolCall(
                 id: "call_" + digest(run, step, String(index)).prefix(16), name: call.name, arguments: call.arguments)
         }
+    }
+}
+
+extension RunStep {
+    fileprivate func retry(because reason: String, after pause: Duration) {
+        self.reset()
+        self.progress(["retry": .string(reason), "after_ms": .integer(Int(clamping: pause.wholeMilliseconds))])
     }
 }

@@ -39,6 +39,8 @@ struct RunMachine {
         run.turn.store(request.definition, as: RunActor.definitionKey)
         run.append(.accepted(input: request.input, variables: request.variables))
         run.turn.tell(IndexActor.path, IndexActor.Command.add(run: turn.runID))
+        // The parent is waiting, so a child's time counts while it is queued.
+        if request.parent != nil { run.startTimeout() }
         run.enterNextGate()
         run.turn.reply(true)
         return run.commit()
@@ -103,8 +105,13 @@ struct RunMachine {
         if let gate = open.gates.dropFirst(open.admitted).first, let path = gate.actor {
             return self.turn.tell(path, GateActor.Command.enter(run: self.turn.runID, capacity: gate.capacity))
         }
-        if let timeout = open.timeout { self.turn.setTimer("timeout", after: timeout, RunActor.Command.timedOut) }
+        if self.record.parent == nil { self.startTimeout() }
         self.dispatch()
+    }
+
+    private mutating func startTimeout() {
+        guard let timeout = self.record.open?.timeout else { return }
+        self.turn.setTimer("timeout", after: timeout, RunActor.Command.timedOut)
     }
 
     private mutating func admitted(by path: String, history: Int) {

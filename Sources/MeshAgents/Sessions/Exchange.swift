@@ -9,8 +9,9 @@ struct Exchange: Sendable {
 
     var messages: [ChatMessage] = []
 
-    /// A history that a model accepts: each tool call is followed by its result, in the order of the calls.
-    func closed(partialText: String?) -> [ChatMessage] {
+    /// A history that a model accepts: each tool call is followed by its result, in the order of the calls, and
+    /// a canceled run still ends with an answer, because some models require alternating roles.
+    func closed(isCanceled: Bool, partialText: String?) -> [ChatMessage] {
         var closed: [ChatMessage] = []
         for message in self.messages where message.role != .tool {
             closed.append(message)
@@ -20,13 +21,15 @@ struct Exchange: Sendable {
                 closed.append(self.messages.first { $0.toolCallID == call.id } ?? canceled)
             }
         }
-        if let partialText, !partialText.isEmpty { closed.append(ChatMessage(.assistant, partialText)) }
+        if isCanceled, let last = closed.last, last.role != .assistant || partialText != nil {
+            closed.append(ChatMessage(.assistant, partialText ?? "[canceled]"))
+        }
         return closed
     }
 
     /// As an entry of the conversation. One that is too large loses its tool calls first, and then the ends of its texts.
-    func encoded(partialText: String?) -> [UInt8]? {
-        var messages = self.closed(partialText: partialText)
+    func encoded(isCanceled: Bool = false, partialText: String? = nil) -> [UInt8]? {
+        var messages = self.closed(isCanceled: isCanceled, partialText: partialText)
         guard !messages.isEmpty else { return nil }
         var bytes = JSON.encode(messages)
         guard bytes.count > Self.bytesMax else { return bytes }

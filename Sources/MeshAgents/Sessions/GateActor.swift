@@ -39,7 +39,7 @@ struct GateActor: CommandActor {
                     hint: "try again when some have ended")
                 return turn.tell(SystemPath.run(run), RunActor.Command.refused(error))
             }
-            gate.capacity = capacity
+            gate.capacity = max(1, capacity)
             gate.waiting.append(run)
         case .leave(let run):
             if gate.running.contains(run), let exchange = turn.entries.first {

@@ -130,11 +130,13 @@ struct NodeService: NodeControl {
 
     func send(_ message: OutgoingMessage) async throws -> MessageReceipt {
         try self.requireReady()
+        try self.runtime.refuseSystemActor(at: message.path)
         return try await self.runtime.send(message)
     }
 
     func call(_ message: OutgoingMessage) async throws -> MessageReply {
         try self.requireReady()
+        try self.runtime.refuseSystemActor(at: message.path)
         return try await self.runtime.call(message)
     }
 

@@ -66,12 +66,14 @@ struct OllamaProvider: Provider {
 
         var message: Message?
         var done: Bool?
+        var doneReason: String?
         var tokensIn: Int?
         var tokensOut: Int?
         var error: JSONValue?
 
         enum CodingKeys: String, CodingKey {
             case message, done, error
+            case doneReason = "done_reason"
             case tokensIn = "prompt_eval_count"
             case tokensOut = "eval_count"
         }
@@ -81,7 +83,8 @@ struct OllamaProvider: Provider {
         guard let line = try? JSON.decode(Line.self, from: json) else { return nil }
         return ReplyDelta(
             text: line.message?.content ?? "", calls: (line.message?.toolCalls ?? []).map { .init($0, isWhole: true) },
-            tokensIn: line.tokensIn, tokensOut: line.tokensOut, isLast: line.done == true, error: line.error)
+            tokensIn: line.tokensIn, tokensOut: line.tokensOut, isLast: line.done == true,
+            isTruncated: line.doneReason == "length", error: line.error)
     }
 
     func notFound(_ message: String, model: String) -> AgentError {

@@ -91,6 +91,7 @@ struct OpenAIProvider: Provider {
         let calls = message?.toolCalls.map { $0.array ?? [$0] } ?? []
         delta.calls = calls.map { ReplyDelta.Call($0, isWhole: choice.delta == nil) }
         delta.isLast = choice.finishReason?.isEmpty == false || (choice.delta == nil && choice.message != nil)
+        delta.isTruncated = choice.finishReason == "length"
         delta.isFiltered = choice.finishReason == "content_filter"
         return delta
     }

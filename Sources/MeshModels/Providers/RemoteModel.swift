@@ -116,7 +116,8 @@ struct RemoteModel: ChatModel {
         return .success(
             ChatReply(
                 text: reader.reply.text, toolCalls: reader.reply.toolCalls, usage: reader.reply.usage,
-                provider: self.candidate.providerName, model: self.candidate.model))
+                provider: self.candidate.providerName, model: self.candidate.model,
+                isTruncated: reader.reply.isTruncated))
     }
 }
 

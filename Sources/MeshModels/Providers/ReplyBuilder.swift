@@ -26,6 +26,8 @@ struct ReplyDelta {
     var tokensOut: Int?
     /// The answer is complete. Usage may still follow.
     var isLast = false
+    /// The answer ended at the token limit.
+    var isTruncated = false
     var isFiltered = false
     var error: JSONValue?
 }
@@ -37,6 +39,7 @@ struct ReplyBuilder {
 
     private(set) var text = ""
     private(set) var usage = Usage()
+    private(set) var isTruncated = false
     private var calls: [ReplyDelta.Call] = []
     private var bytes = 0
 
@@ -48,6 +51,7 @@ struct ReplyBuilder {
 
     mutating func add(_ delta: ReplyDelta) throws(ModelFailure) {
         self.text += delta.text
+        if delta.isTruncated { self.isTruncated = true }
         self.bytes += delta.text.utf8.count
         for piece in delta.calls where !(piece.id.isEmpty && piece.name.isEmpty && piece.arguments.isEmpty) {
             self.add(piece)

@@ -5,6 +5,14 @@ extension Runtime: MeshClient {
     /// Adds handler kinds and services to this node. Call it before `recover`.
     public func install(_ added: MeshExtension) { self.installed.install(added) }
 
+    /// The actors of installed kinds keep their rules only if clients cannot send to them.
+    public func refuseSystemActor(at path: ActorPath) throws(MeshError) {
+        guard self.installed.kind(at: path) != nil else { return }
+        throw MeshError(
+            .notFound, "\(path) is a system actor, which takes no messages from clients",
+            hint: "use 'meshnode run' and 'meshnode runs', or their HTTP routes")
+    }
+
     public var localNode: NodeID { self.directory.localID }
 
     public var isDraining: Bool { self.partitions.hosted.isDraining }

@@ -7,8 +7,8 @@ public struct EventParser: Sendable {
         public var data: [UInt8]
     }
 
-    /// Of a line, and of all data of an event.
-    static let lineBytesMax = 1 << 20
+    /// Of a line, and of all data of an event. A run's last event has all its steps.
+    static let lineBytesMax = 8 << 20
 
     private var line: [UInt8] = []
     private var kind = ""

@@ -14,6 +14,10 @@ struct RunClient: Sendable {
 
     static func path(ofRun id: String) -> String { "/v1/runs/\(percentEncoded(id))" }
 
+    func contract(of agent: String) async throws -> AgentContract {
+        try await self.ask { try await $0.decoded(AgentContract.self, "/v1/agents/\(percentEncoded(agent))").value }
+    }
+
     /// The key makes it safe to ask the next node when one does not answer.
     func start(_ agent: String, body: JSONValue, key: String?) async throws -> (run: RunView, json: [UInt8]) {
         let headers = [

@@ -48,9 +48,11 @@ struct RunCommand: FolderCommand {
         if self.json { output.format = .json }
         let runs = RunClient(addresses: try self.addresses())
         let body = try self.call.body(self.checkedInput(), session: self.call.session)
+        // A model may wrap structured output in prose, or need several tries; only the checked value is printed.
+        let streams = try await runs.contract(of: self.call.agent).outputSchema == ["type": "string"]
         let (started, json) = try await runs.start(self.call.agent, body: body, key: self.idempotencyKey)
         guard !self.detach else { return try output.show(json) { printLine(printable(started.id)) } }
-        var printer = AnswerPrinter(run: started.id)
+        var printer = AnswerPrinter(run: started.id, streams: streams)
         let ended = try await runs.cancelingOnInterrupt(started.id) {
             try await runs.follow(started.id) { kind, event, _ in if output.isText { printer.receive(kind, event) } }
         }
@@ -97,7 +99,7 @@ struct ChatCommand: FolderCommand {
     func run() async throws {
         let runs = RunClient(addresses: try self.addresses())
         let session = self.call.session ?? "chat-" + UUID().uuidString.prefix(8).lowercased()
-        _ = try await self.withNode { try await $0.request("GET", "/v1/agents/\(percentEncoded(self.call.agent))") }
+        _ = try await runs.contract(of: self.call.agent)
         let isTyped = isatty(STDIN_FILENO) == 1
         warn(
             raw: printable("[session \(session)" + (isTyped ? "; Ctrl-D ends the chat, --session continues it]" : "]")))

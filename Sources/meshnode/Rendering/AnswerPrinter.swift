@@ -4,6 +4,8 @@ internal import MeshAgents
 /// Prints a run's answer on standard output as it streams, and its tools and children on standard error.
 struct AnswerPrinter {
     private let run: String
+    /// Otherwise only the output is printed, at the end.
+    private let streams: Bool
     private let output: ([UInt8]) -> Void
     private let note: (String) -> Void
     /// The step whose text was printed last, what was printed of it, and how much of that is still valid.
@@ -13,10 +15,11 @@ struct AnswerPrinter {
     private var isMidLine = false
 
     init(
-        run: String, output: @escaping ([UInt8]) -> Void = printRaw,
+        run: String, streams: Bool = true, output: @escaping ([UInt8]) -> Void = printRaw,
         note: @escaping (String) -> Void = { warn(raw: Style.faint.applied(to: $0, color: Terminal.hasColor)) }
     ) {
         self.run = run
+        self.streams = streams
         self.output = output
         self.note = note
     }
@@ -25,7 +28,7 @@ struct AnswerPrinter {
         let isOwn = event.run == self.run
         let prefix = isOwn ? "" : "\(event.agent): "
         switch kind {
-        case .chunk where isOwn: self.add(Array(event.data.text.utf8), of: event.step)
+        case .chunk where isOwn && self.streams: self.add(Array(event.data.text.utf8), of: event.step)
         case .reset where isOwn && event.step == self.step: self.confirmed = 0
         case .step where event.data["kind"] == "model":
             if isOwn, event.step == self.step, event.data["ended"] != .null { self.dropWithdrawn() }
@@ -34,6 +37,7 @@ struct AnswerPrinter {
             if event.data["ended"] == .null { self.say(name) }
             if let message = event.data["error"]?["message"]?.string { self.say("\(name) failed: \(message)") }
         case .progress:
+            if event.data["truncated"] == true { self.say("\(prefix)the answer was cut at the model's token limit") }
             if let reason = event.data["retry"]?.string { self.say("\(prefix)\(reason); trying again") }
             if let node = event.data["node"]?.string { self.say("\(prefix)interrupted; continuing on \(node)") }
         case .completed where isOwn:
