@@ -68,7 +68,7 @@ struct RunFaultTests {
         for position in 0..<16 {
             let executions = Recorder<String>()
             try await TestMesh.with(Self.agents(executions), faults: Faults { $0 == position ? fault : nil }) {
-                service, mesh in
+                service, mesh async throws in
                 let id = try await service.start("main")
                 let events = try await service.allEvents(of: id)
                 #expect(events.last?.kind == .completed, "fault at command \(position)")
@@ -90,7 +90,7 @@ struct RunFaultTests {
         var settings = TestMesh.settings
         settings.attemptsMax = 1_000
         try await TestMesh.with(Self.agents(executions), seed: seed, settings: settings, faults: faults) {
-            service, mesh in
+            service, mesh async throws in
             var random = RandomSource(seed: seed)
             var ids: [String] = []
             for number in 0..<8 {
@@ -132,7 +132,7 @@ struct RunFaultTests {
     func resumption() async throws {
         let executions = Recorder<String>()
         try await TestMesh.with(Self.agents(executions), faults: Faults { $0 == 2 ? .crashBefore : nil }) {
-            service, _ in
+            service, _ async throws in
             let id = try await service.start("main")
             let events = try await service.allEvents(of: id)
             func outline(_ events: [RunEvent]) -> [String] {
@@ -159,11 +159,12 @@ struct RunFaultTests {
             return "done"
         }
         // Each attempt claims, begins, ends and dies.
-        try await TestMesh.with([long], faults: Faults { $0 % 3 == 2 && $0 < 30 ? .crashAfter : nil }) { service, _ in
+        try await TestMesh.with([long], faults: Faults { $0 % 3 == 2 && $0 < 30 ? .crashAfter : nil }) {
+            service, _ async throws in
             let run = try await service.finish("long")
             #expect(run.status == .completed && run.attempts == 11)
         }
-        try await TestMesh.with([long], faults: Faults { $0 % 2 == 1 ? .crashAfter : nil }) { service, _ in
+        try await TestMesh.with([long], faults: Faults { $0 % 2 == 1 ? .crashAfter : nil }) { service, _ async throws in
             let run = try await service.finish("long")
             #expect(run.error?.code == "attempts_exhausted" && run.attempts == 5)
         }
@@ -181,7 +182,7 @@ struct RunFaultTests {
             }
             return "paid"
         }
-        try await TestMesh.with([agent], faults: Faults { $0 == 2 ? .crashBefore : nil }) { service, _ in
+        try await TestMesh.with([agent], faults: Faults { $0 == 2 ? .crashBefore : nil }) { service, _ async throws in
             let run = try await service.finish("pay")
             #expect(run.error?.code == (once ? "outcome_unknown" : nil))
             #expect(keys.all.count == (once ? 1 : 2) && Set(keys.all).count == 1)
@@ -198,7 +199,7 @@ struct RunFaultTests {
             }
             return "done"
         }
-        try await TestMesh.with([agent], faults: Faults { $0 == 2 ? .crashAfter : nil }) { service, _ in
+        try await TestMesh.with([agent], faults: Faults { $0 == 2 ? .crashAfter : nil }) { service, _ async throws in
             let id = try await service.start("a")
             try await eventually {
                 try await service.run(id).view.waitingFor?.contains("step tool#0 was recorded") == true
@@ -224,7 +225,7 @@ struct RunFaultTests {
             return .null
         }
         // The eleven commands before the finish are the claim and five steps.
-        try await TestMesh.with([agent], faults: Faults { $0 == 11 ? .crashBefore : nil }) { service, _ in
+        try await TestMesh.with([agent], faults: Faults { $0 == 11 ? .crashBefore : nil }) { service, _ async throws in
             #expect(try await service.finish("a").attempts == 2)
             #expect(seen.all.count == 2 && Set(seen.all).count == 1 && seen.all[0].array?.first == 1)
         }

@@ -31,7 +31,7 @@ struct RunTests {
 
     @Test("cancel keeps the partial text in the run and in the session")
     func cancel() async throws {
-        try await TestMesh.with([Self.stuck]) { service, _ in
+        try await TestMesh.with([Self.stuck]) { service, _ async throws in
             let (id, queued) = (
                 try await service.start("stuck", session: "s"), try await service.start("stuck", session: "s")
             )
@@ -53,7 +53,7 @@ struct RunTests {
             run.remember(ChatMessage(.assistant, "", toolCalls: [ToolCall(id: "c", name: "stuck", arguments: "{}")]))
             return try await run.call("stuck", "hi")
         }
-        try await TestMesh.with([parent, Self.stuck]) { service, _ in
+        try await TestMesh.with([parent, Self.stuck]) { service, _ async throws in
             let id = try await service.start("parent", session: "s")
             try await Self.untilChunk(of: id, service)
             try await eventually { try await service.run(id).view.waitingFor?.hasSuffix("(parked)") == true }
@@ -71,7 +71,7 @@ struct RunTests {
     func timeout() async throws {
         var slow = Self.stuck
         slow.timeout = .milliseconds(50)
-        try await TestMesh.with([slow]) { service, mesh in
+        try await TestMesh.with([slow]) { service, mesh async throws in
             #expect(try await service.finish("stuck", session: "s").error?.code == "timeout")
             #expect(try await mesh.settledActors("session").isEmpty)
         }
@@ -91,7 +91,7 @@ struct RunTests {
             }
             return .null
         }
-        try await TestMesh.with([agent]) { service, test in
+        try await TestMesh.with([agent]) { service, test async throws in
             mesh.withLock { $0 = test }
             #expect(try await service.finish("a").attempts == 2)
             #expect(steps.all == ["tool#0", "tool#1"])
@@ -102,7 +102,7 @@ struct RunTests {
     func concurrency() async throws {
         var limited = Self.stuck
         limited.concurrencyMax = 1
-        try await TestMesh.with([limited]) { service, _ in
+        try await TestMesh.with([limited]) { service, _ async throws in
             let first = try await service.start("stuck")
             try await Self.untilChunk(of: first, service)
             let second = try await service.start("stuck")
@@ -116,7 +116,8 @@ struct RunTests {
         "a call that cannot work fails at once",
         arguments: [("missing", nil, "not_found"), ("a", "s", "deadlock"), ("a", nil, "too_deep")])
     func impossibleCalls(callee: String, session: String?, code: String) async throws {
-        try await TestMesh.with([Agent("a") { try await $0.call(callee, "hi", session: session) }]) { service, _ in
+        try await TestMesh.with([Agent("a") { try await $0.call(callee, "hi", session: session) }]) {
+            service, _ async throws in
             #expect(try await service.finish("a", session: "s").error?.code == code)
         }
     }
@@ -125,7 +126,7 @@ struct RunTests {
     func sizes() async throws {
         let large = JSONValue.string(String(repeating: "x", count: AgentLimits.valueBytesMax))
         try await TestMesh.with([Agent("a") { run in try await run.step("tool") { _ in large }.value }]) {
-            service, mesh in
+            service, mesh async throws in
             let refusal = await #expect(throws: MeshError.self) { try await service.start("a", large) }
             #expect(refusal?.code == .tooLarge)
             #expect(try await mesh.settledActors("run").isEmpty)
@@ -135,7 +136,7 @@ struct RunTests {
 
     @Test("an idempotency key with another input is a conflict")
     func idempotency() async throws {
-        try await TestMesh.with([Self.echo]) { service, _ in
+        try await TestMesh.with([Self.echo]) { service, _ async throws in
             _ = try await service.start(RunStart(agent: "echo", input: 1, idempotencyKey: "k"))
             let refusal = await #expect(throws: MeshError.self) {
                 try await service.start(RunStart(agent: "echo", input: 2, idempotencyKey: "k"))
@@ -152,7 +153,8 @@ struct RunTests {
             for _ in 0..<48 { bytes += try await run.step("tool") { _ in text }.value.utf8.count }
             return .integer(bytes)
         }
-        try await TestMesh.with([agent], faults: Faults { $0 == 90 ? .crashAfter : nil }) { service, mesh in
+        try await TestMesh.with([agent], faults: Faults { $0 == 90 ? .crashAfter : nil }) {
+            service, mesh async throws in
             let run = try await service.finish("a")
             #expect(run.output == .integer(48 * 200_000) && run.attempts == 2)
             #expect(try await service.checkJournal(of: run.id).values.allSatisfy { $0 == 1 })
@@ -165,7 +167,7 @@ struct RunTests {
     @Test("a long conversation continues in segments; its runs are listed in pages, and leave nothing when they expire")
     func longSession() async throws {
         let count = SegmentedLog.entriesMax + 2
-        try await TestMesh.with([Self.echo]) { service, mesh in
+        try await TestMesh.with([Self.echo]) { service, mesh async throws in
             var runs: [RunView] = []
             for number in 0..<count {
                 runs.append(try await service.finish("echo", .integer(number), session: "a b/c"))
@@ -197,7 +199,7 @@ struct RunTests {
     func expiry() async throws {
         var settings = TestMesh.settings
         settings.retention = .milliseconds(20)
-        try await TestMesh.with([Self.echo], settings: settings) { service, _ in
+        try await TestMesh.with([Self.echo], settings: settings) { service, _ async throws in
             let id = try await service.start("echo")
             try await eventually { try await service.find(id) == nil }
         }
@@ -205,7 +207,8 @@ struct RunTests {
 
     @Test("an ephemeral run leaves no actor")
     func ephemeral() async throws {
-        try await TestMesh.with([Agent("a") { try await $0.call("echo", "hi") }, Self.echo]) { service, mesh in
+        try await TestMesh.with([Agent("a") { try await $0.call("echo", "hi") }, Self.echo]) {
+            service, mesh async throws in
             #expect(try await service.ephemeral { try await $0.finish("a").output } == [])
             #expect(mesh.memory.contents.actors.isEmpty)
         }
