@@ -38,7 +38,8 @@ class LongTurns(MeshCase):
             fcntl.flock(held, fcntl.LOCK_EX)
             for number in range(ACTORS):
                 self.assertEqual(alpha.request("POST", f"/v1/send/long/{number}", "{}").status, 202)
-            wait_until("all turns begin", lambda: len(set(begun.read_text().split())) == ACTORS)
+                # One at a time: a burst of starts can overload a small machine until leaders lose their quorums.
+                wait_until("its turn begins", lambda number=number: len(set(begun.read_text().split())) > number)
             delta = self.mesh.join("delta")
 
             def has_most_of_its_share():
