@@ -233,7 +233,9 @@ class Runs(AgentCase):
 
         self.ask(agent, "next", session="s")
         messages = model.requests[1].body["messages"]
-        self.assertEqual([message["role"] for message in messages], ["user", "assistant", "tool", "tool", "assistant", "user"])
+        self.assertEqual(
+            [message["role"] for message in messages], ["user", "assistant", "tool", "tool", "assistant", "user"]
+        )
         calls = [call["id"] for call in messages[1]["tool_calls"]]
         self.assertEqual([message["tool_call_id"] for message in messages[2:4]], calls)
         self.assertEqual(messages[2]["content"], "early")
