@@ -225,9 +225,11 @@ async def storage(_: argparse.Namespace) -> list[Figure]:
             size += QUESTION_BYTES + sum(map(len, tokens))
         node = bench.nodes[0]
         node.wait_until("the replicas are equal", lambda: node.command("partitions", "--verify").returncode == 0)
-        node.kill()
+        node.stop()  # a killed node would have its state only in the log
         report = json.loads(node.command("data", "verify", "--format", "json").stdout)
     state = sum(group["stateBytes"] for group in report["groups"])
+    if state < size:
+        raise Failure(f"{node.name} holds {state} bytes of state, which is less than the {size} bytes of text")
     return [
         Figure(f"text of {EXCHANGES} exchanges ({QUESTION_BYTES} B in, {ANSWER_BYTES} B out)", size / 1024, "KiB"),
         Figure("state on one node, uncompressed and without the log", state / 1024, "KiB"),
