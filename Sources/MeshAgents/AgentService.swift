@@ -72,8 +72,15 @@ public struct AgentService: Sendable {
         var request = try self.request(for: start)
         request.watchers = [self.actors.mesh.localNode.description]
         let id = start.idempotencyKey.map { digest(start.agent, $0) } ?? randomID()
-        let isNew = try await self.actors.call(SystemPath.run(id), RunActor.Command.start(request), as: Bool.self)
-            .answer
+        let isNew: Bool
+        do {
+            isNew = try await self.actors.call(SystemPath.run(id), RunActor.Command.start(request), as: Bool.self)
+                .answer
+        } catch var error as MeshError where error.code != .conflict {
+            error.message += "; the run may have started, as \(id)"
+            error.accepted = .unknown
+            throw error
+        }
         // The run enters its session by itself, but the caller's next message could overtake that.
         if isNew, start.session != nil, let gate = request.gates.first, let path = gate.actor {
             _ = try? await self.actors.call(path, GateActor.Command.enter(run: id, capacity: 1), as: Ignored.self)
@@ -161,7 +168,7 @@ public struct AgentService: Sendable {
     }
 
     func watch(_ id: String) -> RunWatch {
-        RunWatch(id, actors: self.actors, service: self.live, period: self.settings.pollPeriod)
+        RunWatch(id, actors: self.actors.persistent, service: self.live, period: self.settings.pollPeriod)
     }
 }
 

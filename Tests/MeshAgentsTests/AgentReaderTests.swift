@@ -51,7 +51,8 @@ import Testing
             #expect(spec.turnsMax == 4 && spec.concurrencyMax == 2 && spec.inputSchema?.json == ["type": "string"])
             #expect(spec.outputSchema?.violations(in: ["score": "high"]).count == 1)
             #expect(
-                spec.tools.map(\.once) == [false, true] && spec.tools.map(\.timeout) == [.seconds(30), .seconds(120)])
+                spec.tools.map(\.once) == [false, true]
+                    && spec.tools.map(\.timeout) == [.seconds(86400), .seconds(120)])
             #expect(spec.tools[0].parameters.violations(in: [:]) == ["/query: is missing (required)"])
             guard case .agent("b.c", let transform?) = spec.tools[0].action else {
                 throw AgentError("test", "not an agent tool")

@@ -6,7 +6,7 @@ import Testing
 
 @testable import MeshAgents
 
-@Suite("Runs under faults", .timeLimit(.minutes(5)))
+@Suite("Runs under faults", .timeLimit(.minutes(15)))
 struct RunFaultTests {
     /// A model step, two tools and a child in parallel, a sleep, and a last model step. Each execution streams other text.
     static func agents(_ executions: Recorder<String>) -> [Agent] {

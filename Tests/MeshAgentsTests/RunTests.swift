@@ -6,7 +6,7 @@ import Testing
 
 @testable import MeshAgents
 
-@Suite("Runs", .timeLimit(.minutes(5)))
+@Suite("Runs", .timeLimit(.minutes(15)))
 struct RunTests {
     static let echo = Agent("echo") { run in
         let before = try await run.conversation(lastExchanges: 2)

@@ -3,23 +3,35 @@ internal import MeshCore
 
 /// Calls `CommandActor`s. Every command is idempotent, so a call whose outcome is unknown is simply repeated.
 struct ActorClient: Sendable {
-    private static let callTimeout = Duration.seconds(10)
+    /// The first try is short, in case its answer was lost. Later ones are longer, in case the mesh is only slow.
+    private static let callTimeouts = Duration.seconds(2)...Duration.seconds(10)
 
     let mesh: any MeshClient
     /// For one command, with its repeats.
-    var timeout = Duration.seconds(20)
+    var timeout = Duration.seconds(30)
+
+    /// For attempts and readers of a run that is under way, which outlast a lost quorum for a while.
+    var persistent: ActorClient { ActorClient(mesh: self.mesh, timeout: .seconds(600)) }
 
     func call<Answer: Decodable>(
         _ path: ActorPath, _ command: some Encodable, entries: [[UInt8]] = [], as type: Answer.Type = Answer.self
     ) async throws -> (answer: Answer, entries: [[UInt8]]) {
-        let message = OutgoingMessage(path: path, body: Lines.join(command, entries), timeout: Self.callTimeout)
+        var message = OutgoingMessage(
+            path: path, body: Lines.join(command, entries), timeout: Self.callTimeouts.lowerBound)
         var backoff = PollBackoff(for: self.timeout)
         while true {
             do {
                 let lines = Lines.split(try await self.mesh.call(message).body)
                 return (try JSON.decode(type, from: lines.first ?? []), Array(lines.dropFirst()))
             } catch let error as MeshError where [.unavailable, .overloaded, .deadlineExceeded].contains(error.code) {
-                guard try await backoff.wait() else { throw error }
+                guard try await backoff.wait() else {
+                    var error = error
+                    if error.hint.isEmpty {
+                        error.hint = "'meshnode status' shows whether nodes are down or overloaded"
+                    }
+                    throw error
+                }
+                message.timeout = message.timeout.map { min($0 * 2, Self.callTimeouts.upperBound) }
             }
         }
     }

@@ -7,9 +7,6 @@ internal import MeshCore
 /// The mesh delivers a lost turn again unchanged, so each execution first claims a new attempt number. However the turn
 /// ends, its answer tells the run actor to dispatch again if the run still needs it.
 struct AttemptHandlers: ActorHandlers, ActorHandler {
-    /// How long an attempt tries to reach its run actor before it gives up its unrecorded work.
-    private static let outageMax = Duration.seconds(600)
-
     let service: AgentService
 
     func withHandler(
@@ -43,7 +40,7 @@ struct AttemptHandlers: ActorHandlers, ActorHandler {
 
     private func execute(_ id: String, dispatch: Int, _ definition: StoredAgent) async throws {
         let mesh = self.service.actors.mesh
-        let actors = ActorClient(mesh: mesh, timeout: Self.outageMax)
+        let actors = self.service.actors.persistent
         let inbox = Attempt.Inbox(period: min(.seconds(1), self.service.settings.parkAfter))
         let subscription = self.service.live.subscribe(to: .attempt(id)) { inbox.invalidate() }
         defer { withExtendedLifetime(subscription) {} }
