@@ -211,6 +211,6 @@ extension MeshError {
     static func noRun(_ id: String) -> MeshError {
         MeshError(
             .notFound, "there is no run '\(id.prefix(64))'",
-            hint: "'meshnode runs list' shows the runs; finished ones expire")
+            hint: "give all 32 digits of an id that 'meshnode runs list' shows; finished runs expire")
     }
 }

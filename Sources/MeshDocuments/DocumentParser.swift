@@ -30,6 +30,8 @@ public enum DocumentParser {
         guard bytes.count <= self.bytesMax else {
             throw DocumentError("more than \(self.bytesMax) bytes", at: nil, hint: "split the file")
         }
+        // Editors on Windows begin a file with a byte order mark.
+        let bytes = bytes.starts(with: "\u{FEFF}".utf8) ? Array(bytes.dropFirst(3)) : bytes
         guard let text = String(validating: bytes, as: UTF8.self) else {
             throw DocumentError("not UTF-8", at: nil, hint: "save the file as UTF-8")
         }

@@ -2,11 +2,13 @@
 
 import json
 import re
+import signal
+import subprocess
 import unittest
 
 from agent_support import AgentCase, agent_tool, webhook_tool
 from scripted import Call, Status, echo
-from support import PATIENCE
+from support import PATIENCE, wait_until
 
 VALID = """\
 apiVersion: meshnode/v1
@@ -119,6 +121,19 @@ class Commands(AgentCase):
         self.assertEqual(model.requests[-1].contents("user"), ["one", "two"])
         self.output("chat", agent, "--session", "ann", input="three\n")
         self.assertEqual(self.conversation(agent, "ann"), [("user", "three"), ("assistant", "re: three")])
+
+    def test_ctrl_c_cancels_each_answer_of_a_chat(self):
+        model = self.model(["thinking", self.gate()])
+        agent = self.agent(model)
+        chat = self.mesh.spawn("chat", agent, node=self.node, stdin=subprocess.PIPE)
+        self.addCleanup(chat.process.stdin.close)
+        for count in (1, 2):
+            chat.process.stdin.write(b"hello\n")
+            chat.process.stdin.flush()
+            wait_until("the answer streams", lambda count=count: chat.text().count("thinking") == count)
+            chat.process.send_signal(signal.SIGINT)
+            self.runs(f"agent={agent}&status=canceled", count)
+        self.assertIsNone(chat.process.poll())
 
     def test_agents_and_runs_are_listed(self):
         agent, other = (self.agent(self.model(echo), identity={"description": "Repeats you."}) for _ in range(2))

@@ -241,6 +241,10 @@ class Runs(AgentCase):
         self.assertEqual(messages[2]["content"], "early")
         self.assertIn("cancel", messages[3]["content"].lower())
 
+    def test_a_query_with_a_session_is_refused_instead_of_joining_the_default_one(self):
+        error = self.post_run(self.agent(self.model(echo)), {"query": "hi", "session": "bob"}, status=400)["error"]
+        self.assertIn("session_id", error["hint"])
+
     def test_clients_cannot_send_to_the_actors_of_runs(self):
         for verb in ("send", "call"):
             error = self.request("POST", f"/v1/{verb}/meshnode/session/a/s", {"clear": {}}, status=404)["error"]

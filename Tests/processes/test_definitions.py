@@ -67,7 +67,8 @@ class Apply(DirectoryCase):
         as_json["spec"] = {"path": "/c/{key}", "handler": {"exec": {"command": ["cat"]}}}
         self.save("z.json", json.dumps(as_json, indent="\t"))
         self.save("sub/b.yml", definition("b"))
-        self.save("a.yaml", definition("a") + "---\n" + definition("a2"))
+        self.save("a.yaml", "\ufeff" + definition("a") + "---\n" + definition("a2"))
+        self.save("orders.json", '{"1042": "shipped"}')
         self.save("empty.yaml", "# later\n")
         for ignored in (".a.yaml", ".git/x.yaml", "a.yaml~", "#a.yaml#", "notes.txt", "node_modules/p.json"):
             self.save(ignored, "not: [a definition")
@@ -235,6 +236,7 @@ class Dev(DirectoryCase):
             return (node["name"], node["state"], node["boot_epoch"]) == ("alpha", "ready", 2)
 
         wait_until("alpha is back", is_back)
+        self.wait_text(dev, f"pid {json.loads(file.read_text())['pid']}")
 
     def test_the_nodes_end_when_dev_is_killed(self):
         dev = self.start("project", "--nodes", "2")

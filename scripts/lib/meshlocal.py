@@ -293,12 +293,12 @@ class Mesh:
         # One listing costs a debug build 20 ms of CPU time, which the replicas need.
         nodes[0].wait_until(f"every partition has {count} voters", spread, seconds, poll=0.1)
 
-    def spawn(self, *arguments, node):
+    def spawn(self, *arguments, node, stdin=subprocess.DEVNULL):
         """Starts a command against a node, such as `event follow`."""
         output = self.folder / f"command.{len(self.spawned)}"
         with open(output, "wb") as file:
             process = subprocess.Popen(
-                [self.binary, *map(str, arguments)], stdin=subprocess.DEVNULL, stdout=file, stderr=subprocess.STDOUT,
+                [self.binary, *map(str, arguments)], stdin=stdin, stdout=file, stderr=subprocess.STDOUT,
                 cwd=self.workdir, env={**os.environ, "MESHNODE_DATA": str(node.data)})
         self.spawned.append(Spawned(process, output))
         return self.spawned[-1]

@@ -2,6 +2,7 @@ internal import MeshCore
 internal import MeshRuntime
 internal import NIOCore
 internal import NIOPosix
+internal import Synchronization
 
 /// The event loops on which the shards of the node run: one for the meta group and the heartbeats, and some for partitions.
 final class ShardLoops: Sendable {
@@ -9,28 +10,40 @@ final class ShardLoops: Sendable {
     private static let shardsMax = 4
 
     private let group: MultiThreadedEventLoopGroup
-    let executors: [any ShardExecutor]
+    private let loops: [LoopExecutor]
+
+    var executors: [any ShardExecutor] { self.loops }
 
     init() {
         let shards = min(Self.shardsMax, max(1, System.coreCount - 1))
         let group = MultiThreadedEventLoopGroup(numberOfThreads: shards + 1)
         self.group = group
-        self.executors = (0...shards).map { _ in LoopExecutor(loop: group.next()) }
+        self.loops = (0...shards).map { _ in LoopExecutor(loop: group.next()) }
     }
 
-    func close() async { try? await self.group.shutdownGracefully() }
+    func close() async {
+        for loop in self.loops { loop.isClosed.store(true, ordering: .relaxed) }
+        try? await self.group.shutdownGracefully()
+    }
 }
 
 /// An event loop as shards see it.
-private struct LoopExecutor: ShardExecutor {
+private final class LoopExecutor: ShardExecutor {
     /// A longer wait is several.
     private static let waitMax = Duration.seconds(3_600)
 
     let loop: any EventLoop
+    /// Work that comes later is dropped: a loop that has shut down would print an error for each piece.
+    let isClosed = Atomic(false)
 
-    func execute(_ work: @escaping @Sendable () -> Void) { self.loop.execute(work) }
+    init(loop: any EventLoop) { self.loop = loop }
+
+    func execute(_ work: @escaping @Sendable () -> Void) {
+        if !self.isClosed.load(ordering: .relaxed) { self.loop.execute(work) }
+    }
 
     func execute(at instant: Instant, _ work: @escaping @Sendable () -> Void) {
+        guard !self.isClosed.load(ordering: .relaxed) else { return }
         let wait = instant - MonotonicClock.now
         guard wait > .zero else { return self.loop.execute(work) }
         guard wait <= Self.waitMax else {

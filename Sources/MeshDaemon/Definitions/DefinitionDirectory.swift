@@ -7,7 +7,7 @@ internal import MeshDocuments
 
 /// Finds the definition files below a directory: `*.yaml`, `*.yml` and `*.json`, depth first and sorted by name.
 ///
-/// It skips hidden entries, editors' files, installed packages, and files without a document. Symbolic links are
+/// It skips hidden entries, editors' files, installed packages, and files without a definition. Symbolic links are
 /// followed, because Kubernetes mounts a ConfigMap as links.
 package struct DefinitionDirectory {
     private static let extensions = [".yaml", ".yml", ".json"]
@@ -61,11 +61,12 @@ package struct DefinitionDirectory {
         }
         guard let bytes = try FileIO.read(path, limit: DocumentParser.bytesMax) else { return }
         let file = try DefinitionFiles.File(name: path, bytes: bytes)
-        let isBlank = file.text.split(whereSeparator: \.isNewline).allSatisfy { line in
-            let text = line.drop(while: \.isWhitespace)
-            return text.isEmpty || text.hasPrefix("#") || text == "---"
+        // Data files of tools may lie beside the definitions. One key is enough, so that a typo in another is reported.
+        let isDefinition = file.text.split(whereSeparator: \.isNewline).contains { line in
+            !line.drop(while: \.isWhitespace).hasPrefix("#")
+                && ["apiVersion", "kind: Actor", "kind: Agent"].contains { line.contains($0) }
         }
-        if !isBlank { self.files.append(file) }
+        if isDefinition { self.files.append(file) }
     }
 }
 

@@ -30,6 +30,11 @@ struct RunCall: Sendable {
                 .invalidArgument, "the body has an unknown field '\(field.prefix(64))'",
                 hint: nearest(to: field, among: known).map { "did you mean '\($0)'?" } ?? Self.example)
         }
+        guard !self.isAstromesh || body["session"] == nil else {
+            throw MeshError(
+                .invalidArgument, "'session' does not go with 'query'",
+                hint: "send 'input' with 'session', or 'query' with 'session_id'")
+        }
         guard let input = body[inputField] else {
             throw MeshError(.invalidArgument, "the body lacks 'input'", hint: Self.example)
         }

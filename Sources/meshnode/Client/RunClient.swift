@@ -3,7 +3,10 @@ internal import Glibc
 internal import MeshAPI
 internal import MeshAgents
 internal import MeshCore
-internal import UnixSignals
+internal import Synchronization
+
+/// Set by the handler of SIGINT.
+private let isInterrupted = Atomic(false)
 
 /// Starts and follows runs through whichever of the given nodes answers.
 struct RunClient: Sendable {
@@ -75,12 +78,16 @@ struct RunClient: Sendable {
 
     /// Ctrl-C during `body` cancels the run, and a second one ends the command.
     func cancelingOnInterrupt<Result>(_ id: String, _ body: () async throws -> Result) async throws -> Result {
-        let interrupts = await UnixSignalsSequence(trapping: .sigint)
+        // A signal source of Dispatch works only once in a process that restores the default action in between.
+        isInterrupted.store(false, ordering: .relaxed)
+        signal(SIGINT) { _ in
+            isInterrupted.store(true, ordering: .relaxed)
+            signal(SIGINT, SIG_DFL)
+        }
         defer { signal(SIGINT, SIG_DFL) }
         let canceler = Task {
-            guard await interrupts.first(where: { _ in true }) != nil else { return }
-            signal(SIGINT, SIG_DFL)
-            _ = try? await self.cancel(id)
+            while !isInterrupted.load(ordering: .relaxed) { try await Task.sleep(for: .milliseconds(50)) }
+            _ = try await self.cancel(id)
         }
         defer { canceler.cancel() }
         return try await body()

@@ -106,7 +106,9 @@ struct ChatCommand: FolderCommand {
         var hasFailed = false
         while true {
             if isTyped, Terminal.isInteractive { printRaw(Array("> ".utf8)) }
-            guard let line = readLine() else { break }
+            guard var line = readLine(), !(isTyped && ["/exit", "/quit"].contains(line)) else { break }
+            // The terminal edits the line, and passes arrow keys through.
+            if isTyped { for key in "ABCD" { line.replace("\u{1B}[\(key)", with: "") } }
             guard !line.allSatisfy(\.isWhitespace) else { continue }
             let id = try await runs.start(
                 self.call.agent, body: self.call.body(.string(line), session: session), key: nil

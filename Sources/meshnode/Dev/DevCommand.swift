@@ -138,11 +138,26 @@ struct DevCommand: AsyncParsableCommand {
         }
     }
 
-    private func watch(_ mesh: DevMesh) async {
+    /// Prints the address and process id of each node that `known` does not have yet.
+    private func announce(_ mesh: DevMesh, _ known: inout [DevNode: String]) {
         for node in mesh.nodes {
             guard let addresses = node.addresses else { continue }
-            printLine("  \(node.name)  \(addresses.http ?? "")  pid \(addresses.pid)")
+            let line = "  \(node.name)  \(addresses.http ?? "")  pid \(addresses.pid)"
+            if known.updateValue(line, forKey: node) != line { printLine(line) }
         }
+    }
+
+    private func watch(_ mesh: DevMesh) async {
+        var known: [DevNode: String] = [:]
+        self.announce(mesh, &known)
+        let restarts = Task { [known] in
+            var known = known
+            while true {
+                try await Task.sleep(for: .milliseconds(500))
+                self.announce(mesh, &known)
+            }
+        }
+        defer { restarts.cancel() }
         var isFirst = true
         await DefinitionWatcher(directory: self.directory, interval: .milliseconds(200)).run { files in
             do {

@@ -2,6 +2,7 @@ internal import FoundationEssentials
 internal import MeshAPI
 internal import MeshAgents
 internal import MeshCore
+internal import MeshDaemon
 
 /// What `meshnode dev` prints.
 enum DevText {
@@ -31,16 +32,23 @@ enum DevText {
         if environment["MESHNODE_NODE"] != nil { commands.append("unset MESHNODE_NODE") }
         // Commands prefer a node that is named or in the default data directory.
         if environment["MESHNODE_DATA"] != nil || DevRegistry(environment: environment).fallbackNode == nil {
-            commands.append("export MESHNODE_DATA='\(node.directory.replacing("'", with: #"'\''"#))'")
+            commands.append("export MESHNODE_DATA=\(self.quoted(node.directory))")
         }
         commands += definitions.filter { $0.kind == AgentDefinitions.kind }.prefix(1).flatMap {
             ["meshnode run \($0.name) \"Hello\"", "meshnode chat \($0.name)", "meshnode runs list"]
         }
         commands += definitions.filter { $0.kind == ActorDefinition.actorKind }.prefix(1).map(self.example)
         commands += ["meshnode status", "meshnode logs -f --all"]
+        if let http = node.addresses?.http {
+            let token = self.quoted(node.directory + "/admin.token")
+            commands.append("curl -H \"Authorization: Bearer $(cat \(token))\" \(http)/v1/agents")
+        }
         return ["", "Ready. Saved files are applied, and Ctrl-C stops the mesh. In another terminal, try:"]
             + commands.map { "  " + printable($0) } + [""]
     }
+
+    /// For a shell.
+    private static func quoted(_ text: String) -> String { "'" + text.replacing("'", with: #"'\''"#) + "'" }
 
     /// A command that uses a definition.
     private static func example(of definition: DefinitionView) -> String {
