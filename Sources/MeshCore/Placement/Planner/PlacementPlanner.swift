@@ -7,19 +7,13 @@ public struct PlacementPlanner: Sendable {
     /// What a member may be part of at a time, in units.
     ///
     /// A replica with something in it costs half of the room: at most two of them at a time, so that moving never takes a
-    /// node's disk and network from its work. A small one costs little. Adding replicas to a new partition costs
-    /// least, so that a new mesh is replicated in one round.
+    /// node's disk and network from its work. An empty one costs next to nothing, and a new mesh need not wait for it.
     private enum Budget {
-        static let room = 256
+        static let room = 32
         static let smallBytesMax = 1 << 20
 
-        static func cost(of group: PlacementView.Group, to wanted: [NodeID]) -> Int {
-            if self.isFirstGrowth(of: group, to: wanted) { return 1 }
-            return group.byteCount > self.smallBytesMax ? self.room / 2 : self.room / 32
-        }
-
-        static func isFirstGrowth(of group: PlacementView.Group, to wanted: [NodeID]) -> Bool {
-            group.isNew && group.replicas.voters.count < wanted.count && group.wanted.allSatisfy(wanted.contains)
+        static func cost(of group: PlacementView.Group) -> Int {
+            group.byteCount > self.smallBytesMax ? self.room / 2 : 1
         }
     }
 
@@ -48,9 +42,7 @@ public struct PlacementPlanner: Sendable {
         arrangement.better()
         var used: [NodeID: Int] = [:]
         for group in view.groups where group.isMoving && Self.proceeds(group, in: view) {
-            for node in Self.movers(group, to: group.wanted) {
-                used[node, default: 0] += Budget.cost(of: group, to: group.wanted)
-            }
+            for node in Self.movers(group, to: group.wanted) { used[node, default: 0] += Budget.cost(of: group) }
         }
         var wanted: [(group: PlacementView.Group, change: PlacementChange)] = []
         for (group, holders) in zip(view.groups, arrangement.holders) {
@@ -66,13 +58,10 @@ public struct PlacementPlanner: Sendable {
         }
         for (group, change) in wanted.sorted(by: { urgency($0.group, $0.change) < urgency($1.group, $1.change) }) {
             let movers = Self.movers(group, to: change.replicas)
-            // The growth of a new partition may be extended while it is in progress, which is counted already.
-            let isExtension = group.isMoving && Budget.isFirstGrowth(of: group, to: change.replicas)
-            let cost = isExtension ? 0 : Budget.cost(of: group, to: change.replicas)
+            let cost = Budget.cost(of: group)
             // A change that only says what is already so costs nothing.
             let isMove = change.replicas != group.wanted
-            let mayChange = !group.isMoving || isExtension || change.reason <= .draining
-            let isOpen = !isMove || (view.canChange(group) && mayChange)
+            let isOpen = !isMove || (view.canChange(group) && (!group.isMoving || change.reason <= .draining))
             guard isOpen, !isMove || movers.allSatisfy({ used[$0, default: 0] + cost <= Budget.room }) else {
                 plan.waiting.insert(group.partition)
                 continue

@@ -54,8 +54,6 @@ public struct PlacementView: Sendable {
         public var byteCount: Int
         /// Its leader recently declined a handover because of a long turn, so other partitions are asked first.
         public var isBusy = false
-        /// Next to nothing was ever written to it.
-        public var isNew = false
 
         public init(
             partition: Partition, desired: [NodeID] = [], replicas: ReplicaSet = .empty, leader: ReplicaID? = nil,
