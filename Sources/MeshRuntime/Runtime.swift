@@ -54,7 +54,7 @@ public final class Runtime: Sendable {
         let node = PartitionNode(
             partitions, storage: storage, network: link, definitions: definitions, installed: self.installed,
             handlers: handlers, runtime: configuration, metrics: self.metrics, logger: logger,
-            notify: { services.notify($0) }
+            notify: services.notify
         ) { number, answer in requests.answered(number, by: nil, answer) }
         self.partitions = node
         self.definitionTable.observe { [weak node] changes in
