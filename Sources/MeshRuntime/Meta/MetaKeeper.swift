@@ -50,6 +50,8 @@ public struct MetaKeeper: Sendable {
     private var waiting: Set<Partition> = []
     /// When partitions were last given replicas that they lacked.
     private(set) var grewAt: Instant?
+    /// The latest plan moves replicas and adds no missing one, so nothing waits for it.
+    private(set) var isOnlyMoving = false
     /// Since when the leaders of these partitions have been asked to hand over.
     private var askedSince: [Partition: Instant] = [:]
     /// Partitions whose leaders did not hand over, and until when they are left alone.
@@ -102,8 +104,10 @@ public struct MetaKeeper: Sendable {
         // A plan is made on one version of the state: what changes it comes first, and the plan with the next look.
         if duties.commands.isEmpty, !plan.changes.isEmpty {
             duties.commands = [.place(plan.changes, expects: state.version)]
-            if plan.changes.contains(where: { $0.reason == .missing }) { self.grewAt = now }
         }
+        let grows = plan.changes.contains { $0.reason == .missing }
+        if grows { self.grewAt = now }
+        self.isOnlyMoving = !grows && !plan.changes.isEmpty
         return duties
     }
 

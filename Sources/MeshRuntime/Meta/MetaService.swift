@@ -232,7 +232,9 @@ final class MetaService: ShardService {
             switch output {
             case .applied(let id, _, let outcomes):
                 self.ended(id, outcomes.first.map { .applied($0) } ?? .notDone)
-                if outcomes.contains(.done) { self.lookSoon() }
+                if outcomes.contains(.done), !self.state.withLock({ $0.controller.keeper.isOnlyMoving }) {
+                    self.lookSoon()
+                }
                 for case .refused(let error) in outcomes {
                     self.logger.warning("the meta group rejected an automatic change", metadata: ["reason": "\(error)"])
                 }

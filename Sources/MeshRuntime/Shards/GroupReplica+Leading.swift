@@ -168,8 +168,9 @@ extension GroupReplica {
             }, hasCaughtUp: { self.raft.hasCaughtUp($0) })
         switch step {
         case .change(let change):
-            // A change of a small group is done in milliseconds. One that is asked for again waits longer each time.
-            if change != self.plannedChange {
+            // A small group gets a missing replica in milliseconds. A change that is asked for again waits longer each
+            // time. Moves keep the normal pace, which limits how many groups are awake at once.
+            if change != self.plannedChange, self.raft.replicas.voters.count < self.wanted.count {
                 (self.plannedChange, self.planDelay) = (change, interval / 16)
                 self.planAt = moment.now + self.planDelay
             }
