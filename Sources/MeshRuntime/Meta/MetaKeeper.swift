@@ -21,9 +21,10 @@ public struct MetaKeeper: Sendable {
     /// Time alone changes a plan too: whoever is back is trusted with leading after ten seconds.
     private static let planCountsFor = Duration.seconds(2)
 
-    /// A leader that has not handed over in this time has a long turn. It is asked again after the pause.
+    /// A leader that has not handed over in this time has a long turn. It is asked again after the pause, which is
+    /// long enough for all other partitions to be asked meanwhile.
     private static let handoverTimeout = Duration.milliseconds(1_500)
-    private static let handoverPause = Duration.seconds(5)
+    private static let handoverPause = Duration.seconds(60)
 
     private struct Report: Sendable {
         var group: GroupReport

@@ -26,6 +26,9 @@ struct Arrangement {
     /// leave partitions behind that lack a replica.
     private let relieves: [Bool]
     private let size: Int
+    /// For each member that has been a taker: the partitions that are not moving, the nearest in its ring first. Planning
+    /// delays the node's heartbeats, so this is computed once and not for every replica that moves.
+    private var nearest: [Int: [Int]] = [:]
     private(set) var holders: [Holders]
     private var balance: LoadBalance
 
@@ -164,16 +167,19 @@ struct Arrangement {
 
     /// The partition in whose ring the taker is best placed, among those that it can take over from the giver without
     /// crowding a zone. What is moving already is left alone.
-    private func group(from giver: Int, to taker: Int) -> Int? {
-        self.holders.indices.filter { group in
+    private mutating func group(from giver: Int, to taker: Int) -> Int? {
+        if self.nearest[taker] == nil {
+            self.nearest[taker] = self.holders.indices.filter { !self.view.groups[$0].isMoving }
+                .map { (group: $0, distance: self.distance($0, taker)) }.sorted { $0.distance < $1.distance }
+                .map(\.group)
+        }
+        return self.nearest[taker]?.first { group in
             let members = self.holders[group].members
-            guard members.contains(giver), !members.contains(taker), !self.view.groups[group].isMoving else {
-                return false
-            }
+            guard !members.contains(taker), members.contains(giver) else { return false }
             if self.zones[giver] == self.zones[taker] { return true }
             let counts = self.zoneCounts(group)
             return counts[self.zones[taker]] < counts[self.zones[giver]]
-        }.min { self.distance($0, taker) < self.distance($1, taker) }
+        }
     }
 
     /// Who should get a replica of a partition: in the emptiest zone, with room, first in the ring.
