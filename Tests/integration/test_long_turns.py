@@ -30,6 +30,7 @@ class LongTurns(MeshCase):
         self.mesh.join("beta")
         self.mesh.join("gamma")
         self.mesh.wait_replicas()
+        wait_until("leaders are balanced", lambda: self.roles(alpha)["leader"] <= 100, poll=1)
         begun, lock = self.mesh.folder / "begun", self.mesh.folder / "lock"
         begun.touch()
         self.apply(alpha, "long", "/long/{key}", ["sh", "-c", PROGRAM, str(begun), str(lock)], timeout="20m")
