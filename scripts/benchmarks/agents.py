@@ -52,11 +52,19 @@ def start_nodes(mesh: Mesh) -> list[Node]:
     return nodes
 
 
+def are_leaders_spread(node: Node) -> bool:
+    """Runs execute where their partitions' leaders are, and a new mesh begins with all of them on its first node."""
+    partitions = node.request("GET", "/v1/partitions").json["partitions"]
+    leaders = [replica["node"] for each in partitions for replica in each["replicas"] if replica["role"] == "leader"]
+    return all(leaders.count(name) >= len(partitions) * 0.29 for name in ("alpha", "beta", "gamma"))
+
+
 class Bench:
     """Three nodes with one agent, whose model is at `model`."""
 
     def __init__(self, mesh: Mesh, model: str) -> None:
         self.model, self.nodes = model, start_nodes(mesh)
+        self.nodes[0].wait_until("the leaders are spread", lambda: are_leaders_spread(self.nodes[0]))
         self.readers: list[asyncio.Task[None]] = []
         self.access = [(node.addresses["http"], (node.data / "admin.token").read_text().strip()) for node in self.nodes]
         primary = {"provider": "openai_compat", "endpoint": f"http://{model}/v1", "model": "scripted"}
