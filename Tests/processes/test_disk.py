@@ -128,9 +128,10 @@ class FullDisk(MeshCase):
         nodes = [alpha, self.mesh.join("beta"), self.mesh.join("gamma")]
         self.mesh.wait_members(3)
         self.mesh.wait_replicas(nodes)
+        # None stands for a partition in the middle of a handover, which may still fall back to alpha.
         leaders = lambda: {
-            replica["node"] for partition in nodes[1].request("GET", "/v1/partitions").json["partitions"]
-            for replica in partition["replicas"] if replica["role"] == "leader"}
+            next((replica["node"] for replica in partition["replicas"] if replica["role"] == "leader"), None)
+            for partition in nodes[1].request("GET", "/v1/partitions").json["partitions"]}
         self.assertIn("alpha", leaders())
         disk.fill(until=20 * MIB)
         alpha.wait_until("the others lead everything", lambda: leaders() == {"beta", "gamma"})
