@@ -1,4 +1,4 @@
-/// What is wrong with one value; whoever knows where the value stood adds the place.
+/// What is wrong with one value. The caller adds its position.
 public struct InvalidValue: Error, Sendable, CustomStringConvertible {
     public var description: String
 

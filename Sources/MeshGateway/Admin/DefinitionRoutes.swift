@@ -43,7 +43,7 @@ struct DefinitionRoutes: RouteGroup {
         return .json(["definitions": views])
     }
 
-    /// As JSON, or the document itself for whoever asks for YAML.
+    /// As JSON, or the original document if the request accepts YAML.
     private func definition(_ name: String, _ request: RoutedRequest) async throws -> Response {
         guard let definition = await self.definitions(ofKind: try request.kind()).first(where: { $0.name == name })
         else {

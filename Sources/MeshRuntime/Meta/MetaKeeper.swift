@@ -171,7 +171,7 @@ public struct MetaKeeper: Sendable {
             supports: member.supports)
     }
 
-    /// Whoever holds the token and is here, and everybody whose name, place or version has changed.
+    /// Present members that hold the token, and members whose name, place or version has changed.
     private func admissions(_ state: MetaState, _ members: [MeshMember]) -> [MetaCommand] {
         let fresh = members.filter { member in
             guard member.isAlive, member.supports >= state.entryVersion else { return false }
