@@ -5,11 +5,14 @@ public struct AgentError: Error, Hashable, Sendable, Codable, CustomStringConver
     public var message: String
     /// What the caller can do about it; empty if nothing is known.
     public var hint: String
+    /// For an exception in a worker: its `type`, `traceback` and `node`.
+    public var details: JSONValue?
 
-    public init(_ code: String, _ message: String, hint: String = "") {
+    public init(_ code: String, _ message: String, hint: String = "", details: JSONValue? = nil) {
         self.code = code
         self.message = message
         self.hint = hint
+        self.details = details
     }
 
     public var description: String { self.hint.isEmpty ? self.message : "\(self.message); \(self.hint)" }

@@ -3,6 +3,8 @@ public import MeshCore
 /// What a layer above the mesh can ask of the node that it runs on.
 public protocol MeshClient: Sendable {
     var localNode: NodeID { get }
+    /// The members that are alive or suspect, this node included, ordered by id.
+    var members: [NodeID] { get }
     /// A member's name, or the start of its id.
     func name(of node: NodeID) -> String
     /// The node is being drained or is stopping, so long turns should end at their next safe point.

@@ -84,6 +84,7 @@ final class TestMesh: MeshClient, ActorHandlers, ActorHandler {
     }
 
     var localNode: NodeID { self.memory.localNode }
+    var members: [NodeID] { self.memory.members }
     var isDraining: Bool { self.draining.load(ordering: .relaxed) }
     func name(of node: NodeID) -> String { self.memory.name(of: node) }
     func requireExtensions() {}

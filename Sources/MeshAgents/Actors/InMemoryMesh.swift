@@ -62,6 +62,7 @@ final class InMemoryMesh: MeshClient {
         self.state.withLock { ($0.actors, !$0.letters.isEmpty || !$0.busy.isEmpty) }
     }
 
+    var members: [NodeID] { [self.localNode] }
     func name(of node: NodeID) -> String { self.name }
     func requireExtensions() {}
     func definition(named name: String) -> ActorDefinition? { self.definitions(name) }

@@ -15,6 +15,8 @@ extension Runtime: MeshClient {
 
     public var localNode: NodeID { self.directory.localID }
 
+    public var members: [NodeID] { self.directory.placeable }
+
     public var isDraining: Bool { self.partitions.hosted.isDraining }
 
     public func request(

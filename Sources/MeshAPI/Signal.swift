@@ -4,7 +4,7 @@ internal import Synchronization
 ///
 /// A wait also ends after at most `period`. One timer serves all waits in that period, because a timer for each wait
 /// would stay allocated until it is due, and there is a wait for every token.
-final class Signal: Sendable {
+public final class Signal: Sendable {
     private struct State {
         var version = 0
         var waiters: [Int: CheckedContinuation<Void, Never>] = [:]
@@ -15,15 +15,15 @@ final class Signal: Sendable {
     private let period: Duration
     private let state = Mutex(State())
 
-    init(period: Duration) { self.period = period }
+    public init(period: Duration) { self.period = period }
 
     /// Read this before checking the condition, and pass it to `wait`.
-    var version: Int { self.state.withLock { $0.version } }
+    public var version: Int { self.state.withLock { $0.version } }
 
-    func fire() { self.resumeAll { $0.version += 1 } }
+    public func fire() { self.resumeAll { $0.version += 1 } }
 
     /// Returns at once if the signal has fired since `version`.
-    func wait(after version: Int) async throws(CancellationError) {
+    public func wait(after version: Int) async throws(CancellationError) {
         let id = self.state.withLock { state in
             state.lastWaiter += 1
             return state.lastWaiter

@@ -1,0 +1,74 @@
+internal import DequeModule
+public import MeshCore
+internal import Synchronization
+
+/// A bounded queue of byte strings between tasks.
+public final class MessageQueue: Sendable {
+    private struct State {
+        var messages = Deque<[UInt8]>()
+        var bytes = 0
+        var end: Result<Void, MeshError>?
+    }
+
+    /// Counted for each message, so that empty ones fill the queue too.
+    private static let overhead = 32
+
+    private let bytesMax: Int
+    private let state = Mutex(State())
+    private let hasMessages = Signal(period: .seconds(30))
+    private let hasRoom = Signal(period: .seconds(30))
+
+    /// The queue takes a message of any size while it holds less than `bytesMax`.
+    public init(bytesMax: Int = 1 << 20) { self.bytesMax = bytesMax }
+
+    /// Returns false if the queue is full, and throws if it has ended.
+    public func offer(_ message: [UInt8]) throws(MeshError) -> Bool {
+        let isTaken = try self.state.withLock { state throws(MeshError) in
+            if let end = state.end {
+                try end.get()
+                throw MeshError(.unavailable, "the receiver has closed the stream")
+            }
+            guard state.bytes < self.bytesMax else { return false }
+            state.messages.append(message)
+            state.bytes += message.count + Self.overhead
+            return true
+        }
+        if isTaken { self.hasMessages.fire() }
+        return isTaken
+    }
+
+    /// Waits while the queue is full.
+    public func send(_ message: [UInt8]) async throws {
+        while true {
+            let version = self.hasRoom.version
+            if try self.offer(message) { return }
+            try await self.hasRoom.wait(after: version)
+        }
+    }
+
+    /// Waits for messages, and takes up to `countMax`. After the last one it returns none, or throws the queue's error.
+    public func receive(countMax: Int = .max) async throws -> [[UInt8]] {
+        while true {
+            let version = self.hasMessages.version
+            let (taken, end) = self.state.withLock { state in
+                let taken = Array(state.messages.prefix(countMax))
+                state.messages.removeFirst(taken.count)
+                state.bytes -= taken.reduce(0) { $0 + $1.count + Self.overhead }
+                return (taken, state.end)
+            }
+            if !taken.isEmpty {
+                self.hasRoom.fire()
+                return taken
+            }
+            if let end { return try end.map { [] }.get() }
+            try await self.hasMessages.wait(after: version)
+        }
+    }
+
+    /// Takes no more messages. Only the first call has an effect.
+    public func finish(throwing error: MeshError? = nil) {
+        self.state.withLock { $0.end = $0.end ?? error.map { .failure($0) } ?? .success(()) }
+        self.hasMessages.fire()
+        self.hasRoom.fire()
+    }
+}
