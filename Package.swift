@@ -95,8 +95,10 @@ let programs: [Target] = [
             "MeshCore", "MeshTransport", "MeshStorage", "MeshRuntime", "MeshAPI", "CSodium", "CMallocCounter",
             arguments, logging,
         ] + nio),
-    tests("MeshGateway", ["MeshGateway", "MeshAPI", "MeshCore", logging, metrics, httpClient] + http + nio),
-    tests("MeshModels", ["MeshModels", "MeshAPI", "MeshDocuments", http1] + nio),
+    tests(
+        "MeshGateway",
+        ["MeshGateway", "MeshAgents", "MeshModels", "MeshAPI", "MeshCore", logging, metrics, httpClient] + http + nio),
+    tests("MeshModels", ["MeshModels", "MeshAPI", "MeshCore", "MeshDocuments", http1] + nio),
     tests("MeshAgents", ["MeshAgents", "MeshCore", "MeshAPI", "MeshDocuments", "MeshModels", http1, logging] + nio),
     tests("MeshDaemon", ["MeshDaemon", "MeshAPI", "MeshDocuments", "MeshCore", "MeshRuntime", "MeshTransport"]),
     tests(
@@ -165,7 +167,7 @@ let package = Package(
         module("MeshDocuments", ["MeshAPI", "MeshCore", "CYAML"]),
         module("MeshRuntime", ["MeshAPI", "MeshCore", logging, metrics] + collections),
         module("MeshWorkers", ["MeshAPI", "MeshCore", logging, subprocess, systemPackage] + collections),
-        module("MeshModels", ["MeshAPI", "MeshDocuments", httpClient, http1] + nio),
+        module("MeshModels", ["MeshAPI", "MeshCore", "MeshDocuments", httpClient, http1] + nio),
         module(
             "MeshAgents",
             ["MeshCore", "MeshAPI", "MeshDocuments", "MeshModels", "MeshWorkers", httpClient, http1, logging] + nio),

@@ -2,6 +2,7 @@ public import Logging
 public import MeshAPI
 internal import MeshCore
 internal import MeshDocuments
+public import MeshModels
 
 /// Agents, runs and sessions, as one node offers them. Protocols translate to these calls and hold no logic.
 public struct AgentService: Sendable {
@@ -10,6 +11,7 @@ public struct AgentService: Sendable {
     let settings: AgentSettings
     let logger: Logger
     let live = RunService()
+    let providerKeys = ProviderKeys()
 
     public init(mesh: any MeshClient, catalog: AgentCatalog, settings: AgentSettings = AgentSettings(), logger: Logger)
     {
@@ -38,7 +40,7 @@ public struct AgentService: Sendable {
                 inline(.limit, GateActor()),
                 inline(.segment, SegmentActor()), inline(.index, IndexActor()), inline(.indexPage, IndexPageActor()),
                 HandlerKind(name: SystemPath.attempt.rawValue, execution: attempts, idleTimeout: .milliseconds(500)),
-            ], services: [self.live])
+            ], services: [self.live, self.providerKeys])
     }
 
     /// Throws `unavailable` until every member can run agents.
@@ -72,6 +74,8 @@ public struct AgentService: Sendable {
         var request = try self.request(for: start)
         request.watchers = [self.actors.mesh.localNode.description]
         let id = start.idempotencyKey.map { digest(start.agent, $0) } ?? randomID()
+        request.keyMarker = try start.providerKey.map { try self.providerKeys.hold($0, on: self.actors.mesh.localNode) }
+        defer { if let marker = request.keyMarker { self.providerKeys.release(marker, after: id, of: self) } }
         let isNew: Bool
         do {
             isNew = try await self.actors.call(SystemPath.run(id), RunActor.Command.start(request), as: Bool.self)
@@ -181,6 +185,8 @@ public struct RunStart: Sendable {
     public var session: String?
     /// The same agent and key give the same run, for as long as that run is kept.
     public var idempotencyKey: String?
+    /// For the models of this run, but not of its children. Only this node's memory has it.
+    public var providerKey: ProviderKey?
 
     public init(
         agent: String, input: JSONValue, variables: [String: JSONValue] = [:], session: String? = nil,

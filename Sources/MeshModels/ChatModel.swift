@@ -17,6 +17,10 @@ public struct ChatRequest: Hashable, Sendable {
     public var tools: [ToolDescription]
     /// Constrains the answer, in requests without tools: on many servers a constrained model cannot call any.
     public var responseSchema: JSONValue?
+    /// Selects the models of `spec.model.roles`. A role without models gets the default ones.
+    public var role: String?
+    /// Restricts the request to the models of one provider, and replaces their keys.
+    public var providerKey: ProviderKey?
 
     public init(messages: [ChatMessage], tools: [ToolDescription] = [], responseSchema: JSONValue? = nil) {
         self.messages = messages

@@ -5,15 +5,18 @@ public final class ModelClient: Sendable {
     /// For other requests, such as webhooks. It follows no redirects, since a request may carry a key.
     public let http: HTTPClient
     private let pools: ConnectionPools
+    private let served: (any ServedModels)?
 
-    /// `connectionsMax` is per server.
-    public init(connectionsMax: Int) {
+    /// `connectionsMax` is per server. `served` answers for the provider `mesh`.
+    public init(connectionsMax: Int, served: (any ServedModels)? = nil) {
+        self.served = served
         self.http = ConnectionPools.client(connectionsMax: connectionsMax)
         self.pools = ConnectionPools(connectionsMax: connectionsMax)
     }
 
+    /// The result remembers failures and latencies, so keep it for as long as its definition is in use.
     public func model(for spec: ModelSpec) -> any ChatModel {
-        FallbackModel(models: spec.candidates.map { RemoteModel(candidate: $0, pools: self.pools) })
+        ModelRouter(spec) { [pools, served] in RemoteModel(candidate: $0, pools: pools, served: served) }
     }
 
     /// Must be called before the client is released.

@@ -1,14 +1,17 @@
 internal import MeshAPI
 internal import MeshDocuments
 
-/// An agent's `spec.model`: the models to try, in order.
+/// An agent's `spec.model`: its models, by role.
 public struct ModelSpec: Sendable, Decodable {
-    private static let candidatesMax = 8
-    private static let strategies = [
-        "cost_optimized", "latency_optimized", "quality_first", "round_robin", "capability_match",
-    ]
+    private static let rolesMax = 32
 
-    let candidates: [ModelCandidate]
+    /// For every role that has no models of its own.
+    let standard: ModelGroup
+    let roles: [String: ModelGroup]
+
+    private var candidates: [ModelCandidate] { self.standard.candidates + self.roles.values.flatMap(\.candidates) }
+
+    public func hasRole(_ role: String) -> Bool { role == "default" || self.roles[role] != nil }
 
     /// Replaces the keys of these models in a text. Placeholders such as "none" are too short to count as keys.
     public func redactingKeys(in text: String) -> String {
@@ -18,21 +21,48 @@ public struct ModelSpec: Sendable, Decodable {
 
     public init(from decoder: any Decoder) throws {
         let fields = try FieldReader(decoder)
-        try fields.refuseUnsupported("roles", "extra")
-        if let group = try fields.section("default") {
+        try fields.refuseUnsupported("extra")
+        if let group = try fields.optional("default", as: ModelGroup.self) {
             for key in ["primary", "fallback", "routing"] where try fields.has(key) {
                 throw fields.error(key, "cannot be combined with 'default'", hint: "keep one of the two forms")
             }
-            self.candidates = try group.required("candidates")
-            guard 1...Self.candidatesMax ~= self.candidates.count else {
-                throw group.error("candidates", "must list 1 to \(Self.candidatesMax) models")
-            }
-            _ = try group.choice("strategy", among: Self.strategies)
+            self.standard = group
         } else {
-            self.candidates = [try fields.required("primary"), try fields.optional("fallback")].compactMap { $0 }
+            let candidates: [ModelCandidate?] = [
+                try fields.required("primary", as: ModelCandidate.self), try fields.optional("fallback"),
+            ]
             let routing = try fields.section("routing")
-            _ = try routing?.choice("strategy", among: Self.strategies)
+            self.standard = try ModelGroup(candidates.compactMap { $0 }, strategyIn: routing)
             _ = try routing?.duration("health_check_interval", in: .zero ... .seconds(86400))
+        }
+        self.roles = try fields.optional("roles") ?? [:]
+        guard self.roles.count <= Self.rolesMax else {
+            throw fields.error("roles", "must have at most \(Self.rolesMax) roles")
+        }
+        guard self.roles["default"] == nil else {
+            throw decoder.error("is reserved", at: ["roles", "default"], hint: "move it up, beside 'roles'")
+        }
+    }
+}
+
+/// Models that can stand in for each other.
+struct ModelGroup: Sendable, Decodable {
+    private static let candidatesMax = 8
+
+    let candidates: [ModelCandidate]
+    let strategy: RoutingStrategy
+
+    init(_ candidates: [ModelCandidate], strategyIn fields: FieldReader?) throws {
+        self.candidates = candidates
+        let name = try fields?.choice("strategy", among: RoutingStrategy.allCases.map(\.rawValue))
+        self.strategy = name.flatMap(RoutingStrategy.init) ?? .qualityFirst
+    }
+
+    init(from decoder: any Decoder) throws {
+        let fields = try FieldReader(decoder)
+        try self.init(fields.required("candidates"), strategyIn: fields)
+        guard 1...Self.candidatesMax ~= self.candidates.count else {
+            throw fields.error("candidates", "must list 1 to \(Self.candidatesMax) models")
         }
     }
 }
@@ -44,13 +74,16 @@ struct ModelCandidate: Sendable, Decodable {
     let providerName: String
     let provider: any Provider
     let model: String
-    /// The URL that chat requests are sent to.
-    let endpoint: Endpoint
-    let keySource: APIKey.Source?
+    /// The URL that chat requests are sent to. Nil for a model that the mesh serves.
+    let endpoint: Endpoint?
+    var keySource: APIKey.Source?
     let parameters: [String: JSONValue]
     /// The longest wait for the start of the answer, and for each further part.
     let timeout: Duration
-    let retriesMax: Int
+    var retriesMax: Int
+    let price: ModelPrice
+    let capabilities: Set<ModelCapability>
+    let breaker: ModelHealth.Breaker
 
     init(from decoder: any Decoder) throws {
         let fields = try FieldReader(decoder)
@@ -63,14 +96,22 @@ struct ModelCandidate: Sendable, Decodable {
         self.provider = provider
         self.model = try fields.optional("model") ?? provider.defaultModel ?? fields.required("model")
         guard !self.model.isEmpty else { throw fields.error("model", "must not be empty") }
-        let base: Endpoint =
-            try fields.optional("endpoint") ?? provider.defaultEndpoint.map { try Endpoint($0) }
-            ?? fields.required("endpoint")
-        self.endpoint = base.replacingPath(provider.chatPath(below: base.directory))
-        self.keySource =
-            try APIKey.Source(in: fields) ?? provider.defaultKeyVariable(at: base.host).map { .environment($0) }
+        if Providers.served.contains(self.providerName) {
+            (self.endpoint, self.keySource) = (nil, nil)
+        } else {
+            let base: Endpoint =
+                try fields.optional("endpoint") ?? provider.defaultEndpoint.map { try Endpoint($0) }
+                ?? fields.required("endpoint")
+            self.endpoint = base.replacingPath(provider.chatPath(below: base.directory))
+            self.keySource =
+                try APIKey.Source(in: fields) ?? provider.defaultKeyVariable(at: base.host).map { .environment($0) }
+        }
         self.timeout = try fields.duration("timeout", in: .milliseconds(1) ... .seconds(86400)) ?? .seconds(120)
         self.retriesMax = try fields.integer("max_retries", in: 0...20) ?? 3
+        self.price = try ModelPrice(fields.section("price"))
+        self.capabilities = Set(
+            try fields.optional("capabilities", as: [ModelCapability].self) ?? ModelCapability.allCases)
+        self.breaker = try ModelHealth.Breaker(fields.section("circuit_breaker"))
 
         var parameters: [String: JSONValue] = try fields.optional("parameters") ?? [:]
         for key in Self.reservedParameters + ["api_key"] where parameters[key] != nil {
@@ -84,5 +125,7 @@ struct ModelCandidate: Sendable, Decodable {
     }
 
     /// How messages name this model.
-    var label: String { "\(self.providerName) model '\(self.model.prefix(128))' at \(self.endpoint)" }
+    var label: String {
+        "\(self.providerName) model '\(self.model.prefix(128))'" + (self.endpoint.map { " at \($0)" } ?? "")
+    }
 }

@@ -47,8 +47,9 @@ final class ModelFixture: Sendable {
         try await self.model.chat(request) { event in self.emitted.withLock { $0.append(event) } }
     }
 
-    func failure() async throws -> AgentError {
-        try await #require(throws: AgentError.self) { try await self.chat() }
+    func failure(_ request: ChatRequest = ChatRequest(messages: [ChatMessage(.user, "hi")])) async throws -> AgentError
+    {
+        try await #require(throws: AgentError.self) { try await self.chat(request) }
     }
 }
 

@@ -198,7 +198,8 @@ import Testing
     @Test(
         "a bad model is refused with its position, and no secret is repeated",
         arguments: [
-            ("provider: olama", "did you mean 'ollama'?"), ("provider: onnx", "not supported in this version"),
+            ("provider: olama", "did you mean 'ollama'?"), ("provider: litellm", "not supported in this version"),
+            ("price: {input: -1, output: 0}", "must be from 0"), ("capabilities: [tool]", "is not a capability"),
             ("api_key: sk-SECRET", "api_key_env"), ("api_key_env: sk-SECRET", "name of an environment variable"),
             ("endpoint: 'http://u:SECRET@h'", "credentials"), ("endpoint: 'http://h?key=SECRET'", "credentials"),
             ("endpoint: 'h:80'", "not an HTTP"), ("endpoint: 'http://h:99999'", "not an HTTP"),

@@ -32,7 +32,13 @@ extension AgentSpec: Decodable {
         _ = try orchestration?.choice(
             "pattern", among: ["react"],
             unsupported: ["plan_and_execute", "parallel_fan_out", "pipeline", "supervisor", "swarm", "glyph"])
-        try orchestration?.refuseUnsupported("role_map", "narrate", "stages")
+        try orchestration?.refuseUnsupported("narrate", "stages")
+        self.roleMap = try orchestration?.optional("role_map") ?? [:]
+        for (role, target) in self.roleMap.sorted(by: <) where !self.model.hasRole(target) {
+            throw decoder.error(
+                "names the unknown role '\(target.prefix(64))'", at: ["spec", "orchestration", "role_map", role],
+                hint: "use 'default', or a role of spec.model.roles")
+        }
         self.maxIterations = try orchestration?.integer("max_iterations", in: 1...1000) ?? 10
         self.maxRepairs = try orchestration?.integer("max_repairs", in: 0...10) ?? 2
         self.timeout = try orchestration?.duration("timeout_seconds", in: .milliseconds(1) ... .seconds(30 * 86400))

@@ -11,6 +11,8 @@ public struct AgentSpec: Sendable {
     public var description: String
 
     public var model: ModelSpec
+    /// From the role that a pattern asks for to a role of `model`.
+    public var roleMap: [String: String]
     public var systemPrompt: Template?
     /// How often the model is asked in one run.
     public var maxIterations: Int

@@ -8,8 +8,10 @@ struct Prompt {
 
     func messages(in run: RunContext) async throws -> [ChatMessage] {
         // An exchange is two turns: the user's, and the agent's with its tool calls.
-        let history = try await run.conversation(lastExchanges: (self.spec.turnsMax + 1) / 2)
+        let (exchanges, supplied) = ((self.spec.turnsMax + 1) / 2, SuppliedConversation(in: run.variables))
+        let history = try await run.conversation(lastExchanges: exchanges) + supplied.last(exchanges: exchanges)
         var parts = [try self.spec.systemPrompt?.render(Self.variables(of: run, history: history)) ?? ""]
+        parts += supplied.instructions
         if let schema = self.spec.outputSchema {
             parts.append("Give your final answer as JSON only. It must match this JSON Schema: \(schema.json.json)")
         }

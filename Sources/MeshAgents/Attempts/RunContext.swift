@@ -91,6 +91,12 @@ public final class RunContext: Sendable {
         try await self.step("uuid") { _ in UUID().uuidString.lowercased() }.value
     }
 
+    /// The caller's key for a model provider, if it has sent one. Use it inside a step, and never record it.
+    func providerKey() async throws -> ProviderKey? {
+        guard let marker = self.attempt.state.withLock({ $0.history.record.keyMarker }) else { return nil }
+        return try await ProviderKeys.fetch(marker, in: self.attempt.actors.mesh)
+    }
+
     // MARK: Branches
 
     /// Runs one branch for each element, concurrently. The first error cancels the other branches.

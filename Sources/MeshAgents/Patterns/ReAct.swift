@@ -53,6 +53,9 @@ struct ReAct: Sendable {
         -> RunContext.Recorded<Reply>
     {
         try await run.step("model") { step in
+            var request = request
+            request.role = self.spec.roleMap["reasoner"] ?? "reasoner"
+            request.providerKey = try await run.providerKey()
             let reply = try await self.chat(request, earlier: earlier, in: step)
             step.count(reply.usage)
             guard reply.toolCalls.count <= Self.callsMax else {

@@ -36,6 +36,7 @@ struct RunMachine {
             agent: request.agent, session: request.session, parent: request.parent, fingerprint: request.fingerprint,
             created: turn.now, retention: request.retention, open: open)
         var run = RunMachine(record, turn, settings)
+        run.record.keyMarker = request.keyMarker
         run.turn.store(request.definition, as: RunActor.definitionKey)
         run.append(.accepted(input: request.input, variables: request.variables))
         run.turn.tell(IndexActor.path, IndexActor.Command.add(run: turn.runID))

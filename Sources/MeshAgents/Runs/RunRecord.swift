@@ -24,6 +24,7 @@ struct RunRequest: Codable, Sendable {
     var parent: RunParent?
     /// Ids of the nodes to notify of changes.
     var watchers: [String] = []
+    var keyMarker: KeyMarker?
 
     /// Equal for a request that repeats this one.
     var fingerprint: String {
@@ -113,4 +114,5 @@ struct RunRecord: Codable, Sendable {
     /// The run's place in the index.
     var slot: Int?
     var open: Open?
+    var keyMarker: KeyMarker?
 }

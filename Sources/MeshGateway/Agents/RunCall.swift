@@ -59,6 +59,7 @@ struct RunCall: Sendable {
             agent: request["name"], input: input, variables: context.object ?? [:],
             session: session.string ?? (self.isAstromesh && !self.isEphemeral ? "default" : nil),
             idempotencyKey: try request.text(.idempotencyKey))
+        self.start.providerKey = try request.providerKey()
         guard
             !self.isEphemeral
                 || self.start.session == nil && self.start.idempotencyKey == nil && self.answer != .accepted

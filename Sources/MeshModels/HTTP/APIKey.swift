@@ -4,11 +4,13 @@ public import MeshAPI
 public import MeshDocuments
 
 /// A secret for one request. It prints as a placeholder.
-public struct APIKey: Sendable, CustomStringConvertible {
+public struct APIKey: Hashable, Sendable, CustomStringConvertible {
     /// Where a node finds a key. It is read for every request, so a file can be rotated.
     public enum Source: Sendable, CustomStringConvertible {
         case environment(String)
         case file(String)
+        /// The caller has sent it.
+        case request(APIKey)
 
         public static let hint =
             "definitions are stored and shown; name a variable with api_key_env, or a file with api_key_file"
@@ -44,6 +46,7 @@ public struct APIKey: Sendable, CustomStringConvertible {
             switch self {
             case .environment(let name): "the environment variable \(name)"
             case .file(let path): "the file \(path)"
+            case .request: "the request's header"
             }
         }
 
@@ -52,6 +55,7 @@ public struct APIKey: Sendable, CustomStringConvertible {
                 switch self {
                 case .environment(let name): ProcessInfo.processInfo.environment[name].map { Array($0.utf8) }
                 case .file(let path): Self.contents(of: path)
+                case .request(let key): Optional(Array(key.value.utf8))
                 }
             var key = (bytes ?? []).drop { $0 <= 0x20 }
             while let last = key.last, last <= 0x20 { key.removeLast() }

@@ -1,4 +1,5 @@
 internal import MeshAPI
+internal import MeshCore
 
 /// Why one request to a model failed.
 enum ModelFailure: Error {
@@ -8,6 +9,8 @@ enum ModelFailure: Error {
     case status(UInt, ServerError, retryAfter: Duration?)
     /// An error inside a successful response.
     case reported(ServerError)
+    /// The mesh found no replica for the request, or lost it.
+    case mesh(MeshError)
     case interrupted
     case malformed(String)
     case tooLarge(String)
@@ -22,6 +25,7 @@ enum ModelFailure: Error {
         case .timeout, .interrupted, .malformed: true
         case .status(let status, let error, _): Self.isTransient(status) && !error.isContextLength && !error.isQuota
         case .reported(let error): Self.isTransient(error.status ?? 500) && !error.isContextLength && !error.isQuota
+        case .mesh(let error): ![.notFound, .invalidArgument, .tooLarge].contains(error.code)
         case .tooLarge, .filtered: false
         }
     }
@@ -61,6 +65,15 @@ enum ModelFailure: Error {
             return Self.cause(status: status, error, message: message, candidate)
         case .reported(let error):
             return Self.cause(status: error.status ?? 500, error, message: "it reported: \(error.message)", candidate)
+        case .mesh(let error):
+            let code =
+                switch error.code {
+                case .notFound: "model_not_found"
+                case .overloaded: "model_rate_limited"
+                case .invalidArgument, .tooLarge: "model_request_rejected"
+                default: "model_provider_unavailable"
+                }
+            return AgentError(code, error.message, hint: error.hint)
         case .interrupted:
             return AgentError("model_stream_interrupted", "the response ended before the answer did", hint: checkLog)
         case .malformed(let text):

@@ -8,6 +8,8 @@ protocol Provider: Sendable {
     var optionalFields: [String] { get }
     /// The header that carries the key.
     var keyHeader: String { get }
+    /// Further headers of every request.
+    var headers: [String: String] { get }
 
     /// The variable that holds the key if the definition names none.
     func defaultKeyVariable(at host: String) -> String?
@@ -20,6 +22,10 @@ protocol Provider: Sendable {
     func notFound(_ message: String, model: String) -> AgentError
 }
 
+extension Provider {
+    var headers: [String: String] { [:] }
+}
+
 enum Providers {
     static let all: [String: any Provider] = [
         "openai_compat": OpenAIProvider.openAI,
@@ -30,8 +36,13 @@ enum Providers {
         "llamacpp": OpenAIProvider(defaultEndpoint: "http://localhost:8080", defaultModel: "default"),
         "hf_tgi": OpenAIProvider(defaultEndpoint: "http://localhost:8080", defaultModel: "tgi"),
         "ollama": OllamaProvider(),
+        "anthropic": AnthropicProvider(),
+        "mesh": OpenAIProvider(),
+        "onnx": OpenAIProvider(),
     ]
-    static let unsupported = ["mesh", "litellm", "onnx", "centinela"]
+    /// Their `model` names a `kind: Model`.
+    static let served = ["mesh", "onnx"]
+    static let unsupported = ["litellm", "centinela"]
 }
 
 extension ToolDescription {

@@ -1,10 +1,11 @@
 internal import AsyncHTTPClient
 internal import MeshAPI
+internal import MeshCore
 internal import NIOCore
 internal import NIOHTTP1
 internal import Synchronization
 
-/// One model behind HTTP, with retries.
+/// One model behind HTTP or served by the mesh, with retries.
 struct RemoteModel: ChatModel {
     /// A server that asks for a longer wait is treated as failed.
     private static let retryAfterMax = Duration.seconds(60)
@@ -12,6 +13,7 @@ struct RemoteModel: ChatModel {
 
     let candidate: ModelCandidate
     let pools: ConnectionPools
+    let served: (any ServedModels)?
 
     func chat(_ request: ChatRequest, emit: @escaping @Sendable (ChatEvent) -> Void) async throws -> ChatReply {
         let candidate = self.candidate
@@ -26,6 +28,7 @@ struct RemoteModel: ChatModel {
             }
             var wait = Duration.milliseconds(250 << min(retries, 5)) * Double.random(in: 0.75...1.25)
             if case .timeout = failure { timeouts += 1 }
+            if case .mesh(let error) = failure { wait = max(wait, error.retryAfter ?? .zero) }
             if case .status(let status, let error, let retryAfter) = failure {
                 let fields = candidate.provider.optionalFields.filter {
                     body[$0] != nil && candidate.parameters[$0] == nil
@@ -56,12 +59,16 @@ struct RemoteModel: ChatModel {
         do { key = try self.candidate.keySource?.read() } catch {
             throw AgentError("model_api_key_missing", "\(self.candidate.label): \(error.message)", hint: error.hint)
         }
-        let request = HTTPClientRequest(
-            posting: .object(body), to: self.candidate.endpoint, key: key, in: self.candidate.provider.keyHeader)
         let watchdog = Watchdog(timeout: self.candidate.timeout)
         let result = await withTaskGroup(of: Result<ChatReply, ModelFailure>?.self) { group in
             group.addTask {
-                await self.pools.withClient {
+                guard let endpoint = self.candidate.endpoint else {
+                    return await self.exchangeInMesh(body, watchdog: watchdog, emit: emit)
+                }
+                let provider = self.candidate.provider
+                var request = HTTPClientRequest(posting: .object(body), to: endpoint, key: key, in: provider.keyHeader)
+                request.headers.add(contentsOf: provider.headers.map { ($0.key, $0.value) })
+                return await self.pools.withClient {
                     await self.exchange(request, on: $0, key: key, watchdog: watchdog, emit: emit)
                 }
             }
@@ -96,13 +103,7 @@ struct RemoteModel: ChatModel {
             }
             // Reading to the end of the body keeps the connection reusable.
             for try await buffer in response.body where !reader.isClosed {
-                let events = reader.events
-                try reader.read(buffer)
-                if reader.isComplete {
-                    watchdog.expire(within: .seconds(1))
-                } else if reader.events > events {
-                    watchdog.restart()
-                }
+                try reader.read(buffer, feeding: watchdog)
             }
             try Task.checkCancellation()
             try reader.finish()
@@ -113,11 +114,64 @@ struct RemoteModel: ChatModel {
             if !Task.isCancelled { try? reader.finish() }
             guard reader.isComplete else { return .failure(.network(NetworkFailure(error, hiding: key))) }
         }
-        return .success(
-            ChatReply(
-                text: reader.reply.text, toolCalls: reader.reply.toolCalls, usage: reader.reply.usage,
-                provider: self.candidate.providerName, model: self.candidate.model,
-                isTruncated: reader.reply.isTruncated))
+        return .success(self.reply(from: reader))
+    }
+
+    private func exchangeInMesh(
+        _ body: [String: JSONValue], watchdog: Watchdog, emit: @escaping @Sendable (ChatEvent) -> Void
+    ) async -> Result<ChatReply, ModelFailure> {
+        guard let served = self.served else {
+            return .failure(.mesh(MeshError(.notFound, "this node serves no models")))
+        }
+        var reader = ResponseReader(provider: self.candidate.provider, key: nil) { emit(.text($0)) }
+        // Not thrown through `post`, which would blame the replica for it.
+        var failure: ModelFailure?
+        do {
+            try await served.post("/v1/chat/completions", body: JSON.encode(body), to: self.candidate.model) {
+                response in
+                guard (200..<300).contains(response.status) else {
+                    var body: [UInt8] = []
+                    while body.count < Self.errorBytesMax, let bytes = try await response.next() { body += bytes }
+                    failure = .status(
+                        UInt(clamping: response.status), ServerError(body: body, key: nil), retryAfter: nil)
+                    return
+                }
+                do {
+                    while let bytes = try await response.next() {
+                        try reader.read(ByteBuffer(bytes: bytes), feeding: watchdog)
+                    }
+                    try Task.checkCancellation()
+                    try reader.finish()
+                } catch let cause as ModelFailure {
+                    failure = cause
+                }
+            }
+        } catch {
+            guard reader.isComplete else {
+                // Only the watchdog's cancellation is reported; `send` throws for any other.
+                if Task.isCancelled { return .failure(.timeout(self.candidate.timeout)) }
+                return .failure((error as? MeshError).map { .mesh($0) } ?? .interrupted)
+            }
+        }
+        return failure.map { .failure($0) } ?? .success(self.reply(from: reader))
+    }
+
+    private func reply(from reader: ResponseReader) -> ChatReply {
+        ChatReply(
+            text: reader.reply.text, toolCalls: reader.reply.toolCalls, usage: reader.reply.usage,
+            provider: self.candidate.providerName, model: self.candidate.model, isTruncated: reader.reply.isTruncated)
+    }
+}
+
+extension ResponseReader {
+    fileprivate mutating func read(_ buffer: ByteBuffer, feeding watchdog: Watchdog) throws(ModelFailure) {
+        let events = self.events
+        try self.read(buffer)
+        if self.isComplete {
+            watchdog.expire(within: .seconds(1))
+        } else if self.events > events {
+            watchdog.restart()
+        }
     }
 }
 

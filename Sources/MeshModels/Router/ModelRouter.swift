@@ -1,0 +1,107 @@
+internal import MeshAPI
+internal import Synchronization
+
+/// Chooses among the models of one agent on one node, and falls back until one answers.
+final class ModelRouter: ChatModel {
+    /// The models of one role, and what this node has learned about them.
+    private final class Group: Sendable {
+        let spec: ModelGroup
+        let health: Mutex<[ModelHealth]>
+        let requests = Atomic(0)
+
+        init(_ spec: ModelGroup) {
+            self.spec = spec
+            self.health = Mutex(spec.candidates.map { ModelHealth($0.breaker) })
+        }
+    }
+
+    private let standard: Group
+    private let roles: [String: Group]
+    private let connect: @Sendable (ModelCandidate) -> any ChatModel
+
+    init(_ spec: ModelSpec, connect: @escaping @Sendable (ModelCandidate) -> any ChatModel) {
+        self.standard = Group(spec.standard)
+        self.roles = spec.roles.mapValues { Group($0) }
+        self.connect = connect
+    }
+
+    func chat(_ request: ChatRequest, emit: @escaping @Sendable (ChatEvent) -> Void) async throws -> ChatReply {
+        let group = request.role.flatMap { self.roles[$0] } ?? self.standard
+        var errors: [AgentError] = []
+        for index in try self.order(in: group, for: request) {
+            if let last = errors.last { emit(.retry(reason: last.message, after: .zero)) }
+            do {
+                var reply = try await self.ask(index, of: group, request, emit: emit)
+                reply.usage.cost = group.spec.candidates[index].price.cost(of: reply.usage)
+                return reply
+            } catch let error as AgentError {
+                errors.append(error)
+            }
+        }
+        if errors.count == 1 { throw errors[0] }
+        // A caller can act on the first code by shortening the conversation.
+        let common = [ModelFailure.contextLengthCode, ModelHealth.openCode].first { code in
+            errors.allSatisfy { $0.code == code }
+        }
+        throw AgentError(
+            common ?? "model_all_providers_failed",
+            "all \(errors.count) models failed: \(errors.map(\.message).joined(separator: "; "))",
+            hint: errors.first?.hint ?? "")
+    }
+
+    /// The indexes of the models to try. It is never empty.
+    private func order(in group: Group, for request: ChatRequest) throws(AgentError) -> [Int] {
+        let order = try group.spec.strategy.order(
+            group.spec.candidates, for: request, latencies: group.health.withLock { $0.map(\.latency) },
+            turn: group.requests.wrappingAdd(1, ordering: .relaxed).oldValue)
+        guard let key = request.providerKey else { return order }
+        // A key is for one service, and `openai_compat` names many, so it goes to one host only.
+        let host = group.spec.candidates.first(where: key.fits)?.endpoint?.host
+        let chosen = order.filter {
+            key.fits(group.spec.candidates[$0]) && group.spec.candidates[$0].endpoint?.host == host
+        }
+        guard !chosen.isEmpty else {
+            throw AgentError(
+                "model_provider_override_failed",
+                "the request has a key for \(key.provider), but the agent has no such model for this step",
+                hint: "send a key for one of its providers, or none")
+        }
+        return chosen
+    }
+
+    private func ask(
+        _ index: Int, of group: Group, _ request: ChatRequest, emit: @escaping @Sendable (ChatEvent) -> Void
+    ) async throws -> ChatReply {
+        var candidate = group.spec.candidates[index]
+        // One caller's exhausted quota must not open the circuit for the others.
+        if let key = request.providerKey {
+            candidate.keySource = .request(key.key)
+            return try await self.connect(candidate).chat(request, emit: emit)
+        }
+        let start = ContinuousClock.now
+        let admission = group.health.withLock { $0[index].admit(at: start) }
+        if case .refused(let reason) = admission {
+            throw AgentError(
+                ModelHealth.openCode, "\(candidate.label): \(reason)", hint: "fix the server, or add a fallback model")
+        }
+        if admission == .trial { candidate.retriesMax = 0 }
+        var outcome = ModelHealth.Outcome.inconclusive
+        defer { group.health.withLock { $0[index].record(outcome, of: admission, at: .now) } }
+        let firstText = FirstText()
+        do {
+            let reply = try await self.connect(candidate).chat(request) { event in
+                if case .text = event { firstText.time.withLock { $0 = $0 ?? .now } }
+                emit(event)
+            }
+            outcome = .answered(after: (firstText.time.withLock { $0 } ?? .now) - start)
+            return reply
+        } catch let error as AgentError where ModelHealth.outageCodes.contains(error.code) {
+            outcome = .failed(error.code)
+            throw error
+        }
+    }
+}
+
+private final class FirstText: Sendable {
+    let time = Mutex<ContinuousClock.Instant?>(nil)
+}

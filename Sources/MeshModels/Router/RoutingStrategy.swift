@@ -1,0 +1,78 @@
+internal import MeshAPI
+internal import MeshDocuments
+
+/// The order in which a group's models are tried. Ties keep the order of the definition.
+enum RoutingStrategy: String, Sendable, CaseIterable {
+    case costOptimized = "cost_optimized"
+    case latencyOptimized = "latency_optimized"
+    case qualityFirst = "quality_first"
+    case roundRobin = "round_robin"
+    case capabilityMatch = "capability_match"
+
+    /// Indexes of `candidates`, at least one.
+    ///
+    /// - Parameter turn: how many requests the group has had before this one.
+    func order(
+        _ candidates: [ModelCandidate], for request: ChatRequest, latencies: [Duration?], turn: Int
+    ) throws(AgentError) -> [Int] {
+        let all = Array(candidates.indices)
+        switch self {
+        case .qualityFirst: return all
+        case .costOptimized: return all.sorted { candidates[$0].price.total < candidates[$1].price.total }
+        // A model that was never measured goes first, or it would never be.
+        case .latencyOptimized: return all.sorted { (latencies[$0] ?? .zero) < (latencies[$1] ?? .zero) }
+        case .roundRobin: return all.map { ($0 + turn % all.count) % all.count }
+        case .capabilityMatch:
+            let needs = ModelCapability.needed(by: request)
+            let able = all.filter { candidates[$0].capabilities.isSuperset(of: needs) }
+            guard able.isEmpty else { return able }
+            throw AgentError(
+                "model_no_eligible_provider",
+                "no model has the capability \(needs.map(\.rawValue).sorted().joined(separator: " and "))",
+                hint: "add such a model, or correct the models' capabilities")
+        }
+    }
+}
+
+enum ModelCapability: String, Sendable, CaseIterable, Decodable {
+    case tools
+    case structuredOutput = "structured_output"
+
+    static func needed(by request: ChatRequest) -> Set<Self> {
+        if !request.tools.isEmpty { return [.tools] }
+        return request.responseSchema == nil ? [] : [.structuredOutput]
+    }
+
+    init(from decoder: any Decoder) throws {
+        guard let known = Self(rawValue: try decoder.singleValueContainer().decode(String.self)) else {
+            throw decoder.error(
+                "is not a capability", hint: "use \(Self.allCases.map(\.rawValue).joined(separator: " or "))")
+        }
+        self = known
+    }
+}
+
+/// What a million tokens cost, in any one currency.
+struct ModelPrice: Sendable {
+    private let input: Double
+    private let output: Double
+
+    init(_ fields: FieldReader?) throws {
+        func amount(_ key: String) throws -> Double {
+            guard let fields else { return 0 }
+            let value = try fields.required(key, as: Double.self)
+            guard (0...1e9).contains(value) else {
+                throw fields.error(key, "must be from 0 to 1000000000", hint: "give the price of a million tokens")
+            }
+            return value
+        }
+        self.input = try amount("input")
+        self.output = try amount("output")
+    }
+
+    var total: Double { self.input + self.output }
+
+    func cost(of usage: Usage) -> Double {
+        (Double(usage.tokensIn) * self.input + Double(usage.tokensOut) * self.output) / 1_000_000
+    }
+}

@@ -1,0 +1,32 @@
+/// The models that the mesh serves (`kind: Model`), as any node reaches them.
+public protocol ServedModels: Sendable {
+    /// Sorted.
+    var names: [String] { get }
+
+    /// Posts a request of the OpenAI API to a replica of a model, and lends the engine's response to `read`.
+    ///
+    /// It waits for a cold start, and tries another replica if one fails before its first bytes. The generation stops
+    /// when `read` returns or the task is cancelled. Errors of its own are `MeshError`s: `notFound`, `overloaded` with
+    /// `retryAfter` for a full queue, and `unavailable` with the reason why no replica runs.
+    ///
+    /// - Parameters:
+    ///   - path: `/v1/chat/completions` or `/v1/embeddings`.
+    ///   - body: JSON whose `model` is `model`.
+    func post(
+        _ path: String, body: [UInt8], to model: String, read: (ServedResponse) async throws -> Void
+    ) async throws
+}
+
+/// An engine's HTTP response.
+public struct ServedResponse: Sendable {
+    public var status: Int
+    public var contentType: String
+    /// The next bytes of the body, or nil at its end. Throws if the replica is lost before that.
+    public var next: @Sendable () async throws -> [UInt8]?
+
+    public init(status: Int, contentType: String, next: @escaping @Sendable () async throws -> [UInt8]?) {
+        self.status = status
+        self.contentType = contentType
+        self.next = next
+    }
+}
