@@ -229,7 +229,7 @@ package struct Daemon: Sendable {
         limits.fit(openFilesMax: Int(getdtablesize()))
         return HTTPGateway(
             control: service, listeners: listeners, definitions: MeshDefinitions(runtime: self.runtime).read,
-            routes: [AgentRoutes(agents), RunRoutes(agents)], metrics: metrics,
+            routes: [AgentRoutes(agents), RunRoutes(agents), OpenAIRoutes(agents, served: nil)], metrics: metrics,
             limits: limits, logger: Logger(label: "http"))
     }
 

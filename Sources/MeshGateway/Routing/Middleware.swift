@@ -47,7 +47,7 @@ struct ErrorResponses: RouterMiddleware {
                 context.logger.error(
                     "request failed", metadata: ["route": "\(context.exchange.label)", "error": "\(error)"])
             }
-            return failure.response
+            return OpenAIRoutes.covers(context.exchange.path) ? failure.openAIResponse : failure.response
         }
     }
 }

@@ -1,0 +1,32 @@
+internal import HTTPTypes
+internal import HummingbirdCore
+internal import MeshAPI
+
+extension HTTPFailure {
+    var openAIResponse: Response { .json(self.openAIBody, status: self.status, headers: self.headers) }
+
+    fileprivate var openAIBody: JSONValue {
+        let type: JSONValue =
+            switch self.status.code {
+            case 401: "authentication_error"
+            case 403: "permission_error"
+            case 429: "rate_limit_error"
+            case 500...: "server_error"
+            default: "invalid_request_error"
+            }
+        let code = ["unauthenticated": "invalid_api_key", "overloaded": "rate_limit_exceeded"][self.code] ?? self.code
+        let message = self.hint.isEmpty ? self.message : "\(self.message); \(self.hint)"
+        let param: JSONValue = code == "model_not_found" ? "model" : .null
+        return ["error": ["message": .string(message), "type": type, "param": param, "code": .string(code)]]
+    }
+}
+
+extension EventStream {
+    /// Sends an event without a name, as OpenAI's streams have them.
+    mutating func send(data: JSONValue) async throws { try await self.write("data: \(data.json)\n\n") }
+
+    /// The last event of a stream that has failed after its status was sent.
+    mutating func send(failure error: any Error) async throws {
+        try await self.send(data: HTTPFailure(unexpected: error).openAIBody)
+    }
+}

@@ -1,0 +1,98 @@
+internal import HTTPTypes
+internal import HummingbirdCore
+internal import MeshAPI
+public import MeshAgents
+internal import MeshCore
+public import MeshModels
+
+/// The OpenAI API. `model` names a served model or an agent.
+public struct OpenAIRoutes: RouteGroup {
+    private enum Target {
+        case served(ServedCall)
+        case agent(AgentContract)
+    }
+
+    /// All that is decoded of a request for a served model.
+    private struct Head: Decodable {
+        var model: String
+    }
+
+    /// Selects an agent even if a served model has its name.
+    private static let agentPrefix = "agent/"
+
+    private let service: AgentService
+    private let served: (any ServedModels)?
+
+    public init(_ service: AgentService, served: (any ServedModels)?) {
+        self.service = service
+        self.served = served
+    }
+
+    /// Whether errors on this path have OpenAI's shape. That includes OpenAI's routes that do not exist here.
+    static func covers(_ path: String) -> Bool {
+        let segments = path.split(separator: "/", maxSplits: 2)
+        return segments.count >= 2 && segments[0] == "v1"
+            && ["models", "chat", "embeddings", "completions", "responses"].contains(segments[1])
+    }
+
+    public func register(in routes: inout Routes) {
+        routes.add(.get, "/v1/models", label: "openai_models", on: self.service) { _ in
+            .json(["object": "list", "data": .array(self.names.map(self.entry))] as JSONValue)
+        }
+        routes.add(.get, "/v1/models/{name}", label: "openai_models", on: self.service) { request in
+            _ = try self.target(named: request["name"])
+            return .json(self.entry(request["name"]))
+        }
+        routes.add(.post, "/v1/chat/completions", label: "openai_chat", options: .body, on: self.service) { request in
+            let name = try Self.model(of: request)
+            switch try self.target(named: name) {
+            case .served(let call): return try await call.response(to: request.body, at: "/v1/chat/completions")
+            case .agent(let agent):
+                return try await AgentCompletion(request, model: name, agent: agent, service: self.service).response()
+            }
+        }
+        routes.add(.post, "/v1/embeddings", label: "openai_embeddings", options: .body, on: self.service) { request in
+            let name = try Self.model(of: request)
+            guard case .served(let call) = try self.target(named: name) else {
+                throw MeshError(
+                    .invalidArgument, "'\(name)' is an agent, and has no embeddings", hint: "name a served model")
+            }
+            return try await call.response(to: request.body, at: "/v1/embeddings")
+        }
+    }
+
+    private var names: [String] {
+        let served = self.served?.names ?? []
+        return served + self.service.agents().map { served.contains($0.name) ? Self.agentPrefix + $0.name : $0.name }
+    }
+
+    /// Definitions have no time of creation, and clients require the field.
+    private func entry(_ name: String) -> JSONValue {
+        let kind: JSONValue = self.served?.names.contains(name) == true ? "model" : "agent"
+        return ["id": .string(name), "object": "model", "created": 0, "owned_by": "meshnode", "kind": kind]
+    }
+
+    private static func model(of request: RoutedRequest) throws(MeshError) -> String {
+        guard let head = try? JSON.decode(Head.self, from: request.body) else {
+            throw MeshError(
+                .invalidArgument, "the body must be a JSON object with the string 'model'",
+                hint: "GET /v1/models lists the names")
+        }
+        return head.model
+    }
+
+    private func target(named name: String) throws -> Target {
+        if let served = self.served, served.names.contains(name) {
+            return .served(ServedCall(models: served, model: name))
+        }
+        do {
+            let agent = name.hasPrefix(Self.agentPrefix) ? String(name.dropFirst(Self.agentPrefix.count)) : name
+            return .agent(try self.service.agent(agent))
+        } catch let error as MeshError where error.code == .notFound {
+            let guess = nearest(to: String(name.prefix(64)), among: self.names)
+            throw HTTPFailure(
+                .notFound, "model_not_found", "there is no model or agent '\(name.prefix(64))'",
+                hint: guess.map { "did you mean '\($0)'?" } ?? "GET /v1/models lists them")
+        }
+    }
+}
