@@ -1,5 +1,6 @@
 """What the process tests share: the harness of scripts/lib/meshlocal.py and a test case that owns a mesh."""
 import json
+import os
 import pathlib
 import subprocess
 import sys
@@ -7,6 +8,10 @@ import unittest
 
 ROOT = pathlib.Path(__file__).resolve().parent.parent.parent
 sys.path.insert(0, str(ROOT / "scripts" / "lib"))
+# Tests, and the workers that they start, use the SDK of this checkout.
+SDK = str(ROOT / "cluster" / "sdk" / "python")
+sys.path.insert(0, SDK)
+os.environ["PYTHONPATH"] = os.pathsep.join(filter(None, [SDK, os.environ.get("PYTHONPATH")]))
 
 from meshlocal import MARK, PATIENCE, Failure, Mesh, Node, Spawned, UnixConnection, wait_until  # noqa: E402,F401 (re-exported)
 

@@ -1,0 +1,134 @@
+"""Finds the nodes to talk to, by the same rules as the command line."""
+
+from __future__ import annotations
+
+import json
+import os
+import socket
+from collections.abc import Sequence
+from dataclasses import dataclass, field
+from pathlib import Path
+from urllib.parse import urlsplit
+
+_DEV_NODES = ("alpha", "beta", "gamma", "delta", "epsilon", "zeta", "eta", "theta", "iota")
+
+
+@dataclass(frozen=True)
+class Address:
+    url: str = "http://node"
+    socket: str | None = None
+    token: str | None = field(default=None, repr=False)
+
+    def __str__(self) -> str:
+        return self.socket or self.url
+
+
+def find_nodes(
+    nodes: str | Sequence[str] | None = None, data: str | os.PathLike[str] | None = None, token: str | None = None
+) -> list[Address]:
+    """Arguments beat the environment, and URLs beat a data directory. A dev mesh is used only if nothing is named."""
+    if nodes is None and data is None:
+        nodes = os.environ.get("MESHNODE_NODE")
+    named_data = data or os.environ.get("MESHNODE_DATA")
+    directory = Path(named_data or _default_directory())
+    if not nodes:
+        directories = [directory] if named_data else _dev_nodes() or [directory]
+        return [Address(socket=str(each / "api.sock")) for each in directories]
+    names = [name.strip() for name in (nodes.split(",") if isinstance(nodes, str) else nodes) if name.strip()]
+    if not names:
+        raise ValueError(f"{nodes!r} names no node; write it as http://HOST:PORT")
+    tokens = [each.strip() for each in (token or os.environ.get("MESHNODE_ADMIN_TOKEN", "")).split(",")]
+    if len(tokens) not in (1, len(names)):
+        raise ValueError(f"there are {len(tokens)} tokens for {len(names)} nodes; give one for all, or one for each")
+    return [_address(name, tokens[place % len(tokens)], directory) for place, name in enumerate(names)]
+
+
+def _address(name: str, token: str, directory: Path) -> Address:
+    if name.startswith("unix:"):
+        return Address(socket=name.removeprefix("unix:"))
+    host, port = _host_and_port(name)
+    url = f"http://[{host}]:{port}" if ":" in host else f"http://{host}:{port}"
+    return Address(url, token=token or _own_token(directory, host, port))
+
+
+def _host_and_port(name: str) -> tuple[str, int]:
+    try:
+        parts = urlsplit(name if "://" in name else f"http://{name}")
+        is_bare = parts.path in ("", "/") and not (parts.query or parts.fragment or "@" in parts.netloc)
+        if parts.scheme == "http" and parts.hostname and is_bare:
+            return parts.hostname, parts.port or 7950
+    except ValueError:
+        pass
+    raise ValueError(f"'{name}' is not the URL of a node; write it as http://HOST:PORT or unix:PATH")
+
+
+def _own_token(directory: Path, host: str, port: int) -> str | None:
+    """The directory's token, but only for its own node: it must not go to whatever listens elsewhere."""
+    try:
+        bound_host, bound_port = _host_and_port(json.loads((directory / "addresses.json").read_text())["http"])
+        is_local = host in ("127.0.0.1", "::1", "localhost") and bound_host in ("0.0.0.0", "::", "127.0.0.1")
+        if port == bound_port and (host == bound_host or is_local):
+            return (directory / "admin.token").read_text().strip()
+    except (OSError, ValueError, KeyError, TypeError):
+        pass
+    return None
+
+
+def _default_directory() -> str:
+    return "/var/lib/meshnode" if os.geteuid() == 0 else os.environ.get("HOME", "/tmp") + "/.local/share/meshnode"
+
+
+def _dev_nodes() -> list[Path]:
+    """The listening nodes of the current project's `meshnode dev`, or else of the one that was started last."""
+    home = os.environ.get("HOME")
+    if not home or os.path.exists(_default_directory() + "/api.sock"):
+        return []
+    running = Path(home, ".local/share/meshnode-dev/running")
+    try:
+        latest = sorted(running.iterdir(), key=lambda link: link.lstat().st_mtime, reverse=True)
+    except OSError:
+        return []
+    enclosing = [running / _project_key(project) for project in (Path.cwd(), *Path.cwd().parents)]
+    for link in enclosing + latest:
+        nodes = [node for name in _DEV_NODES if _is_listening(node := link.resolve() / name)]
+        if nodes:
+            return nodes
+    return []
+
+
+def _is_listening(directory: Path) -> bool:
+    with socket.socket(socket.AF_UNIX) as probe:
+        probe.settimeout(1)
+        try:
+            probe.connect(str(directory / "api.sock"))
+        except OSError:
+            return False
+        return True
+
+
+def _project_key(project: Path) -> str:
+    name = "".join(letter for letter in project.name if letter.isascii() and letter.isalnum())
+    return f"{name[:12]}-{_siphash(os.fsencode(project)) >> 32:08x}"
+
+
+def _siphash(data: bytes) -> int:
+    """SipHash-2-4 with a key of zero, which names the directories of `meshnode dev`."""
+    mask = (1 << 64) - 1
+    v = [0x736F6D6570736575, 0x646F72616E646F6D, 0x6C7967656E657261, 0x7465646279746573]
+
+    def rounds(count: int) -> None:
+        for a, b, bits, swaps in [(0, 1, 13, True), (2, 3, 16, False), (0, 3, 21, False), (2, 1, 17, True)] * count:
+            v[a] = (v[a] + v[b]) & mask
+            v[b] = ((v[b] << bits | v[b] >> 64 - bits) & mask) ^ v[a]
+            if swaps:
+                v[a] = (v[a] << 32 | v[a] >> 32) & mask
+
+    padded = data + bytes(7 - len(data) % 8) + bytes([len(data) & 0xFF])
+    for start in range(0, len(padded), 8):
+        word = int.from_bytes(padded[start : start + 8], "little")
+        v[3] ^= word
+        rounds(2)
+        v[0] ^= word
+    v[2] ^= 0xFF
+    rounds(4)
+    return v[0] ^ v[1] ^ v[2] ^ v[3]

@@ -1,0 +1,98 @@
+"""`Context` for plain `def` handlers."""
+
+from __future__ import annotations
+
+import asyncio
+import functools
+import uuid
+from collections.abc import Awaitable, Callable, Iterable, Iterator
+from datetime import datetime
+from typing import TYPE_CHECKING, Any, TypeVar, overload
+
+from ._threads import block, block_iterating, invoke
+
+if TYPE_CHECKING:
+    from ._context import Answer, Context, Seconds, Target
+
+    Branch = tuple[Target, Any] | Callable[[], Any]
+
+T = TypeVar("T")
+
+
+class BlockingContext:
+    """The methods of `Context`, blocking the handler's thread instead of being awaited.
+
+    @mesh.agent
+    def resize(url: str, ctx: BlockingContext) -> str:
+        return ctx.step("upload", upload, ctx.step("download", download, url))
+    """
+
+    def __init__(self, context: Context, loop: asyncio.AbstractEventLoop) -> None:
+        self._context, self._loop = context, loop
+        self.agent, self.run_id, self.attempt = context.agent, context.run_id, context.attempt
+        self.session, self.parent = context.session, context.parent
+        self.context, self.ephemeral = context.context, context.ephemeral
+        self.report_usage = context.report_usage
+
+    @property
+    def idempotency_key(self) -> str:
+        return self._context.idempotency_key
+
+    @overload
+    def step(self, name: str, function: Callable[..., Awaitable[T]], /, *args: Any, **kwargs: Any) -> T: ...
+    @overload
+    def step(self, name: str, function: Callable[..., T], /, *args: Any, **kwargs: Any) -> T: ...
+    def step(self, name: str, function: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:
+        return block(self._loop, lambda: self._context.step(name, function, *args, **kwargs))
+
+    def now(self) -> datetime:
+        return block(self._loop, self._context.now)
+
+    def random(self) -> float:
+        return block(self._loop, self._context.random)
+
+    def uuid(self) -> uuid.UUID:
+        return block(self._loop, self._context.uuid)
+
+    def sleep(self, seconds: Seconds) -> None:
+        block(self._loop, lambda: self._context.sleep(seconds))
+
+    def call(self, agent: Target, input: Any = None, **options: Any) -> Any:
+        return block(self._loop, lambda: self._context.call(agent, input, **options))
+
+    def stream(self, agent: Target, input: Any = None, **options: Any) -> Iterator[Any]:
+        return block_iterating(self._loop, lambda: self._context.stream(agent, input, **options))
+
+    def sequence(self, branches: Iterable[Branch]) -> list[Any]:
+        """A branch is an agent and its input, or a function without arguments, which gets a thread of its own."""
+        starts = _starts(branches)
+        return block(self._loop, lambda: self._context.sequence(starts))
+
+    def traverse(self, inputs: Iterable[Any], agent: Target) -> list[Any]:
+        return self.sequence((agent, input) for input in inputs)
+
+    def zip(self, *branches: Branch) -> tuple[Any, ...]:
+        return tuple(self.sequence(branches))
+
+    def race(self, branches: Iterable[Branch]) -> Any:
+        starts = _starts(branches)
+        return block(self._loop, lambda: self._context.race(starts))
+
+    def ask_human(self, prompt: str, schema: Any = str, *, timeout: Seconds | None = None) -> Any:
+        return self.ask(prompt, schema, timeout=timeout).value
+
+    def ask(self, prompt: str, schema: Any = str, *, timeout: Seconds | None = None) -> Answer[Any]:
+        return block(self._loop, lambda: self._context.ask(prompt, schema, timeout=timeout))
+
+    def history(self, count: int = 50) -> list[dict[str, Any]]:
+        return block(self._loop, lambda: self._context.history(count))
+
+    def chunk(self, data: Any) -> None:
+        block(self._loop, lambda: self._context.chunk(data))
+
+    def progress(self, data: Any) -> None:
+        block(self._loop, lambda: self._context.progress(data))
+
+
+def _starts(branches: Iterable[Branch]) -> list[Any]:
+    return [functools.partial(invoke, each) if callable(each) else each for each in branches]

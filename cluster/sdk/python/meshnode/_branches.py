@@ -1,0 +1,74 @@
+"""Concurrent branches whose outcome is the same in a replay."""
+
+from __future__ import annotations
+
+import asyncio
+import inspect
+from collections.abc import Awaitable, Callable, Sequence
+from typing import TYPE_CHECKING, Any
+
+from . import _json
+from ._scope import Scope, current_scope
+from ._steps import run_step
+
+if TYPE_CHECKING:
+    from ._execution import Execution
+
+Start = Awaitable[Any] | Callable[[], Awaitable[Any]]
+
+
+async def run_branches(execution: Execution, scope: Scope, key: str, starts: Sequence[Start], *, is_race: bool) -> Any:
+    """All results in order, or for a race the first success.
+
+    When one branch decides the outcome, by winning or by failing, the others are canceled and its number is recorded.
+    A replay then executes only that branch.
+    """
+
+    async def branch(number: int) -> Any:
+        current_scope.set(scope.below(f"{key}/{number}"))
+        start = starts[number]
+        return await (start() if callable(start) else start)
+
+    try:
+        recorded = await execution.request("peek", key, {})
+        decided = _json.decode(recorded["value"]) if recorded.get("value") else None
+        # If the code has changed, the digest stalls the run below.
+        numbers = range(len(starts)) if decided is None else [decided] if decided < len(starts) else []
+        tasks = {asyncio.create_task(branch(number)): number for number in numbers}
+        decisive = await _first_decisive(list(tasks), is_race)
+    finally:
+        for start in starts:
+            if inspect.iscoroutine(start) and inspect.getcoroutinestate(start) == inspect.CORO_CREATED:
+                start.close()
+    if decisive is None and decided is None:
+        return [task.result() for task in tasks]
+
+    async def number() -> int | None:
+        return tasks[decisive] if decisive else None
+
+    kind = "race" if is_race else "sequence"
+    await run_step(execution, scope, key, {"kind": kind, "digest": _json.digest((len(starts),), {})}, number)
+    if decisive is None:
+        raise RuntimeError(f"branch {decided} of '{key}' failed in an earlier execution, but not in this one")
+    return decisive.result()
+
+
+async def _first_decisive(tasks: list[asyncio.Task[Any]], is_race: bool) -> asyncio.Task[Any] | None:
+    """The first success of a race, or else the first failure. All tasks have ended when it returns."""
+    ended: asyncio.Queue[asyncio.Task[Any]] = asyncio.Queue()
+    for task in tasks:
+        task.add_done_callback(ended.put_nowait)
+    first_failure = None
+    try:
+        for _ in tasks:
+            task = await ended.get()
+            has_failed = task.cancelled() or task.exception() is not None
+            if has_failed != is_race:
+                return task
+            if has_failed:
+                first_failure = first_failure or task
+        return first_failure
+    finally:
+        for task in tasks:
+            task.cancel()
+        await asyncio.gather(*tasks, return_exceptions=True)

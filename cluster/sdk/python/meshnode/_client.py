@@ -1,0 +1,270 @@
+"""Calls to agents and actors, and discovery."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import time
+from collections.abc import AsyncGenerator, Sequence
+from typing import Any, Literal
+from urllib.parse import quote
+
+from . import _json
+from ._address import find_nodes
+from ._context import Seconds, Target, agent_name, milliseconds
+from ._contract import AgentContract, CatalogEntry
+from ._errors import InvalidOutput, InvocationMismatch, MeshError
+from ._http import Transport, segment
+from ._runs import Run, RunInfo, chunks_of, outcome
+from ._usage import Budget, run_options
+
+Delivery = Literal["durable", "ephemeral"]
+_CONTRACT_SECONDS = 10
+
+
+class Client:
+    """The calling half of `AgentMesh`."""
+
+    def __init__(
+        self,
+        url: str | Sequence[str] | None = None,
+        *,
+        data: str | os.PathLike[str] | None = None,
+        token: str | None = None,
+    ) -> None:
+        if url is not None:
+            find_nodes(url, data, token)  # Reports a malformed URL where it was written.
+        self._transport = Transport(lambda: find_nodes(url, data, token))
+        self._contracts: dict[str, tuple[float, AgentContract]] = {}
+
+    async def call(
+        self,
+        name: Target,
+        payload: Any = None,
+        timeout: float | None = 300,
+        *,
+        session: str | None = None,
+        context: dict[str, Any] | None = None,
+        budget: Budget | None = None,
+        delivery: Delivery = "durable",
+        idempotency_key: str | None = None,
+        returns: Any = None,
+    ) -> Any:
+        """Runs an agent, and returns its output: JSON data, or the type `returns`.
+
+            summary = await mesh.call("nlp.summarizer", {"text": text})
+
+        A durable run continues if the caller times out or goes away. If it asks a person, this raises `InputRequired`.
+        """
+        path, body = await self._prepare(name, "call", payload, run_options(session, context, budget))
+        headers = _headers(delivery, idempotency_key)
+        try:
+            response = await self._transport.request(
+                "POST", path, body, headers=headers, timeout=timeout, repeatable=delivery == "durable"
+            )
+        except MeshError as error:
+            error.agent = agent_name(name)
+            raise
+        output = outcome(response.json())
+        if returns is None:
+            return output
+        return _json.convert(output, _json.adapter_for(returns), f"the output of '{agent_name(name)}'", InvalidOutput)
+
+    async def stream(
+        self,
+        name: Target,
+        payload: Any = None,
+        timeout: float | None = 300,
+        *,
+        session: str | None = None,
+        context: dict[str, Any] | None = None,
+        budget: Budget | None = None,
+        delivery: Delivery = "durable",
+        idempotency_key: str | None = None,
+    ) -> AsyncGenerator[Any]:
+        """Runs an agent, and yields each of its chunks once, also across crashes.
+
+            async for word in mesh.stream("writer", "a poem"):
+                print(word, end="")
+
+        It raises `ChunkSequenceError` if the agent streams something else after a crash than before.
+        """
+        path, body = await self._prepare(name, "stream", payload, run_options(session, context, budget))
+        root: list[str] = []
+        events = self._transport.events(
+            path,
+            body,
+            headers=_headers(delivery, idempotency_key),
+            timeout=timeout,
+            repeatable=delivery == "durable",
+            resume_at=lambda: f"/v1/runs/{root[0]}/events",
+        )
+        try:
+            async with contextlib.aclosing(chunks_of(events, root)) as chunks:
+                async for chunk in chunks:
+                    yield chunk
+        except MeshError as error:
+            error.agent, error.request_id = agent_name(name), root[0] if root else ""
+            raise
+
+    async def start(
+        self,
+        name: Target,
+        payload: Any = None,
+        *,
+        session: str | None = None,
+        context: dict[str, Any] | None = None,
+        budget: Budget | None = None,
+        idempotency_key: str | None = None,
+        timeout: float | None = 30,
+    ) -> Run:
+        """Starts a run, and returns as soon as it is durable."""
+        path, body = await self._prepare(name, "send", payload, run_options(session, context, budget))
+        headers = {**_headers("durable", idempotency_key), "Prefer": "respond-async"}
+        response = await self._transport.request("POST", path, body, headers=headers, timeout=timeout)
+        return self.get_run(response.json()["id"])
+
+    def get_run(self, id: str) -> Run:
+        return Run(self._transport, id)
+
+    async def runs(
+        self, *, agent: str | None = None, session: str | None = None, status: str | None = None
+    ) -> AsyncGenerator[RunInfo]:
+        """The runs that match, the newest first."""
+        after = None
+        while True:
+            page = await self._transport.get("/v1/runs", agent=agent, session=session, status=status, after=after)
+            for run in page["runs"]:
+                yield RunInfo.model_validate(run)
+            if (after := page.get("next")) is None:
+                return
+
+    async def contract(self, name: Target) -> AgentContract:
+        await self._ready()
+        name = agent_name(name)
+        try:
+            contract = _contract(await self._transport.get(f"/v1/agents/{segment(name)}"))
+        except MeshError as error:
+            error.agent = name
+            raise
+        self._contracts[name] = (time.monotonic(), contract)
+        return contract
+
+    async def discover(
+        self,
+        channel: str | None = None,
+        tags: Sequence[str] | None = None,
+        streaming: bool | None = None,
+        invocable: bool | None = None,
+    ) -> list[AgentContract]:
+        """The contracts that match. A channel is the start of a name, up to a dot. An agent must have all the tags."""
+        await self._ready()
+        return [
+            contract
+            for contract in map(_contract, (await self._transport.get("/v1/agents"))["agents"])
+            if (channel is None or f"{contract.name}.".startswith(f"{channel}."))
+            and set(tags or ()) <= set(contract.tags)
+            and streaming in (None, contract.streaming)
+            and invocable in (None, contract.invocable)
+        ]
+
+    async def catalog(
+        self,
+        channel: str | None = None,
+        tags: Sequence[str] | None = None,
+        streaming: bool | None = None,
+        invocable: bool | None = None,
+    ) -> list[CatalogEntry]:
+        """Like `discover`, without the schemas."""
+        return [contract.to_catalog_entry() for contract in await self.discover(channel, tags, streaming, invocable)]
+
+    async def workers(self) -> list[dict[str, Any]]:
+        """The workers that are attached to the mesh."""
+        await self._ready()
+        return list((await self._transport.get("/v1/workers"))["workers"])
+
+    async def ask(
+        self,
+        path: str,
+        message: Any = None,
+        timeout: float = 30,
+        *,
+        delivery: Delivery = "durable",
+        idempotency_key: str | None = None,
+        returns: Any = None,
+    ) -> Any:
+        """Sends a message to an actor, and returns its reply: `count = await mesh.ask("/carts/ann", "tea")`."""
+        headers = {**_headers(delivery, idempotency_key), "Meshnode-Deadline-Ms": str(max(1, milliseconds(timeout)))}
+        reply = await self._post_message("call", path, message, headers, timeout)
+        return _json.convert(reply, _json.adapter_for(returns or Any), f"the reply of {path}", InvalidOutput)
+
+    async def tell(
+        self,
+        path: str,
+        message: Any = None,
+        *,
+        delay: Seconds | None = None,
+        delivery: Delivery = "durable",
+        idempotency_key: str | None = None,
+    ) -> str:
+        """Sends a message to an actor, and returns the message's id once it is durable."""
+        headers = _headers(delivery, idempotency_key)
+        if delay is not None:
+            headers["Meshnode-Delay-Ms"] = str(milliseconds(delay))
+        return str((await self._post_message("send", path, message, headers, 30))["id"])
+
+    async def _ready(self) -> None:
+        """Waits until the mesh knows what this process has registered."""
+
+    async def _prepare(
+        self, agent: Target, verb: Literal["call", "stream", "send"], payload: Any, options: dict[str, Any]
+    ) -> tuple[str, bytes]:
+        await self._ready()
+        name = agent_name(agent)
+        contract = await self._checked_contract(name, verb)
+        if payload is None and (contract.input_schema or {}).get("type") == "object":
+            payload = {}
+        body = _json.encode_input({"input": payload, **options}, f"the input for '{name}'")
+        return f"/v1/agents/{segment(name)}/run", body
+
+    async def _checked_contract(self, name: str, verb: Literal["call", "stream", "send", "subscribe"]) -> AgentContract:
+        """A recent contract that allows the verb. Only a fresh one can refuse it."""
+        if (cached := self._contracts.get(name)) is not None:
+            read_at, contract = cached
+            is_recent = time.monotonic() - read_at < _CONTRACT_SECONDS
+            if not is_recent:
+                # Concurrent calls keep the old contract while this one reads the new.
+                self._contracts[name] = (time.monotonic(), contract)
+            else:
+                with contextlib.suppress(InvocationMismatch):
+                    contract.check_verb(verb)
+                    return contract
+        contract = await self.contract(name)
+        contract.check_verb(verb)
+        return contract
+
+    async def _post_message(self, verb: str, path: str, message: Any, headers: dict[str, str], timeout: float) -> Any:
+        if not path.startswith("/"):
+            raise ValueError(f"the path of an actor starts with '/'; {path!r} does not")
+        await self._ready()
+        response = await self._transport.request(
+            "POST",
+            f"/v1/{verb}{quote(path, safe='/%')}",
+            _json.encode_input(message, f"the message to {path}"),
+            headers=headers,
+            timeout=timeout,
+            repeatable="Idempotency-Key" in headers,
+        )
+        return response.body if response.headers.get("Content-Type") == "application/octet-stream" else response.json()
+
+
+def _headers(delivery: Delivery, idempotency_key: str | None) -> dict[str, str]:
+    if delivery == "durable":
+        return {"Idempotency-Key": idempotency_key or os.urandom(16).hex()}
+    if delivery != "ephemeral" or idempotency_key is not None:
+        raise ValueError("delivery is 'durable', or 'ephemeral' without an idempotency key")
+    return {"Meshnode-Delivery": "ephemeral"}
+
+
+def _contract(fields: dict[str, Any]) -> AgentContract:
+    return AgentContract.model_validate({name: value for name, value in fields.items() if value is not None})

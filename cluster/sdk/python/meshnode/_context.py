@@ -1,0 +1,324 @@
+"""What a handler can do durably."""
+
+from __future__ import annotations
+
+import asyncio
+import functools
+import math
+import random
+import uuid
+from collections.abc import AsyncGenerator, Awaitable, Callable, Coroutine, Iterable
+from dataclasses import dataclass
+from datetime import datetime, timedelta, timezone
+from typing import TYPE_CHECKING, Any, Generic, TypeVar, overload
+
+from . import _json, _threads
+from ._blocking import BlockingContext
+from ._branches import Start, run_branches
+from ._chunks import ChunkFilter
+from ._errors import InvalidInput, InvalidOutput, from_wire
+from ._scope import Scope, current_scope
+from ._steps import ActiveStep, Retry, current_step, result_adapter, run_step
+from ._usage import Budget, run_options
+
+if TYPE_CHECKING:
+    from ._execution import Execution
+
+T = TypeVar("T")
+Pending = Coroutine[Any, Any, T]
+Target = str | Callable[..., Any]
+"""An agent's name, or a function that was registered as one."""
+Branch = tuple[Target, Any] | Start
+"""An agent and its input, something to await, or an async function without arguments."""
+Seconds = float | timedelta
+
+
+@dataclass(frozen=True)
+class Answer(Generic[T]):
+    """A person's answer, with who gave it and why."""
+
+    value: T
+    by: str | None = None
+    comment: str | None = None
+
+
+class Context:
+    """The current run. After a crash or a long wait the handler starts again from the top, and each of these methods
+    returns its recorded result. So the handler must make the same calls again, and have its effects inside steps.
+
+        @mesh.agent
+        async def research(topic: str, ctx: Context) -> str:
+            hits = await ctx.step("search", search, topic)
+            return await ctx.call("writer", await ctx.traverse(hits, "summarize"))
+
+    A method takes its key when it is called, not when it is awaited.
+    """
+
+    def __init__(self, execution: Execution) -> None:
+        self._execution = execution
+        frame = execution.frame
+        self.agent: str = frame["agent"]
+        self.run_id: str = frame.get("run") or ""
+        self.attempt: int = frame.get("attempt", 1)
+        self.session: str | None = frame.get("session")
+        self.parent: str | None = frame.get("parent")
+        """The id of the run that called this one."""
+        self.context: dict[str, Any] = frame.get("context") or {}
+        """The variables that the caller sent beside the input."""
+        self.ephemeral: bool = frame.get("ephemeral", False)
+
+    @property
+    def blocking(self) -> BlockingContext:
+        """The same methods for use in a thread, such as in a step's plain `def` function."""
+        return BlockingContext(self, self._execution.loop)
+
+    @property
+    def idempotency_key(self) -> str:
+        """Inside a step: a key that is the same each time this step is executed, to pass on to an API."""
+        if (step := self._step()) is None:
+            raise RuntimeError("only a step has an idempotency key; read it inside the step's function")
+        return step.idempotency_key
+
+    @overload
+    def step(self, name: str, function: Callable[..., Awaitable[T]], /, *args: Any, **kwargs: Any) -> Pending[T]: ...
+    @overload
+    def step(self, name: str, function: Callable[..., T], /, *args: Any, **kwargs: Any) -> Pending[T]: ...
+    def step(
+        self,
+        name: str,
+        function: Callable[..., Any],
+        /,
+        *args: Any,
+        retry: Retry | int | None = None,
+        once: bool = False,
+        returns: Any = None,
+        **kwargs: Any,
+    ) -> Pending[Any]:
+        """Calls `function(*args, **kwargs)`, and records its result or exception.
+
+        The result goes through JSON, and comes back as the type `returns`, by default the function's return annotation.
+        `retry` is a `Retry` or a number of attempts. With `once`, an interrupted step raises `OutcomeUnknown` instead
+        of being executed again.
+        """
+        if not isinstance(name, str) or not name or not callable(function):
+            raise TypeError('a step takes a name, a function and its arguments: ctx.step("fetch", fetch, url)')
+        if once and retry is not None:
+            raise ValueError(f"the step '{name}' cannot have both `once` and `retry`")
+        fields: dict[str, Any] = {"kind": "step", "name": name[:128], "digest": _json.digest(args, kwargs)}
+        if once:
+            fields["once"] = True
+        if not self._execution.handler.has_text_chunks:
+            fields["values"] = True
+        adapter = result_adapter(function) if returns is None else _json.adapter_for(returns)
+        body = functools.partial(_threads.invoke, function, *args, **kwargs)
+        scope = self._scope()
+        policy = Retry(retry) if isinstance(retry, int) else retry
+        return run_step(self._execution, scope, scope.key(name), fields, body, adapter, policy)
+
+    def now(self) -> Pending[datetime]:
+        """The time in UTC, recorded."""
+        return self._recorded("now", datetime, lambda: datetime.now(timezone.utc))
+
+    def random(self) -> Pending[float]:
+        """A number from 0 up to 1, recorded."""
+        return self._recorded("random", float, random.random)
+
+    def uuid(self) -> Pending[uuid.UUID]:
+        """A random UUID, recorded."""
+        return self._recorded("uuid", uuid.UUID, uuid.uuid4)
+
+    def sleep(self, seconds: Seconds) -> Pending[None]:
+        """Waits without holding a worker, for seconds or for months."""
+        return self._wait("sleep", self._scope().key("sleep"), {"ms": milliseconds(seconds)}, lambda _: None)
+
+    def call(
+        self,
+        agent: Target,
+        input: Any = None,
+        *,
+        session: str | None = None,
+        context: dict[str, Any] | None = None,
+        timeout: Seconds | None = None,
+        budget: Budget | None = None,
+        returns: Any = None,
+    ) -> Pending[Any]:
+        """Runs an agent as a child, on any worker, and returns its output: JSON data, or the type `returns`."""
+        key, fields = self._child(agent, input, session, context, timeout, budget)
+        adapter, what = _json.adapter_for(returns or Any), f"the output of '{fields['agent']}'"
+        return self._wait("call", key, fields, lambda output: _json.convert(output, adapter, what, InvalidOutput))
+
+    def stream(
+        self,
+        agent: Target,
+        input: Any = None,
+        *,
+        session: str | None = None,
+        context: dict[str, Any] | None = None,
+        timeout: Seconds | None = None,
+        budget: Budget | None = None,
+    ) -> AsyncGenerator[Any]:
+        """Runs an agent as a child, and yields its chunks. In a replay, text arrives in fewer and longer chunks."""
+        key, fields = self._child(agent, input, session, context, timeout, budget)
+        return self._stream(key, {**fields, "stream": True})
+
+    def sequence(self, branches: Iterable[Branch]) -> Pending[list[Any]]:
+        """Runs the branches concurrently, and returns their results in order. The first failure cancels the rest."""
+        return self._branches("sequence", list(branches))
+
+    def traverse(self, inputs: Iterable[Any], agent: Target) -> Pending[list[Any]]:
+        """Calls one agent with each input, as `sequence` does."""
+        return self.sequence((agent, input) for input in inputs)
+
+    def zip(self, *branches: Branch) -> Pending[tuple[Any, ...]]:
+        """Like `sequence`, with a tuple: `a, b = await ctx.zip(("search", query), ("rank", query))`."""
+
+        async def as_tuple(results: Awaitable[list[Any]]) -> tuple[Any, ...]:
+            return tuple(await results)
+
+        return as_tuple(self.sequence(branches))
+
+    def race(self, branches: Iterable[Branch]) -> Pending[Any]:
+        """The first success; the other branches are canceled. If all fail, it raises the first error."""
+        if not (listed := list(branches)):
+            raise ValueError("a race needs at least one branch")
+        return self._branches("race", listed)
+
+    def ask_human(self, prompt: str, schema: Any = str, *, timeout: Seconds | None = None) -> Pending[Any]:
+        """Waits for a person's answer. `schema` is a type or a JSON Schema. Raises `QuestionExpired` at the timeout."""
+
+        async def value(answer: Awaitable[Answer[Any]]) -> Any:
+            return (await answer).value
+
+        return value(self.ask(prompt, schema, timeout=timeout))
+
+    def ask(self, prompt: str, schema: Any = str, *, timeout: Seconds | None = None) -> Pending[Answer[Any]]:
+        """Like `ask_human`, and also tells who answered and why."""
+        if not isinstance(prompt, str):
+            raise TypeError(f"a prompt is a string, not {type(prompt).__name__}")
+        adapter = None if isinstance(schema, dict) else _json.adapter_for(schema)
+        if not isinstance(schema, dict):
+            schema = adapter.json_schema() if adapter else {}
+        fields = {"prompt": prompt, "schema": schema, **_timeout(timeout)}
+        _json.encode_input(fields, "the question")
+
+        def answer(given: dict[str, Any]) -> Answer[Any]:
+            value = _json.convert(given.get("input"), adapter, "the answer", InvalidInput)
+            return Answer(value, given.get("by"), given.get("comment"))
+
+        return self._wait("ask", self._scope().key("ask"), fields, answer)
+
+    def history(self, count: int = 50) -> Pending[list[dict[str, Any]]]:
+        """The messages of the session's last `count` exchanges, each with `role` and `content`."""
+        if not isinstance(count, int) or count < 0:
+            raise ValueError(f"count is a whole number that is not negative, not {count!r}")
+        return self._wait("history", self._scope().key("history"), {"count": count}, lambda found: found or [])
+
+    async def chunk(self, data: Any) -> None:
+        """Streams a piece of output. Inside a step it is not streamed again by a replay."""
+        if step := self._step():
+            step.has_chunks = True
+        await self._execution.emit(step.key if step else "body", data)
+
+    async def progress(self, data: Any) -> None:
+        """Sends a `progress` event to those who watch the run now. It is not recorded."""
+        step = self._step()
+        encoded = _json.encode_result(data, None, "the progress")
+        self._execution.send("progress", step.key if step else "body", {}, "data", encoded)
+        await self._execution.connection.pace()
+
+    def report_usage(self, tokens_in: int = 0, tokens_out: int = 0, cost: float = 0.0) -> None:
+        """Adds to the usage of the current step, which counts against the budget as soon as the step is recorded."""
+        if min(tokens_in, tokens_out, cost) < 0 or not math.isfinite(cost) or max(tokens_in, tokens_out) >= 1 << 53:
+            raise ValueError("usage must be finite and not negative")
+        usage = (self._step() or self._execution).usage
+        usage.tokens_in += int(tokens_in)
+        usage.tokens_out += int(tokens_out)
+        usage.cost += float(cost)
+
+    def _scope(self) -> Scope:
+        if (scope := current_scope.get()) is None:
+            raise RuntimeError("a context works only in its handler, and in the tasks that the handler creates")
+        return scope
+
+    def _step(self) -> ActiveStep | None:
+        step = current_step.get()
+        if step is not None and step.has_ended:
+            # A thread or task has outlived its step.
+            raise asyncio.CancelledError
+        return step
+
+    def _recorded(self, kind: str, returns: type[T], produce: Callable[[], T]) -> Pending[T]:
+        async def body() -> T:
+            return produce()
+
+        scope = self._scope()
+        return run_step(self._execution, scope, scope.key(kind), {"kind": kind}, body, _json.adapter_for(returns))
+
+    def _child(
+        self,
+        agent: Target,
+        input: Any,
+        session: str | None,
+        context: dict[str, Any] | None,
+        timeout: Seconds | None,
+        budget: Budget | None,
+    ) -> tuple[str, dict[str, Any]]:
+        name = agent_name(agent)
+        fields = {"agent": name, "input": input, **run_options(session, context, budget), **_timeout(timeout)}
+        # A copy, since the caller may change the input before it awaits the call.
+        return self._scope().key(name), _json.decode(_json.encode_input(fields, f"the input for '{name}'"))
+
+    async def _wait(self, kind: str, key: str, fields: dict[str, Any], convert: Callable[[Any], T]) -> T:
+        answer = await self._execution.request(kind, key, fields)
+        if answer.get("error"):
+            raise from_wire(answer["error"], fields.get("agent", ""))
+        return convert(answer.get("value"))
+
+    async def _stream(self, key: str, fields: dict[str, Any]) -> AsyncGenerator[Any]:
+        frames: asyncio.Queue[dict[str, Any] | None] = asyncio.Queue()
+        self._execution.listeners[key] = frames.put_nowait
+        result = asyncio.create_task(self._wait("call", key, fields, lambda output: output))
+        result.add_done_callback(lambda _: frames.put_nowait(None))
+        chunks, has_streamed = ChunkFilter(fields["agent"]), False
+        try:
+            while (frame := await frames.get()) is not None:
+                if frame["type"] == "reset":
+                    chunks.reset(frame.get("step"))
+                    continue
+                has_streamed = True
+                for chunk in chunks.accept(frame.get("step"), frame.get("data")):
+                    yield chunk
+            output = result.result()
+            chunks.finish()
+            if not has_streamed and output not in (None, ""):
+                for chunk in output if isinstance(output, list) else [output]:
+                    yield chunk
+        finally:
+            del self._execution.listeners[key]
+            result.cancel()
+
+    def _branches(self, kind: str, branches: list[Branch]) -> Pending[Any]:
+        starts = [functools.partial(self.call, *each) if isinstance(each, tuple) else each for each in branches]
+        for start in starts:
+            if not callable(start) and not isinstance(start, Awaitable):
+                raise TypeError(f"a branch is (agent, input), an awaitable or an async function, not {start!r}")
+        scope = self._scope()
+        return run_branches(self._execution, scope, scope.key(kind), starts, is_race=kind == "race")
+
+
+def agent_name(agent: Target) -> str:
+    name = agent if isinstance(agent, str) else getattr(agent, "agent_name", None)
+    if not isinstance(name, str) or not name:
+        raise TypeError(f"{agent!r} is neither the name of an agent nor a function with @mesh.agent")
+    return name
+
+
+def milliseconds(duration: Seconds) -> int:
+    seconds = duration.total_seconds() if isinstance(duration, timedelta) else duration
+    if not seconds <= 100 * 365 * 86_400:
+        raise ValueError(f"{duration!r} is not a duration of at most 100 years")
+    return math.ceil(max(seconds, 0) * 1000)
+
+
+def _timeout(timeout: Seconds | None) -> dict[str, int]:
+    return {} if timeout is None else {"timeout_ms": max(1, milliseconds(timeout))}

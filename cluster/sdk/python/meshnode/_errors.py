@@ -1,0 +1,170 @@
+"""Typed errors, and their form on the wire."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any, ClassVar
+
+
+class MeshError(Exception):
+    """An error with a stable `code`. A handler may raise one to give its callers a code of its own.
+
+    try:
+        await mesh.call("refund", order)
+    except MeshError as error:
+        print(error.code, error.message, error.hint)
+    """
+
+    def __init__(
+        self,
+        code: str = "mesh_error",
+        message: str = "",
+        agent: str = "",
+        request_id: str = "",
+        details: dict[str, Any] | None = None,
+        hint: str | None = None,
+    ) -> None:
+        super().__init__(message or code)
+        self.code = code
+        self.message = message or code
+        self.agent = agent
+        self.request_id = request_id
+        """The id of the run, if there is one."""
+        self.details = details or {}
+        self.hint = hint
+
+    def __str__(self) -> str:
+        return f"{self.message} ({self.hint})" if self.hint else self.message
+
+    def to_dict(self) -> dict[str, Any]:
+        return {name: getattr(self, name) for name in ("code", "message", "agent", "request_id", "details")}
+
+    def to_json(self) -> bytes:
+        from ._json import encode
+
+        return encode(self.to_dict())
+
+
+class CodedError(MeshError):
+    """Base of the errors that stand for one code: `class NotFound(CodedError, code="not_found")`."""
+
+    classes: ClassVar[dict[str, type[CodedError]]] = {}
+    default_code: ClassVar[str]
+
+    def __init_subclass__(cls, code: str | None = None) -> None:
+        if code is not None:
+            cls.default_code = code
+            cls.classes[code] = cls
+
+    def __init__(
+        self,
+        message: str = "",
+        *,
+        agent: str = "",
+        request_id: str = "",
+        details: dict[str, Any] | None = None,
+        hint: str | None = None,
+    ) -> None:
+        super().__init__(self.default_code, message, agent, request_id, details, hint)
+
+
+class InvalidInput(CodedError, code="invalid_input"):
+    """The input, or the answer to a question, breaks its schema. The message has the JSON pointers."""
+
+
+class InvalidOutput(CodedError, code="invalid_output"):
+    """A result cannot be serialised, or does not match its annotation."""
+
+
+class TooLarge(CodedError, code="too_large"):
+    """A value exceeds a limit."""
+
+
+class HandlerError(CodedError, code="handler_error"):
+    """The handler raised an exception."""
+
+    @property
+    def type(self) -> str | None:
+        """The exception's class, such as `ValueError` or `shop.OutOfStock`."""
+        return self.details.get("type")
+
+    @property
+    def traceback(self) -> str | None:
+        return self.details.get("traceback")
+
+    @property
+    def node(self) -> str | None:
+        return self.details.get("node")
+
+
+class InvocationMismatch(CodedError, code="invocation_mismatch"):
+    """The agent's shape does not support this verb."""
+
+
+class ChunkSequenceError(CodedError, code="chunk_sequence_error"):
+    """Chunks that were already delivered were withdrawn, and their replacements differ."""
+
+
+class MeshTimeout(CodedError, code="timeout"):
+    """The run exceeded its timeout, or the client stopped waiting."""
+
+
+class NotFound(CodedError, code="not_found"):
+    """There is no such agent, run or actor."""
+
+
+class NotAvailable(CodedError, code="not_available"):
+    """No worker serves the agent at the moment."""
+
+
+class AgentDied(CodedError, code="agent_died"):
+    """The worker of an ephemeral run died."""
+
+
+class ConnectionFailed(CodedError, code="connection_failed"):
+    """No node is reachable."""
+
+
+class ConnectionDenied(CodedError, code="connection_denied"):
+    """The token is missing or wrong."""
+
+
+class Conflict(CodedError, code="conflict"):
+    """The request contradicts the current state, such as a second answer to a question."""
+
+
+class RunCanceled(CodedError, code="canceled"):
+    """The run was canceled."""
+
+
+class BudgetExceeded(CodedError, code="budget_exceeded"):
+    """The run and its children used more than their budget."""
+
+
+class QuestionExpired(CodedError, code="question_expired"):
+    """Nobody answered the question in time."""
+
+
+class OutcomeUnknown(CodedError, code="outcome_unknown"):
+    """A step marked `once` was interrupted, and may or may not have had its effect."""
+
+
+class InputRequired(CodedError, code="input_required"):
+    """The run waits for a person. Answer with `mesh.get_run(error.request_id).resume(...)`."""
+
+
+_HTTP_CODES = {
+    "invalid_argument": "invalid_input",
+    "unauthenticated": "connection_denied",
+    "deadline_exceeded": "timeout",
+    "handler_failed": "handler_error",
+}
+
+
+def from_wire(error: Mapping[str, Any], agent: str = "", run: str = "") -> MeshError:
+    code = str(error.get("code", "mesh_error"))
+    message, details, hint = str(error.get("message", "")), error.get("details"), error.get("hint")
+    known = CodedError.classes.get(_HTTP_CODES.get(code, code))
+    if known is None:
+        return MeshError(code, message, agent, run, details, hint)
+    return known(message, agent=agent, request_id=run, details=details, hint=hint)

@@ -1,0 +1,263 @@
+"""HTTP, server-sent events and WebSockets to a list of nodes, with failover."""
+
+from __future__ import annotations
+
+import asyncio
+import random
+import time
+from collections.abc import AsyncGenerator, Callable, Mapping
+from dataclasses import dataclass
+from typing import Any, NamedTuple
+from urllib.parse import quote, urlencode
+
+import aiohttp
+from yarl import URL
+
+from . import _json
+from ._address import Address
+from ._errors import ConnectionFailed, MeshError, MeshTimeout, from_wire
+
+MESSAGE_BYTES_MAX = 40 << 20
+NETWORK_ERRORS = (aiohttp.ClientError, OSError, asyncio.TimeoutError)
+_CONNECT_SECONDS = 5
+# A node sends a comment after 15 s of silence.
+_SILENCE_SECONDS = 45
+_UNREACHABLE_HINT = "start a node with `meshnode dev`, or set MESHNODE_NODE or MESHNODE_DATA"
+
+
+def segment(text: str) -> str:
+    """Text as one segment of a path."""
+    return quote(text, safe="")
+
+
+@dataclass
+class Response:
+    status: int
+    headers: Mapping[str, str]
+    body: bytes
+
+    def json(self) -> Any:
+        return _json.decode(self.body) if self.body else None
+
+
+class ServerEvent(NamedTuple):
+    name: str
+    id: str | None
+    data: Any
+
+
+class Deadline:
+    def __init__(self, seconds: float | None, what: str) -> None:
+        self._seconds, self._what = seconds, what
+        self._end = None if seconds is None else time.monotonic() + seconds
+        self.cause: BaseException | None = None
+        """Why the last attempt failed."""
+
+    def remaining(self) -> float | None:
+        """Seconds left; raises `MeshTimeout` if there are none."""
+        if self._end is None:
+            return None
+        if (left := self._end - time.monotonic()) > 0:
+            return left
+        cause = f"; last error: {self.cause}" if self.cause else ""
+        raise MeshTimeout(f"{self._what} did not finish within {self._seconds:g} s{cause}") from None
+
+
+class Transport:
+    """Belongs to one event loop at a time. Stays with a node until it fails."""
+
+    def __init__(self, find: Callable[[], list[Address]]) -> None:
+        self.find = find
+        self._nodes: list[Address] = []
+        self._sessions: dict[Address, aiohttp.ClientSession] = {}
+        self.has_connected = False
+
+    async def close(self) -> None:
+        sessions, self._sessions, self._nodes, self.has_connected = self._sessions, {}, [], False
+        for session in sessions.values():
+            await session.close()
+
+    @property
+    def nodes(self) -> list[Address]:
+        """The preferred node first."""
+        if not self._nodes:
+            self._nodes = self.find()
+        return self._nodes
+
+    def avoid(self, node: Address) -> None:
+        """Moves on to the next node. The list is looked up again, since a dev mesh may have started meanwhile."""
+        if self.nodes[0] == node:
+            nodes = self.find()
+            after = nodes.index(node) + 1 if node in nodes else 0
+            self._nodes = nodes[after:] + nodes[:after]
+
+    async def request(
+        self,
+        method: str,
+        path: str,
+        body: bytes | None = None,
+        *,
+        query: Mapping[str, Any] | None = None,
+        headers: Mapping[str, str] | None = None,
+        timeout: float | None = 30,
+        repeatable: bool = True,
+    ) -> Response:
+        """A successful response, or a `MeshError`. `path` is already percent-encoded, and `body` is JSON by default.
+
+        A request that is not `repeatable` is sent again only if it cannot have been accepted.
+        """
+        deadline, failures = Deadline(timeout, f"{method} {path}"), 0
+        while True:
+            node = self.nodes[0]
+            limits = aiohttp.ClientTimeout(deadline.remaining(), sock_connect=_CONNECT_SECONDS, ceil_threshold=1e9)
+            try:
+                async with await self._send(node, method, path, body, query, headers, limits) as response:
+                    return Response(response.status, response.headers, await response.read())
+            except (_Retry, *NETWORK_ERRORS) as error:
+                failures += 1
+                await self._recover(node, error, failures, deadline, repeatable)
+
+    async def get(self, path: str, **query: Any) -> Any:
+        return (await self.request("GET", path, query=query)).json()
+
+    async def events(
+        self,
+        path: str,
+        body: bytes | None = None,
+        *,
+        query: Mapping[str, Any] | None = None,
+        headers: Mapping[str, str] | None = None,
+        timeout: float | None = None,
+        repeatable: bool = True,
+        after: str | None = None,
+        resume_at: Callable[[], str] | None = None,
+    ) -> AsyncGenerator[ServerEvent]:
+        """Events until the caller stops reading; a stream that ends or breaks is resumed with `Last-Event-ID`.
+
+        With a `body` the stream starts with a POST, and `resume_at` gives the path to GET after its first event.
+        """
+        deadline, failures = Deadline(timeout, f"reading {path}"), 0
+        while True:
+            node = self.nodes[0]
+            if after is not None and resume_at is not None:
+                path, body, headers = resume_at(), None, None
+            sent = {**(headers or {}), "Accept": "text/event-stream", **({"Last-Event-ID": after} if after else {})}
+            limits = aiohttp.ClientTimeout(
+                deadline.remaining(), sock_connect=_CONNECT_SECONDS, sock_read=_SILENCE_SECONDS, ceil_threshold=1e9
+            )
+            try:
+                method = "GET" if body is None else "POST"
+                async with await self._send(node, method, path, body, query, sent, limits) as response:
+                    buffer = bytearray()
+                    async for data in response.content.iter_any():
+                        buffer += data
+                        if (end := buffer.rfind(b"\n\n", max(0, len(buffer) - len(data) - 1))) < 0:
+                            continue
+                        blocks = bytes(buffer[:end]).split(b"\n\n")
+                        del buffer[: end + 2]
+                        for event in filter(None, map(_parse_event, blocks)):
+                            after, failures, deadline.cause = event.id or after, 0, None
+                            yield event
+                raise ConnectionResetError("the event stream ended early")
+            except (_Retry, *NETWORK_ERRORS) as error:
+                failures += 1
+                await self._recover(node, error, failures, deadline, repeatable)
+
+    async def websocket(self, node: Address, path: str) -> aiohttp.ClientWebSocketResponse:
+        # No heartbeat: after a handler has blocked the loop, its timeout would close a healthy connection.
+        connecting = self._session(node).ws_connect(node.url + path, max_msg_size=MESSAGE_BYTES_MAX + 1)
+        socket = await asyncio.wait_for(connecting, 10)
+        self.has_connected = True
+        return socket
+
+    async def _send(
+        self,
+        node: Address,
+        method: str,
+        path: str,
+        body: bytes | None,
+        query: Mapping[str, Any] | None,
+        headers: Mapping[str, str] | None,
+        limits: aiohttp.ClientTimeout,
+    ) -> aiohttp.ClientResponse:
+        if query and (given := {name: value for name, value in query.items() if value is not None}):
+            path = f"{path}?{urlencode(given, doseq=True, quote_via=quote)}"
+        if body is not None:
+            headers = {"Content-Type": "application/json", **(headers or {})}
+        response = await self._session(node).request(
+            method, URL(node.url + path, encoded=True), data=body, headers=headers, timeout=limits
+        )
+        self.has_connected = True
+        if response.status < 400:
+            return response
+        async with response:
+            content = await response.read()
+        try:
+            problem = dict(_json.decode(content)["error"])
+        except (ValueError, KeyError, TypeError):
+            problem = {"code": "mesh_error", "message": f"{node} answered {response.status}: {content[:200]!r}"}
+        accepted = problem.get("accepted")
+        if response.status in (503, 504) or (response.status == 429 and accepted != "yes"):
+            raise _Retry(from_wire(problem), was_refused=accepted == "no")
+        raise from_wire(problem)
+
+    async def _recover(
+        self, node: Address, error: BaseException, failures: int, deadline: Deadline, repeatable: bool
+    ) -> None:
+        """Waits before the next attempt, or raises if there must be none."""
+        left = deadline.remaining()
+        self.avoid(node)
+        rounds = failures // len(self.nodes)
+        if isinstance(error, _Retry):
+            if not repeatable and (rounds or not error.was_refused):
+                raise error.error from None
+            deadline.cause = error.error
+        else:
+            deadline.cause = failed = unreachable(node, error)
+            was_sent = not isinstance(error, aiohttp.ClientConnectorError)
+            # A mesh that was never reached is more likely misconfigured than restarting.
+            if (was_sent and not repeatable) or (rounds and not (repeatable and self.has_connected)):
+                raise failed from None
+        if rounds:
+            await asyncio.sleep(min(backoff(rounds), left or 60))
+
+    def _session(self, node: Address) -> aiohttp.ClientSession:
+        if (session := self._sessions.get(node)) is None:
+            connector = aiohttp.UnixConnector(node.socket, limit=0) if node.socket else aiohttp.TCPConnector(limit=0)
+            session = self._sessions[node] = aiohttp.ClientSession(
+                connector=connector,
+                headers={"Authorization": f"Bearer {node.token}"} if node.token else None,
+                cookie_jar=aiohttp.DummyCookieJar(),
+                timeout=aiohttp.ClientTimeout(total=None),
+            )
+        return session
+
+
+def backoff(failures: int) -> float:
+    return min(0.05 * 2.0 ** min(failures, 6), 2) * _jitter.uniform(0.5, 1)
+
+
+def unreachable(node: Address, error: BaseException) -> ConnectionFailed:
+    cause = getattr(error, "strerror", None) or str(error) or type(error).__name__
+    return ConnectionFailed(f"cannot reach the node at {node}: {cause}", hint=_UNREACHABLE_HINT)
+
+
+_jitter = random.Random()
+
+
+class _Retry(Exception):
+    def __init__(self, error: MeshError, was_refused: bool) -> None:
+        self.error, self.was_refused = error, was_refused
+
+
+def _parse_event(block: bytes) -> ServerEvent | None:
+    name, cursor, data = "message", None, []
+    for line in block.split(b"\n"):
+        field, _, value = line.partition(b":")
+        if field == b"data":
+            data.append(value)
+        elif field == b"event":
+            name = value.strip().decode()
+        elif field == b"id":
+            cursor = value.strip().decode()
+    return ServerEvent(name, cursor, _json.decode(b"\n".join(data))) if data else None

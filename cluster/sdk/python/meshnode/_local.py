@@ -1,0 +1,84 @@
+"""`AgentMesh.local()`: a real node in a temporary directory."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import os
+import shutil
+import tempfile
+from collections.abc import AsyncIterator, Callable
+from contextlib import AbstractAsyncContextManager
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from ._address import Address
+from ._errors import ConnectionFailed
+
+if TYPE_CHECKING:
+    from ._mesh import AgentMesh
+
+
+class LocalNode:
+    """Serves a mesh through a temporary node: `async with mesh.local()`, or `async with AgentMesh.local() as mesh`.
+
+    The program is `$MESHNODE`, or `meshnode` on the PATH.
+    """
+
+    def __get__(
+        self, mesh: AgentMesh | None, cls: type[AgentMesh]
+    ) -> Callable[[], AbstractAsyncContextManager[AgentMesh]]:
+        @contextlib.asynccontextmanager
+        async def local() -> AsyncIterator[AgentMesh]:
+            async with _temporary_node() as socket, serving_through(mesh or cls(), socket) as served:
+                yield served
+
+        return local
+
+
+@contextlib.asynccontextmanager
+async def serving_through(mesh: AgentMesh, socket: str) -> AsyncIterator[AgentMesh]:
+    """Enters the mesh with this socket instead of the nodes that it would find."""
+    transport = mesh._transport
+    await transport.close()
+    find, transport.find = transport.find, lambda: [Address(socket=socket)]
+    try:
+        async with mesh:
+            yield mesh
+    finally:
+        transport.find = find
+
+
+@contextlib.asynccontextmanager
+async def _temporary_node() -> AsyncIterator[str]:
+    program = shutil.which(os.environ.get("MESHNODE", "meshnode"))
+    if program is None:
+        hint = "put it on the PATH, or use meshnode.testing.FakeNode"
+        raise ConnectionFailed("a local mesh needs the program `meshnode`", hint=hint)
+    environment = {name: value for name, value in os.environ.items() if not name.startswith("MESHNODE_")}
+    with tempfile.TemporaryDirectory(prefix="meshnode-") as directory:
+        log = Path(directory, "log")
+        arguments = ("start", "--data", f"{directory}/data", "--name", "local", "--bind", "127.0.0.1:0")
+        with log.open("wb") as errors:
+            process = await asyncio.create_subprocess_exec(
+                program, *arguments, "--http", "none", stdout=asyncio.subprocess.PIPE, stderr=errors, env=environment
+            )
+
+        async def is_ready() -> bool:
+            assert process.stdout is not None
+            async for line in process.stdout:
+                if line.startswith(b"ready"):
+                    return True
+            return False
+
+        try:
+            started = False
+            with contextlib.suppress(asyncio.TimeoutError):
+                started = await asyncio.wait_for(is_ready(), 60)
+            if not started:
+                raise ConnectionFailed(f"the local node did not start: {log.read_text(errors='replace')[-1000:]}")
+            yield f"{directory}/data/api.sock"
+        finally:
+            with contextlib.suppress(ProcessLookupError):
+                process.kill()
+            await process.wait()

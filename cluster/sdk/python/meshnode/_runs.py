@@ -1,0 +1,178 @@
+"""A client's view of a run."""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import AsyncGenerator, Mapping
+from dataclasses import dataclass
+from datetime import datetime
+from typing import Any, Literal
+
+from pydantic import BaseModel, ConfigDict, Field
+
+from . import _json
+from ._chunks import ChunkFilter
+from ._errors import InputRequired, RunCanceled, from_wire
+from ._http import ServerEvent, Transport, segment
+from ._usage import Usage
+
+FINAL = ("completed", "failed", "canceled")
+
+
+class Question(BaseModel):
+    """An open question of a run or of one of its children."""
+
+    id: str
+    prompt: str
+    answer_schema: Any = Field(default=None, alias="schema")
+    run: str | None = None
+    agent: str | None = None
+    step: str | None = None
+    deadline: datetime | None = None
+
+
+class RunInfo(BaseModel):
+    """A run at one moment, with the fields of the HTTP API."""
+
+    model_config = ConfigDict(extra="allow")
+
+    id: str
+    agent: str
+    status: Literal["pending", "running", "input_required", "completed", "failed", "canceled"]
+    session: str | None = None
+    parent: str | None = None
+    input: Any = None
+    output: Any = None
+    error: dict[str, Any] | None = None
+    usage: Usage = Field(default_factory=Usage)
+    attempts: int = 0
+    waiting_for: str | None = None
+    questions: list[Question] = Field(default_factory=list)
+    steps: list[dict[str, Any]] = Field(default_factory=list)
+
+
+@dataclass(frozen=True)
+class RunEvent:
+    """An event of a run or of one of its children. Pass `id` as `after` to continue from it."""
+
+    name: str
+    id: str | None
+    run: str
+    agent: str
+    parent_run: str | None
+    attempt: int | None
+    step: str | None
+    data: Any
+
+
+class Run:
+    """A handle to a durable run. Any process can make one from the id, with `mesh.get_run(id)`.
+
+    run = await mesh.start("refund", order)
+    if (await run.wait()).questions:
+        await run.resume(True, by="ann")
+    print(await run.result())
+    """
+
+    def __init__(self, transport: Transport, id: str) -> None:
+        self._transport, self.id = transport, id
+        self._path = f"/v1/runs/{segment(id)}"
+
+    def __repr__(self) -> str:
+        return f"Run({self.id!r})"
+
+    async def get(self) -> RunInfo:
+        return RunInfo.model_validate(await self._transport.get(self._path))
+
+    async def questions(self) -> list[Question]:
+        return (await self.get()).questions
+
+    async def wait(self, timeout: float | None = None) -> RunInfo:
+        """Waits until the run has ended or needs input."""
+        async with contextlib.aclosing(self.events(timeout=timeout)) as events:
+            async for event in events:
+                # The stream also has the questions that are already answered.
+                if event.name == "input_required" and (info := await self.get()).questions:
+                    return info
+        return RunInfo.model_validate(event.data)
+
+    async def result(self, timeout: float | None = None) -> Any:
+        """Waits until the run has ended, also while it needs input. Returns its output, or raises its error."""
+        async for event in self.events(timeout=timeout):
+            last = event
+        return outcome(last.data)
+
+    async def events(self, *, after: str | None = None, timeout: float | None = None) -> AsyncGenerator[RunEvent]:
+        """The events of the run and its children, until it ends. The stream survives the loss of a node."""
+        async with contextlib.aclosing(self._events(after, timeout)) as events:
+            async for name, cursor, data in events:
+                fields = (data.get(field) for field in ("run", "agent", "parent_run", "attempt", "step", "data"))
+                yield RunEvent(name, cursor, *fields)
+                if name in FINAL and data["run"] == self.id:
+                    return
+
+    def stream(self, timeout: float | None = None) -> AsyncGenerator[Any]:
+        """The run's own chunks from its start, as `AgentMesh.stream` yields them."""
+        return chunks_of(self._events(None, timeout), [self.id])
+
+    async def resume(
+        self, input: Any, *, question: str | Question | None = None, by: str | None = None, comment: str | None = None
+    ) -> RunInfo:
+        """Answers a question, which must be named if several are open. Raises `InvalidInput` or `Conflict`."""
+        fields = {"question": question.id if isinstance(question, Question) else question, "by": by, "comment": comment}
+        body = {"input": input, **{name: value for name, value in fields.items() if value is not None}}
+        # Sent twice without a question's id, it could answer the next question too.
+        response = await self._transport.request(
+            "POST", f"{self._path}/resume", _json.encode_input(body, "the answer"), repeatable=question is not None
+        )
+        return RunInfo.model_validate(response.json())
+
+    async def cancel(self) -> RunInfo:
+        """Cancels the run and its children, and waits until it has ended."""
+        return RunInfo.model_validate((await self._transport.request("POST", f"{self._path}/cancel")).json())
+
+    async def delete(self) -> None:
+        await self._transport.request("DELETE", self._path)
+
+    def _events(self, after: str | None, timeout: float | None) -> AsyncGenerator[ServerEvent]:
+        return self._transport.events(f"{self._path}/events", after=after, timeout=timeout)
+
+
+def outcome(run: Mapping[str, Any]) -> Any:
+    """The output of a run that has ended or needs input, or its error."""
+    status, agent, id = run["status"], run["agent"], run["id"]
+    if status == "completed":
+        return run.get("output")
+    if status == "input_required":
+        questions = run.get("questions") or [run["question"]]
+        raise InputRequired(
+            f"the run {id} of '{agent}' waits for an answer to: {questions[0]['prompt']}",
+            agent=agent,
+            request_id=id,
+            details={"questions": questions},
+            hint="answer it with mesh.get_run(id).resume(...) or `meshnode runs resume`",
+        )
+    if status == "canceled":
+        raise RunCanceled(f"the run {id} of '{agent}' was canceled", agent=agent, request_id=id)
+    raise from_wire(run.get("error") or {}, agent, id)
+
+
+async def chunks_of(events: AsyncGenerator[ServerEvent], root: list[str]) -> AsyncGenerator[Any]:
+    """The chunks of the run whose id is in `root`. An empty `root` gets the id from the first event."""
+    chunks = None
+    async with contextlib.aclosing(events):
+        async for name, _, event in events:
+            if not root:
+                root.append(event["run"])
+            if event["run"] != root[0]:
+                continue
+            chunks = chunks or ChunkFilter(event["agent"])
+            if name == "chunk":
+                for chunk in chunks.accept(event.get("step"), event["data"]):
+                    yield chunk
+            elif name == "reset":
+                chunks.reset(event.get("step"))
+            elif name in FINAL:
+                outcome(event["data"])
+                chunks.finish()
+                return

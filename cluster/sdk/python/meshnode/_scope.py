@@ -1,0 +1,102 @@
+"""Step keys that are the same in every execution of a run, however its tasks interleave.
+
+A key is a scope, a name, and a count of that name within the scope. Each asyncio task has a scope of its own: its
+creator's plus its creation number. A task factory assigns it, and a context variable carries it.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import hashlib
+import sys
+from contextvars import ContextVar
+from types import FrameType
+from typing import Any
+
+_PREFIX_BYTES_MAX = 256
+_NAME_BYTES_MAX = 128
+_ESCAPES = str.maketrans({"%": "%25", "/": "%2F", "#": "%23"})
+# Coroutines of these modules have their keys before they start.
+_KEYED_MODULES = frozenset({"meshnode._context", "meshnode._steps", "meshnode._branches", "meshnode._threads"})
+
+
+class Scope:
+    __slots__ = ("_counts", "_prefix", "package")
+
+    def __init__(self, package: str, prefix: str = "") -> None:
+        self.package = package
+        """The top-level package of the handler."""
+        self._prefix = prefix
+        self._counts: dict[str, int] = {}
+
+    def key(self, name: str) -> str:
+        name = _shortened(name.translate(_ESCAPES), _NAME_BYTES_MAX)
+        return f"{self._prefix}{name}#{self._count(name)}"
+
+    def below(self, key: str) -> Scope:
+        """The scope inside a step or branch."""
+        return Scope(self.package, _shortened(key, _PREFIX_BYTES_MAX) + "/")
+
+    def for_task(self, coroutine: Any) -> Scope:
+        frame = getattr(coroutine, "cr_frame", None)
+        module = frame.f_globals.get("__name__", "") if frame else ""
+        if module in _KEYED_MODULES or _is_wait_for(sys._getframe(2)):
+            return self
+        # A library may create tasks in one execution and not in the next, for example to fill a connection pool.
+        # Counting them by function keeps them from shifting any other task's number.
+        is_own = module.partition(".")[0] == self.package
+        origin = "" if is_own else _shortened(getattr(coroutine, "__qualname__", "task"), _NAME_BYTES_MAX) + "."
+        return self.below(f"{self._prefix}{origin}{self._count('/' + origin)}")
+
+    def _count(self, name: str) -> int:
+        count = self._counts.get(name, 0)
+        self._counts[name] = count + 1
+        return count
+
+
+current_scope: ContextVar[Scope | None] = ContextVar("meshnode_scope", default=None)
+
+
+class _TaskFactory:
+    def __init__(self, previous: Any) -> None:
+        self._previous = previous
+
+    def __call__(self, loop: asyncio.AbstractEventLoop, coroutine: Any, **options: Any) -> Any:
+        scope = current_scope.get()
+        if scope is None:
+            return self._create(loop, coroutine, options)
+        scope = scope.for_task(coroutine)
+        if options.get("context") is not None:
+            options["context"] = options["context"].copy()
+            options["context"].run(current_scope.set, scope)
+        token = current_scope.set(scope)
+        try:
+            return self._create(loop, coroutine, options)
+        finally:
+            current_scope.reset(token)
+
+    def _create(self, loop: asyncio.AbstractEventLoop, coroutine: Any, options: dict[str, Any]) -> Any:
+        if self._previous is None:
+            return asyncio.Task(coroutine, loop=loop, **options)
+        return self._previous(loop, coroutine, **options)
+
+
+def install_task_factory(loop: asyncio.AbstractEventLoop) -> None:
+    if not isinstance(previous := loop.get_task_factory(), _TaskFactory):
+        loop.set_task_factory(_TaskFactory(previous))
+
+
+def _is_wait_for(frame: FrameType | None) -> bool:
+    """`wait_for` creates a task before Python 3.12 and none since. A run must be able to move between the two."""
+    while frame is not None and frame.f_globals.get("__name__", "").startswith("asyncio."):
+        if frame.f_code is asyncio.wait_for.__code__:
+            return True
+        frame = frame.f_back
+    return False
+
+
+def _shortened(text: str, limit: int) -> str:
+    data = text.encode(errors="backslashreplace")
+    if len(data) <= limit:
+        return data.decode()
+    return f"{data[:40].decode(errors='ignore')}~{hashlib.blake2b(data, digest_size=12).hexdigest()}"

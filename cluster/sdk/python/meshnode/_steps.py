@@ -1,0 +1,144 @@
+"""Executes a step at least once, and records it once."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import functools
+import inspect
+import random
+from collections.abc import Awaitable, Callable
+from contextvars import ContextVar
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING, Any
+
+from pydantic import PydanticUserError, TypeAdapter
+
+from . import _exceptions, _json
+from ._errors import InvalidOutput
+from ._scope import Scope, current_scope
+from ._usage import Usage
+
+if TYPE_CHECKING:
+    from ._execution import Execution
+
+
+@dataclass(frozen=True)
+class Retry:
+    """How often a step's function is tried before its exception is recorded.
+
+    await ctx.step("fetch", fetch, url, retry=Retry(attempts=5, on=(TimeoutError,)))
+    """
+
+    attempts: int = 3
+    delay: float = 0.5
+    """Seconds before the second attempt. Each further delay is `backoff` times as long, plus up to 10% of jitter."""
+    backoff: float = 2.0
+    max_delay: float = 30.0
+    on: type[Exception] | tuple[type[Exception], ...] = Exception
+
+    def __post_init__(self) -> None:
+        if self.attempts < 1 or self.delay < 0 or self.backoff < 1:
+            raise ValueError("a retry needs at least 1 attempt, a delay of at least 0 and a backoff of at least 1")
+
+
+@dataclass
+class ActiveStep:
+    """The step whose function is executing."""
+
+    key: str
+    idempotency_key: str
+    usage: Usage = field(default_factory=Usage)
+    has_chunks: bool = False
+    has_ended: bool = False
+
+
+current_step: ContextVar[ActiveStep | None] = ContextVar("meshnode_step", default=None)
+
+
+async def run_step(
+    execution: Execution,
+    scope: Scope,
+    key: str,
+    fields: dict[str, Any],
+    body: Callable[[], Awaitable[Any]],
+    adapter: TypeAdapter[Any] | None = None,
+    retry: Retry | None = None,
+) -> Any:
+    """The step's value as a replay sees it. `fields` are those of the `step` frame."""
+    what = f"the result of the step '{key}'"
+    answer = await execution.request("step", key, fields)
+    if answer["type"] == "result":
+        if answer.get("error"):
+            raise _exceptions.rebuild(answer["error"])
+        return _json.parse(answer["value"], adapter, what, InvalidOutput)
+    step = ActiveStep(key, answer["idempotency_key"])
+    try:
+        data = _json.encode_result(await _execute(execution, scope.below(key), step, body, retry), adapter, what)
+        value = _json.parse(data, adapter, what, InvalidOutput)
+    except asyncio.CancelledError:
+        execution.cancel(key)
+        raise
+    except Exception as error:
+        await _record(execution, step, {"error": _exceptions.record(error)})
+        raise
+    # As a string, because the node would sort the keys of an object.
+    await _record(execution, step, {"value": data.decode()})
+    return value
+
+
+async def _execute(
+    execution: Execution, scope: Scope, step: ActiveStep, body: Callable[[], Awaitable[Any]], retry: Retry | None
+) -> Any:
+    task = asyncio.current_task()
+    assert task is not None
+    outer_scope, outer_step = current_scope.get(), current_step.get()
+    current_scope.set(scope)
+    current_step.set(step)
+    execution.busy_tasks.append(task)
+    try:
+        if retry is not None:
+            delay = retry.delay
+            for _ in range(retry.attempts - 1):
+                with contextlib.suppress(retry.on):  # type: ignore[arg-type]  # `suppress` takes a tuple too
+                    return await body()
+                if step.has_chunks:
+                    execution.send("reset", step.key, {})
+                await asyncio.sleep(min(delay, retry.max_delay) * _jitter.uniform(1, 1.1))
+                delay *= retry.backoff
+        return await body()
+    finally:
+        step.has_ended = True
+        execution.busy_tasks.remove(task)
+        current_scope.set(outer_scope)
+        current_step.set(outer_step)
+
+
+async def _record(execution: Execution, step: ActiveStep, outcome: dict[str, Any]) -> None:
+    answer = await execution.request("end", step.key, {**outcome, **step.usage.fields()})
+    if answer.get("error"):
+        raise _exceptions.rebuild(answer["error"])
+
+
+def result_adapter(function: Callable[..., Any]) -> TypeAdapter[Any] | None:
+    """For the function's return annotation, if it has one that pydantic can validate."""
+    while isinstance(function, functools.partial):
+        function = function.func
+    function = getattr(function, "__func__", function)
+    if not inspect.isfunction(function):
+        return None
+    try:
+        return _annotated_adapter(function) if "return" in function.__annotations__ else None
+    except NameError:
+        return None
+
+
+@functools.lru_cache(maxsize=1024)
+def _annotated_adapter(function: Callable[..., Any]) -> TypeAdapter[Any] | None:
+    try:
+        return _json.adapter_for(_json.resolve(function.__annotations__["return"], function))
+    except (PydanticUserError, NameError):
+        return None
+
+
+_jitter = random.Random()

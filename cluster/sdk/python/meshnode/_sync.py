@@ -1,0 +1,122 @@
+"""A client for scripts without an event loop."""
+
+from __future__ import annotations
+
+import asyncio
+import threading
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
+from typing import Any, TypeVar
+
+from ._context import Target
+from ._contract import AgentContract, CatalogEntry
+from ._mesh import AgentMesh
+from ._runs import Question, Run, RunEvent, RunInfo
+from ._threads import block, block_iterating
+
+T = TypeVar("T")
+
+
+class SyncClient:
+    """The client methods of `AgentMesh`, blocking. It takes the same arguments, and threads may share it.
+
+    with SyncClient() as mesh:
+        print(mesh.call("shout", "hello"))
+    """
+
+    def __init__(self, *args: Any, **options: Any) -> None:
+        self._mesh = AgentMesh(*args, **options)
+        self._loop = asyncio.new_event_loop()
+        self._thread = threading.Thread(target=self._loop.run_forever, name="meshnode-client", daemon=True)
+        self._thread.start()
+
+    def __enter__(self) -> SyncClient:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+    def close(self) -> None:
+        if not self._loop.is_closed():
+            self._block(self._loop.shutdown_asyncgens)
+            self._block(self._mesh.close)
+            self._loop.call_soon_threadsafe(self._loop.stop)
+            self._thread.join()
+            self._loop.close()
+
+    def call(self, name: Target, payload: Any = None, timeout: float | None = 300, **options: Any) -> Any:
+        return self._block(lambda: self._mesh.call(name, payload, timeout, **options))
+
+    def stream(self, name: Target, payload: Any = None, timeout: float | None = 300, **options: Any) -> Iterator[Any]:
+        return self._iterate(lambda: self._mesh.stream(name, payload, timeout, **options))
+
+    def start(self, name: Target, payload: Any = None, **options: Any) -> SyncRun:
+        return SyncRun(self, self._block(lambda: self._mesh.start(name, payload, **options)))
+
+    def send(self, name: Target, payload: Any = None, **options: Any) -> SyncRun:
+        return SyncRun(self, self._block(lambda: self._mesh.send(name, payload, **options)))
+
+    def get_run(self, id: str) -> SyncRun:
+        return SyncRun(self, self._mesh.get_run(id))
+
+    def runs(self, **filters: Any) -> Iterator[RunInfo]:
+        return self._iterate(lambda: self._mesh.runs(**filters))
+
+    def contract(self, name: Target) -> AgentContract:
+        return self._block(lambda: self._mesh.contract(name))
+
+    def discover(self, channel: str | None = None, **filters: Any) -> list[AgentContract]:
+        return self._block(lambda: self._mesh.discover(channel, **filters))
+
+    def catalog(self, channel: str | None = None, **filters: Any) -> list[CatalogEntry]:
+        return self._block(lambda: self._mesh.catalog(channel, **filters))
+
+    def workers(self) -> list[dict[str, Any]]:
+        return self._block(self._mesh.workers)
+
+    def ask(self, path: str, message: Any = None, timeout: float = 30, **options: Any) -> Any:
+        return self._block(lambda: self._mesh.ask(path, message, timeout, **options))
+
+    def tell(self, path: str, message: Any = None, **options: Any) -> str:
+        return self._block(lambda: self._mesh.tell(path, message, **options))
+
+    def _block(self, start: Callable[[], Awaitable[T]]) -> T:
+        if self._loop.is_closed():
+            raise RuntimeError("this SyncClient is closed")
+        return block(self._loop, start)
+
+    def _iterate(self, start: Callable[[], AsyncIterator[T]]) -> Iterator[T]:
+        return block_iterating(self._loop, start)
+
+
+class SyncRun:
+    """The methods of `Run`, blocking."""
+
+    def __init__(self, client: SyncClient, run: Run) -> None:
+        self._client, self._run, self.id = client, run, run.id
+
+    def get(self) -> RunInfo:
+        return self._client._block(self._run.get)
+
+    def questions(self) -> list[Question]:
+        return self._client._block(self._run.questions)
+
+    def wait(self, timeout: float | None = None) -> RunInfo:
+        return self._client._block(lambda: self._run.wait(timeout))
+
+    def result(self, timeout: float | None = None) -> Any:
+        return self._client._block(lambda: self._run.result(timeout))
+
+    def events(self, *, after: str | None = None, timeout: float | None = None) -> Iterator[RunEvent]:
+        return self._client._iterate(lambda: self._run.events(after=after, timeout=timeout))
+
+    def stream(self, timeout: float | None = None) -> Iterator[Any]:
+        return self._client._iterate(lambda: self._run.stream(timeout))
+
+    def resume(self, input: Any, **options: Any) -> RunInfo:
+        return self._client._block(lambda: self._run.resume(input, **options))
+
+    def cancel(self) -> RunInfo:
+        return self._client._block(self._run.cancel)
+
+    def delete(self) -> None:
+        self._client._block(self._run.delete)

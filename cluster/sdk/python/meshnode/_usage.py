@@ -1,0 +1,42 @@
+"""Tokens and cost, as used and as allowed."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import Any
+
+
+@dataclass
+class Usage:
+    tokens_in: int = 0
+    tokens_out: int = 0
+    cost: float = 0.0
+
+    def fields(self) -> dict[str, Any]:
+        """The `usage` of a frame, if there is any."""
+        return {"usage": dict(vars(self))} if self.tokens_in or self.tokens_out or self.cost else {}
+
+
+@dataclass(frozen=True)
+class Budget:
+    """A limit for a run and all its children: `await mesh.call("research", topic, budget=Budget(tokens=50_000))`."""
+
+    tokens: int | None = None
+    cost: float | None = None
+
+    def __post_init__(self) -> None:
+        if self.tokens is not None and (not isinstance(self.tokens, int) or self.tokens < 0):
+            raise ValueError(f"a budget's tokens are a whole number that is not negative, not {self.tokens!r}")
+        if self.cost is not None and not 0 <= self.cost < float("inf"):
+            raise ValueError(f"a budget's cost is a number that is not negative, not {self.cost!r}")
+
+
+def run_options(session: str | None, context: dict[str, Any] | None, budget: Budget | None) -> dict[str, Any]:
+    """The optional fields that start a run, over HTTP or from another run."""
+    if session is not None and not isinstance(session, str):
+        raise TypeError(f"a session is a string, not {type(session).__name__}")
+    if context is not None and not isinstance(context, dict):
+        raise TypeError(f"a context is a dict, not {type(context).__name__}")
+    limits = budget and {name: limit for name, limit in vars(budget).items() if limit is not None}
+    options = {"session": session, "context": context, "budget": limits}
+    return {name: value for name, value in options.items() if value is not None}

@@ -1,0 +1,125 @@
+"""The fake node's HTTP routes."""
+
+from __future__ import annotations
+
+import json
+from typing import TYPE_CHECKING
+
+from aiohttp import web
+
+from .._connection import Frame
+from ._runs import FakeRun, failure
+
+if TYPE_CHECKING:
+    from ._node import FakeNode
+
+
+def add_routes(node: FakeNode) -> None:
+    api = _API(node)
+    node.app.add_routes(
+        [
+            web.get("/v1/agents", api.agents),
+            web.get("/v1/agents/{name}", api.agent),
+            web.post("/v1/agents/{name}/run", api.start),
+            web.get("/v1/runs", api.runs),
+            web.get("/v1/runs/{id}", api.run),
+            web.get("/v1/runs/{id}/events", api.events),
+            web.post("/v1/runs/{id}/cancel", api.cancel),
+            web.post("/v1/runs/{id}/resume", api.resume),
+            web.post("/v1/{verb:call|send}/{path:.*}", api.message),
+        ]
+    )
+
+
+def _refusal(kind: type[web.HTTPError], code: str, message: str) -> web.HTTPError:
+    return kind(text=json.dumps(failure(code, message)), content_type="application/json")
+
+
+class _API:
+    def __init__(self, node: FakeNode) -> None:
+        self._node = node
+
+    async def agents(self, _: web.Request) -> web.Response:
+        return web.json_response({"agents": [self._contract(name) for name in sorted(self._node.contracts)]})
+
+    async def agent(self, request: web.Request) -> web.Response:
+        return web.json_response(self._contract(request.match_info["name"]))
+
+    async def start(self, request: web.Request) -> web.StreamResponse:
+        name, key = self._contract(request.match_info["name"])["name"], request.headers.get("Idempotency-Key", "")
+        if (run := self._node.keys.get((name, key))) is None:
+            body = {**await request.json(), "ephemeral": request.headers.get("Meshnode-Delivery") == "ephemeral"}
+            run = FakeRun(self._node, name, body)
+            if key:
+                self._node.keys[name, key] = run
+            self._node.work()
+        if request.headers.get("Accept") == "text/event-stream":
+            return await self._stream(request, run)
+        if request.headers.get("Prefer") == "respond-async":
+            return web.json_response(run.view(), status=202)
+        while run.outcome is None and not run.questions():
+            await run.changed.wait()
+        return web.json_response(run.view())
+
+    async def runs(self, request: web.Request) -> web.Response:
+        views = [run.view() for run in reversed(self._node.runs.values())]
+        matching = [view for view in views if all(view[name] == value for name, value in request.query.items())]
+        return web.json_response({"runs": matching, "next": None})
+
+    async def run(self, request: web.Request) -> web.Response:
+        return web.json_response(self._run(request).view())
+
+    async def events(self, request: web.Request) -> web.StreamResponse:
+        return await self._stream(request, self._run(request))
+
+    async def cancel(self, request: web.Request) -> web.Response:
+        (run := self._run(request)).end({}, "canceled")
+        return web.json_response(run.view())
+
+    async def resume(self, request: web.Request) -> web.Response:
+        run, body = self._run(request), await request.json()
+        questions = [each for each in run.questions() if body.get("question") in (None, each["id"])]
+        if not questions:
+            raise _refusal(web.HTTPConflict, "conflict", "the question is not open")
+        if len(questions) > 1:
+            raise _refusal(web.HTTPBadRequest, "invalid_argument", "several questions are open; name one")
+        answer = {name: body.get(name) for name in ("input", "by", "comment")}
+        self._node.runs[questions[0]["run"]].resolve(questions[0]["step"], {"value": answer})
+        return web.json_response(run.view())
+
+    async def message(self, request: web.Request) -> web.Response:
+        path, body = "/" + request.raw_path.split("/", 3)[3], await request.json()
+        if (actor := self._node.actor(path)) is None:
+            raise _refusal(web.HTTPNotFound, "not_found", f"no actor has the path {path}")
+        if request.match_info["verb"] == "send":
+            actor.post_later(int(request.headers.get("Meshnode-Delay-Ms", 0)), {"to": path, "body": body})
+            self._node.work()
+            return web.json_response({"id": request.headers.get("Idempotency-Key", ""), "path": path}, status=202)
+        waiting = actor.post("ask", body)
+        self._node.work()
+        if "error" in (answer := await waiting):
+            raise _refusal(web.HTTPBadGateway, "handler_failed", answer["error"]["message"])
+        return web.json_response(answer.get("reply"))
+
+    def _contract(self, name: str) -> Frame:
+        if name not in self._node.contracts:
+            raise _refusal(web.HTTPNotFound, "not_found", f"there is no agent '{name}'")
+        workers = sum(peer.serves(name) for peer in self._node.peers)
+        return {**self._node.contracts[name], "kind": "Function", "workers": workers}
+
+    def _run(self, request: web.Request) -> FakeRun:
+        if (run := self._node.runs.get(request.match_info["id"])) is None:
+            raise _refusal(web.HTTPNotFound, "not_found", f"there is no run '{request.match_info['id']}'")
+        return run
+
+    async def _stream(self, request: web.Request, run: FakeRun) -> web.StreamResponse:
+        response = web.StreamResponse(headers={"Content-Type": "text/event-stream"})
+        await response.prepare(request)
+        sent = int(request.headers.get("Last-Event-ID", 0))
+        while run.outcome is None or sent < len(run.events):
+            if sent == len(run.events):
+                await run.changed.wait()
+            name, event = run.events[sent]
+            sent += 1
+            await response.write(f"event: {name}\nid: {sent}\ndata: {json.dumps(event)}\n\n".encode())
+        return response

@@ -1,0 +1,237 @@
+"""A node for tests. It speaks the worker protocol and the agent API, and keeps everything in memory."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import itertools
+import json
+import re
+import tempfile
+import time
+from collections import defaultdict
+
+from aiohttp import web
+
+from .._connection import Frame
+from .._http import MESSAGE_BYTES_MAX
+from .._local import serving_through
+from .._mesh import AgentMesh
+from ._actors import FakeActor
+from ._api import add_routes
+from ._runs import Boundary, FakeRun, failure
+
+_TICK_SECONDS = 0.005
+_QUIET_SECONDS = 0.02
+
+
+class Peer:
+    """A worker's connection."""
+
+    def __init__(self, node: FakeNode, socket: web.WebSocketResponse, hello: Frame) -> None:
+        self.node, self.socket, self.hello = node, socket, hello
+        self.inactive: list[str] = hello.get("inactive", [])
+        self.is_draining = False
+        self.work: dict[int, FakeRun | FakeActor] = {}
+        self.outbox: asyncio.Queue[str] = asyncio.Queue()
+        self._ids = itertools.count(1)
+
+    def serves(self, name: str, kind: str = "agents") -> bool:
+        is_listed = any(each["name"] == name for each in self.hello.get(kind, ()))
+        return is_listed and not self.is_draining and name not in self.inactive
+
+    def add(self, work: FakeRun | FakeActor) -> int:
+        self.work[id := next(self._ids)] = work
+        return id
+
+    def send(self, frame: Frame) -> None:
+        self.node.frames.append(("node", frame))
+        self.outbox.put_nowait(json.dumps(frame, sort_keys=True))
+
+
+class FakeNode:
+    """Serves a mesh for the duration of a block, so that its client methods work without a daemon.
+
+        async with FakeNode(mesh) as node:
+            run = await mesh.start("reminder", "ann")
+
+    With `skip_sleeps`, the clock jumps to the end of the next `ctx.sleep` whenever all runs wait and no question is
+    open. Other timers need `advance`. Unlike a real node, it does not check values against JSON Schemas, queue a
+    session's runs, limit concurrency or fire cron timers, and a run whose code has diverged fails instead of stalling.
+    """
+
+    def __init__(
+        self,
+        mesh: AgentMesh | None = None,
+        *,
+        skip_sleeps: bool = True,
+        park_after: float = 2,
+        crash_at: Boundary | None = None,
+    ) -> None:
+        self._mesh, self._skips_sleeps, self._park_after = mesh, skip_sleeps, park_after
+        self.socket = ""
+        """The path of its Unix socket."""
+        self.app = web.Application(client_max_size=MESSAGE_BYTES_MAX)
+        """Takes further routes until the node is entered."""
+        self.contracts: dict[str, Frame] = {}
+        self.peers: list[Peer] = []
+        self._patterns: dict[str, str] = {}
+        self._offset = 0.0
+        self._exits = contextlib.AsyncExitStack()
+        self.runs: dict[str, FakeRun] = {}
+        self.reset(crash_at)
+
+    def reset(self, crash_at: Boundary | None = None) -> None:
+        """Forgets all runs, sessions and actor states. The next run that passes `crash_at` crashes there, once."""
+        for run in list(self.runs.values()):
+            run.end({}, "canceled")
+        self.runs = {}
+        self.keys: dict[tuple[str, str], FakeRun] = {}
+        self.sessions: defaultdict[tuple[str, str], list[Frame]] = defaultdict(list)
+        self.actors: dict[str, FakeActor] = {}
+        self.frames: list[tuple[str, Frame]] = []
+        """All frames so far, each with its sender: `worker` or `node`."""
+        self.executed: list[tuple[str, str]] = []
+        """The run and the key of each execution of a step's function."""
+        self.boundaries: dict[Boundary, None] = {}
+        """The boundaries that runs have passed, in order."""
+        self._crash_at = crash_at
+
+    async def __aenter__(self) -> FakeNode:
+        async with contextlib.AsyncExitStack() as exits:
+            self.socket = exits.enter_context(tempfile.TemporaryDirectory(prefix="meshnode-")) + "/api.sock"
+            self.app.router.add_get("/v1/workers/connect", self._connect)
+            add_routes(self)
+            runner = web.AppRunner(self.app, access_log=None, shutdown_timeout=0.1, handler_cancellation=True)
+            await runner.setup()
+            exits.push_async_callback(runner.cleanup)
+            await web.UnixSite(runner, self.socket).start()
+            exits.callback(asyncio.create_task(self._tick()).cancel)
+            if self._mesh is not None:
+                await exits.enter_async_context(serving_through(self._mesh, self.socket))
+                exits.callback(self.crash)
+            self._exits = exits.pop_all()
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        for peer in self.peers:
+            peer.is_draining = True
+        await self._exits.aclose()
+
+    def now(self) -> float:
+        return time.time() + self._offset
+
+    def advance(self, seconds: float) -> None:
+        """Moves the clock of sleeps, timeouts, questions and actors' timers."""
+        self._offset += seconds
+        self.work()
+
+    def crash(self) -> None:
+        """Interrupts all runs that are executing, so that they are replayed."""
+        for run in self.runs.values():
+            run.interrupt()
+
+    async def disconnect(self) -> None:
+        """Closes the connections of all workers."""
+        for peer in list(self.peers):
+            await peer.socket.close()
+
+    def passes(self, boundary: Boundary) -> bool:
+        """Notes a boundary, and tells whether to crash there."""
+        self.boundaries[boundary] = None
+        if boundary != self._crash_at:
+            return False
+        self._crash_at = None
+        return True
+
+    def actor(self, path: str) -> FakeActor | None:
+        """The actor at a path; its `state` is what it has committed."""
+        for pattern, name in self._patterns.items():
+            if path not in self.actors and re.fullmatch(pattern, path):
+                self.actors[path] = FakeActor(self, name, path)
+        return self.actors.get(path)
+
+    def work(self) -> None:
+        """Fires timers, parks what only waits, and starts what can run."""
+        for run in [run for run in self.runs.values() if run.outcome is None]:
+            for key in [key for due, key in sorted(run.timers()) if due <= self.now()]:
+                is_sleep = run.steps[key].frame["type"] == "sleep"
+                run.resolve(key, {"value": None} if is_sleep else failure("question_expired", "nobody answered"))
+            if run.due and run.due <= self.now() and not run.questions():
+                run.end(failure("timeout", f"the run of '{run.agent}' exceeded its timeout"))
+            if run.peer is not None and run.awaited and not run.executing:
+                if run.peer.is_draining:
+                    run.interrupt()
+                elif time.monotonic() - run.active_at > self._park_after:
+                    run.interrupt()
+                    run.is_parked = True
+            if run.outcome is None and run.peer is None and not run.is_parked:
+                self._place(run)
+        for actor in list(self.actors.values()):
+            actor.work()
+
+    def _place(self, run: FakeRun) -> None:
+        if peers := [peer for peer in self.peers if peer.serves(run.agent)]:
+            run.begin(min(peers, key=lambda peer: len(peer.work)))
+        elif run.request.get("ephemeral") or any(run.agent in peer.inactive for peer in self.peers):
+            run.end(failure("not_available", f"no worker serves '{run.agent}' at the moment"))
+
+    async def _tick(self) -> None:
+        while True:
+            await asyncio.sleep(_TICK_SECONDS)
+            runs = [run for run in self.runs.values() if run.outcome is None]
+            if self._skips_sleeps and all(map(_only_waits, runs)) and not any(run.questions() for run in runs):
+                sleeps = [due for run in runs for due, _ in run.timers()]
+                if sleeps:
+                    self._offset += max(0, min(*sleeps, *(run.due or sleeps[0] for run in runs)) - self.now())
+            self.work()
+
+    async def _connect(self, request: web.Request) -> web.WebSocketResponse:
+        socket = web.WebSocketResponse(max_msg_size=MESSAGE_BYTES_MAX)
+        await socket.prepare(request)
+        peer: Peer | None = None
+
+        async def write(outbox: asyncio.Queue[str]) -> None:
+            with contextlib.suppress(ConnectionError):
+                while True:
+                    await socket.send_str(await outbox.get())
+
+        with contextlib.ExitStack() as exits:
+            async for message in socket:
+                for frame in map(json.loads, message.data.split("\n")):
+                    self.frames.append(("worker", frame))
+                    if peer is None:
+                        peer = self._welcome(socket, frame)
+                        exits.callback(self._detach, peer)
+                        exits.callback(asyncio.create_task(write(peer.outbox)).cancel)
+                    elif frame["type"] == "inactive":
+                        peer.inactive = frame["agents"]
+                    elif frame["type"] == "drain":
+                        peer.is_draining = True
+                    elif (work := peer.work.get(frame["id"])) is not None:
+                        work.receive(frame)
+                self.work()
+        return socket
+
+    def _welcome(self, socket: web.WebSocketResponse, hello: Frame) -> Peer:
+        peer = Peer(self, socket, hello)
+        self.peers.append(peer)
+        self.contracts.update({agent["name"]: agent for agent in hello.get("agents", ())})
+        for actor in hello.get("actors", ()):
+            parts = ("[^/]+" if part.startswith("{") else re.escape(part) for part in actor["path"].split("/"))
+            self._patterns["/".join(parts)] = actor["name"]
+        peer.send({"type": "welcome", "protocol": 1, "node": "fake"})
+        return peer
+
+    def _detach(self, peer: Peer) -> None:
+        self.peers.remove(peer)
+        for work in list(peer.work.values()):
+            work.interrupt()
+            if isinstance(work, FakeRun) and work.request.get("ephemeral"):
+                work.end(failure("agent_died", f"the worker of '{work.agent}' died"))
+
+
+def _only_waits(run: FakeRun) -> bool:
+    return run.is_parked or (
+        bool(run.awaited) and not run.executing and time.monotonic() - run.active_at > _QUIET_SECONDS
+    )

@@ -1,0 +1,286 @@
+"""The fake node's runs: journals, waits and events, in memory."""
+
+from __future__ import annotations
+
+import asyncio
+import time
+import uuid
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING, Any, Literal
+
+from .._connection import Frame
+
+if TYPE_CHECKING:
+    from ._node import FakeNode, Peer
+
+Moment = Literal["before", "unrecorded", "after"]
+_ANSWERED = ("step", "call", "sleep", "ask")
+
+
+@dataclass(frozen=True)
+class Boundary:
+    """A place to crash: `before` a step, after its function while it is still `unrecorded`, or `after` its record."""
+
+    run: str
+    """The agent's name; for a child, followed by the keys that lead to it."""
+    key: str
+    moment: Moment
+
+
+@dataclass
+class _Step:
+    frame: Frame
+    result: Frame | None = None
+    is_canceled: bool = False
+    due: float | None = None
+    child: FakeRun | None = None
+    chunks: list[Any] = field(default_factory=list)
+
+    @property
+    def is_open(self) -> bool:
+        return self.result is None and not self.is_canceled
+
+
+def failure(code: str, message: str) -> Frame:
+    return {"error": {"code": code, "message": message}}
+
+
+class FakeRun:
+    def __init__(
+        self, node: FakeNode, agent: str, request: Frame, parent: FakeRun | None = None, key: str = ""
+    ) -> None:
+        self.node, self.agent, self.request, self.parent, self.key = node, agent, request, parent, key
+        self.id = uuid.uuid4().hex
+        self.label: str = f"{parent.label} > {key}" if parent else agent
+        self.steps: dict[str, _Step] = {}
+        self.events: list[tuple[str, Frame]] = []
+        self.changed = asyncio.Event()
+        self.outcome: Frame | None = None
+        self.usage: dict[str, Any] = {"tokens_in": 0, "tokens_out": 0, "cost": 0.0}
+        self.attempts = 0
+        self.is_parked = False
+        self.peer: Peer | None = None
+        self.execution = 0
+        self.awaited: set[str] = set()
+        self.executing: set[str] = set()
+        self.active_at = 0.0
+        self._body: list[Any] = []
+        limit = request.get("timeout_ms") or node.contracts[agent].get("timeout_ms")
+        self.due = limit and node.now() + limit / 1000
+        node.runs[self.id] = self
+        self._emit("started", None, self.view())
+
+    def family(self) -> list[FakeRun]:
+        return [self, *(run for step in self.steps.values() if step.child for run in step.child.family())]
+
+    def questions(self) -> list[Frame]:
+        return [
+            {"id": f"{run.id}:{key}", "run": run.id, "agent": run.agent, "step": key, "deadline": None}
+            | {"prompt": step.frame["prompt"], "schema": step.frame.get("schema")}
+            for run in self.family()
+            for key, step in run.steps.items()
+            if step.frame["type"] == "ask" and step.is_open and run.outcome is None
+        ]
+
+    def view(self) -> Frame:
+        questions = self.questions()
+        status = "input_required" if questions else "running" if self.attempts else "pending"
+        return {
+            **{"id": self.id, "agent": self.agent, "status": status, "output": None, "error": None},
+            **{"session": self.request.get("session"), "input": self.request.get("input"), "usage": dict(self.usage)},
+            **{"attempts": self.attempts, "parent": self.parent and self.parent.id, "questions": questions},
+            "question": next(iter(questions), None),
+            "steps": [
+                {"key": key, "kind": step.frame.get("kind", step.frame["type"]), "name": step.frame.get("name")}
+                for key, step in self.steps.items()
+            ],
+            **(self.outcome or {}),
+        }
+
+    def begin(self, peer: Peer) -> None:
+        self.attempts += 1
+        self.peer, self.execution, self.active_at = peer, peer.add(self), time.monotonic()
+        given = {name: self.request[name] for name in ("session", "context") if self.request.get(name) is not None}
+        parent = {"parent": self.parent.id} if self.parent else {}
+        fields = {"agent": self.agent, "run": self.id, "attempt": self.attempts, "input": self.request.get("input")}
+        self._send("run", **fields, **given, **parent, ephemeral=self.request.get("ephemeral", False))
+
+    def interrupt(self, reason: str = "suspended") -> None:
+        """Ends the execution, and ignores whatever it still sends."""
+        if self.peer is None:
+            return
+        self._send("stop", reason=reason)
+        del self.peer.work[self.execution]
+        self.peer = None
+        if reason == "suspended":
+            for key in (*self.executing, "body"):
+                self._reset(key)
+        self.awaited, self.executing = set(), set()
+
+    def end(self, outcome: Frame, status: str | None = None) -> None:
+        if self.outcome is not None:
+            return
+        self.interrupt("canceled")
+        self.outcome = {"status": status or ("failed" if outcome.get("error") else "completed"), **outcome}
+        for step in self.steps.values():
+            if step.child is not None:
+                step.is_canceled = step.result is None
+                step.child.end({}, "canceled")
+        if self.outcome["status"] == "completed" and (session := self.request.get("session")):
+            exchange = (("user", self.request.get("input")), ("assistant", outcome.get("output")))
+            self.node.sessions[self.agent, session] += [{"role": role, "content": text} for role, text in exchange]
+        self._emit(self.outcome["status"], None, self.view())
+        if self.parent is not None:
+            result = failure("canceled", "the child was canceled") if status else {"value": outcome.get("output")}
+            self.parent.resolve(self.key, {"error": outcome["error"]} if outcome.get("error") else result)
+
+    def resolve(self, key: str, result: Frame) -> None:
+        """Ends a wait."""
+        if not self.steps[key].is_open or self.outcome is not None:
+            return
+        self.steps[key].result, self.is_parked = result, False
+        if key in self.awaited and not self._crashes(key, "after"):
+            self.awaited.discard(key)
+            self.active_at = time.monotonic()
+            self._send("result", key=key, **result)
+
+    def timers(self) -> list[tuple[float, str]]:
+        return [(step.due, key) for key, step in self.steps.items() if step.due is not None and step.is_open]
+
+    def receive(self, frame: Frame) -> None:
+        kind, key = frame["type"], frame.get("key", "")
+        self.active_at = time.monotonic()
+        if kind in _ANSWERED:
+            self._request(key, frame)
+        elif kind == "end":
+            self._record(key, frame)
+        elif kind == "peek":
+            result = self.steps[key].result if key in self.steps else None
+            self._send("result" if result else "absent", key=key, **result or {})
+        elif kind == "history":
+            messages = self.node.sessions.get((self.agent, self.request.get("session", "")), [])
+            self._send("result", key=key, value=messages[max(0, len(messages) - 2 * frame["count"]) :])
+        elif kind == "cancel" and (step := self.steps.get(key)) is not None and step.is_open:
+            step.is_canceled = True
+            self.awaited.discard(key)
+            self.executing.discard(key)
+            if step.child is not None:
+                step.child.end({}, "canceled")
+        elif kind in ("chunk", "progress"):
+            if kind == "chunk":
+                self._chunks(key).append(frame["data"])
+            self._emit(kind, key, frame["data"])
+        elif kind == "reset":
+            self._reset(key)
+        elif kind == "finish":
+            self._finish(frame)
+
+    def _request(self, key: str, frame: Frame) -> None:
+        known = self.steps.get(key)
+        if known and any(known.frame.get(name) != frame.get(name) for name in ("type", "kind", "digest")):
+            # A real node stalls the run until the code is fixed. A test is better off with an error.
+            self.end(failure("diverged", f"the step '{key}' differs from its record, so a real run would stall"))
+        elif known and known.result is not None:
+            self._send("result", key=key, **known.result)
+        elif known and known.is_canceled:
+            self.awaited.add(key)
+        elif not self._crashes(key, "before"):
+            step = self.steps.setdefault(key, _Step(frame))
+            if frame["type"] == "step" and not (known and frame.get("once")):
+                if self.peer is not None and self.peer.is_draining:
+                    if not known:
+                        del self.steps[key]
+                    self.awaited.add(key)
+                    return
+                self.executing.add(key)
+                self.node.executed.append((self.label, key))
+                self._send("execute", key=key, idempotency_key=f"{self.id}:{key}")
+                return
+            self.awaited.add(key)
+            if frame["type"] == "step":
+                self.resolve(key, failure("outcome_unknown", f"the step '{key}' was interrupted"))
+            elif not known:
+                self._start_wait(key, step)
+            elif step.child is not None and frame.get("stream"):
+                for name, event in step.child.events:
+                    self._forward(step.child, name, event)
+
+    def _start_wait(self, key: str, step: _Step) -> None:
+        frame = step.frame
+        if frame["type"] == "call":
+            if frame["agent"] in self.node.contracts:
+                step.child = FakeRun(self.node, frame["agent"], frame, self, key)
+            else:
+                self.resolve(key, failure("not_found", f"there is no agent '{frame['agent']}'"))
+            return
+        if (delay := frame.get("ms", frame.get("timeout_ms"))) is not None:
+            step.due = self.node.now() + delay / 1000
+        if frame["type"] == "ask":
+            self._emit("input_required", key, next(each for each in self.questions() if each["step"] == key))
+
+    def _record(self, key: str, frame: Frame) -> None:
+        if self._crashes(key, "unrecorded"):
+            return
+        self.steps[key].result = {name: frame[name] for name in ("value", "error") if name in frame}
+        self.executing.discard(key)
+        if self._charge(frame) and not self._crashes(key, "after"):
+            self._send("recorded", key=key)
+
+    def _finish(self, frame: Frame) -> None:
+        assert self.peer is not None
+        del self.peer.work[self.execution]
+        self.peer, contract = None, self.node.contracts[self.agent]
+        self._charge(frame)
+        if error := frame.get("error"):
+            self.end({"error": {**error, "details": {**error.get("details", {}), "node": "fake"}}})
+        elif "output" in frame or not contract.get("streaming"):
+            self.end({"output": frame.get("output")})
+        else:
+            is_text = contract.get("chunk_schema", {"type": "string"}).get("type") == "string"
+            self.end({"output": "".join(self._body) if is_text else self._body})
+
+    def _charge(self, frame: Frame) -> bool:
+        """Adds the frame's usage to this run and its ancestors. False if that exceeds a budget."""
+        run: FakeRun | None = self
+        while run is not None:
+            for name, amount in frame.get("usage", {}).items():
+                run.usage[name] += amount
+            used = {"tokens": run.usage["tokens_in"] + run.usage["tokens_out"], "cost": run.usage["cost"]}
+            if any(used[name] > limit for name, limit in (run.request.get("budget") or {}).items()):
+                run.end(failure("budget_exceeded", f"the run has used {used}"))
+            run = run.parent
+        return self.outcome is None
+
+    def _crashes(self, key: str, moment: Moment) -> bool:
+        crashes = self.node.passes(Boundary(self.label, key, moment))
+        if crashes:
+            self.interrupt()
+        return crashes
+
+    def _chunks(self, key: str) -> list[Any]:
+        return self._body if key == "body" else self.steps[key].chunks
+
+    def _reset(self, key: str) -> None:
+        if self._chunks(key):
+            self._chunks(key).clear()
+            self._emit("reset", key, None)
+
+    def _emit(self, name: str, step: str | None, data: Any) -> None:
+        event = {"run": self.id, "agent": self.agent, "attempt": self.attempts, "step": step, "data": data}
+        event.update(parent_run=self.parent and self.parent.id, parent_agent=self.parent and self.parent.agent)
+        run: FakeRun | None = self
+        while run is not None:
+            run.events.append((name, event))
+            run.changed.set()
+            run.changed = asyncio.Event()
+            run = run.parent
+        if self.parent is not None and self.key in self.parent.awaited and self.request.get("stream"):
+            self.parent._forward(self, name, event)
+
+    def _forward(self, child: FakeRun, name: str, event: Frame) -> None:
+        if name in ("chunk", "reset") and event["run"] == child.id:
+            self._send(name, key=child.key, step=event["step"], **({"data": event["data"]} if name == "chunk" else {}))
+
+    def _send(self, kind: str, **fields: Any) -> None:
+        if self.peer is not None:
+            self.peer.send({"type": kind, "id": self.execution, **fields})

@@ -1,0 +1,58 @@
+"""The test kit."""
+
+import asyncio
+
+from meshnode import AgentMesh, Context
+from meshnode.testing import FakeNode, crash_at_every_step
+
+
+async def test_only_an_unrecorded_step_and_effects_outside_steps_repeat(mesh: AgentMesh) -> None:
+    effects: list[str] = []
+
+    @mesh.agent
+    async def ship(item: str, ctx: Context) -> str:
+        await ctx.step("label", effects.append, f"label {item}")
+        return item.upper()
+
+    @mesh.agent
+    async def checkout(items: list[str], ctx: Context) -> list[str]:
+        effects.append("careless")
+        await ctx.step("charge", effects.append, "charge")
+        await ctx.sleep(86_400)
+        return await ctx.traverse(items, ship) if await ctx.ask_human("Ship?", bool) else []
+
+    trials = await crash_at_every_step(mesh, checkout, ["a", "b"], effects=effects, answer=lambda _: True)
+
+    assert len(trials) == 1 + 3 * 3 + 4 * 2
+    assert trials[0].effects == ["careless", "charge", "label a", "label b"]
+    for trial in trials[1:]:
+        assert trial.crash is not None
+        assert trial.output == ["A", "B"], trial
+        assert trial.repeated_steps == ([trial.crash.key] if trial.crash.moment == "unrecorded" else []), trial
+        assert ("careless" in trial.repeated_effects) == (trial.crash.run == "checkout"), trial
+        assert ("charge" in trial.repeated_effects) == (trial.repeated_steps == ["charge#0"]), trial
+
+
+async def test_a_run_that_is_not_deterministic_is_reported(mesh: AgentMesh) -> None:
+    @mesh.agent
+    async def unstable(ctx: Context) -> None:
+        await ctx.step("use", str, ctx.attempt)
+
+    trials = await crash_at_every_step(mesh, unstable)
+    assert [trial.error and trial.error.code for trial in trials] == [None, None, "diverged", "diverged"]
+
+
+async def test_the_clock_can_be_moved_by_hand(mesh: AgentMesh) -> None:
+    @mesh.agent
+    async def nap(ctx: Context) -> str:
+        await ctx.sleep(3600)
+        return "awake"
+
+    async with FakeNode(mesh, skip_sleeps=False) as node:
+        run = await mesh.start(nap)
+        while not (await run.get()).steps:
+            await asyncio.sleep(0.005)
+        node.advance(3500)
+        assert (await run.get()).status == "running"
+        node.advance(100)
+        assert await run.result() == "awake"
