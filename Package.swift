@@ -44,6 +44,7 @@ let http: [Target.Dependency] = [
     .product(name: "HTTPTypes", package: "swift-http-types"),
     .product(name: "NIOHTTPTypes", package: "swift-nio-extras"),
     .product(name: "NIOHTTP1", package: "swift-nio"),
+    .product(name: "NIOWebSocket", package: "swift-nio"),
 ]
 let httpClient: Target.Dependency = .product(name: "AsyncHTTPClient", package: "async-http-client")
 let http1: Target.Dependency = .product(name: "NIOHTTP1", package: "swift-nio")
@@ -99,7 +100,9 @@ let programs: [Target] = [
         "MeshGateway",
         ["MeshGateway", "MeshAgents", "MeshModels", "MeshAPI", "MeshCore", logging, metrics, httpClient] + http + nio),
     tests("MeshModels", ["MeshModels", "MeshAPI", "MeshCore", "MeshDocuments", http1] + nio),
-    tests("MeshAgents", ["MeshAgents", "MeshCore", "MeshAPI", "MeshDocuments", "MeshModels", http1, logging] + nio),
+    tests(
+        "MeshAgents",
+        ["MeshAgents", "MeshCore", "MeshAPI", "MeshDocuments", "MeshModels", "MeshWorkers", http1, logging] + nio),
     tests("MeshDaemon", ["MeshDaemon", "MeshAPI", "MeshDocuments", "MeshCore", "MeshRuntime", "MeshTransport"]),
     tests(
         "meshnode",
@@ -171,7 +174,9 @@ let package = Package(
         module(
             "MeshAgents",
             ["MeshCore", "MeshAPI", "MeshDocuments", "MeshModels", "MeshWorkers", httpClient, http1, logging] + nio),
-        module("MeshGateway", ["MeshAgents", "MeshModels", "MeshAPI", "MeshCore", logging, metrics] + http + nio),
+        module(
+            "MeshGateway",
+            ["MeshAgents", "MeshModels", "MeshWorkers", "MeshAPI", "MeshCore", logging, metrics] + http + nio),
         module("MeshSimulation", ["MeshAPI", "MeshCore", "MeshRuntime"] + collections),
 
         tests("MeshCore", ["MeshCore"]),

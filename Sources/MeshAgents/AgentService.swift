@@ -3,6 +3,7 @@ public import MeshAPI
 internal import MeshCore
 internal import MeshDocuments
 public import MeshModels
+public import MeshWorkers
 
 /// Agents, runs and sessions, as one node offers them. Protocols translate to these calls and hold no logic.
 public struct AgentService: Sendable {
@@ -12,9 +13,13 @@ public struct AgentService: Sendable {
     let logger: Logger
     let live = RunService()
     let providerKeys = ProviderKeys()
+    let workers: WorkerHub?
 
-    public init(mesh: any MeshClient, catalog: AgentCatalog, settings: AgentSettings = AgentSettings(), logger: Logger)
-    {
+    public init(
+        mesh: any MeshClient, catalog: AgentCatalog, workers: WorkerHub? = nil,
+        settings: AgentSettings = AgentSettings(), logger: Logger
+    ) {
+        self.workers = workers
         self.actors = ActorClient(mesh: mesh)
         self.catalog = catalog
         self.settings = settings
@@ -26,9 +31,11 @@ public struct AgentService: Sendable {
         let attempts = HandlerKind.Execution.hosted(
             AttemptHandlers(service: self), activationsMax: self.settings.activationsMax
         ) {
-            [mesh = self.actors.mesh] path in
+            [mesh = self.actors.mesh, workers = self.workers] path in
             let agent = path.segments.dropFirst(2).first.map(String.init) ?? ""
-            return mesh.definition(named: AgentCatalog.key(of: agent))?.placement ?? ActorPlacement()
+            let definition = mesh.definition(named: AgentCatalog.key(of: agent))
+            if let workers, definition?.kind == WorkerRegistry.kind { return workers.placement(of: agent) }
+            return definition?.placement ?? ActorPlacement()
         }
         func inline(_ path: SystemPath, _ actor: some InlineActor) -> HandlerKind {
             HandlerKind(
@@ -52,16 +59,28 @@ public struct AgentService: Sendable {
         let mesh = InMemoryMesh(node: host.localNode, name: host.name(of: host.localNode)) {
             host.definition(named: $0)
         }
-        let service = AgentService(mesh: mesh, catalog: self.catalog, settings: self.settings, logger: self.logger)
+        var settings = self.settings
+        // Parking would execute the function a second time.
+        (settings.isEphemeral, settings.parkAfter) = (true, .seconds(365 * 86_400))
+        let service = AgentService(
+            mesh: mesh, catalog: self.catalog, workers: self.workers, settings: settings, logger: self.logger)
         return try await mesh.running(service.meshExtension) { try await body(service) }
     }
 
     // MARK: Agents
 
-    public func agents() -> [AgentContract] { self.catalog.agents(in: self.actors.mesh).map(\.contract) }
+    public func agents() -> [AgentContract] { self.catalog.agents(in: self.actors.mesh).map(self.contract) }
 
     public func agent(_ name: String) throws -> AgentContract {
-        try self.catalog.find(name, in: self.actors.mesh).agent.contract
+        self.contract(of: try self.catalog.find(name, in: self.actors.mesh).agent)
+    }
+
+    private func contract(of agent: Agent) -> AgentContract {
+        var contract = agent.contract
+        guard contract.kind == WorkerRegistry.kind else { return contract }
+        let count = self.workers?.workers.count { !$0.draining && $0.agents.contains(contract.name) }
+        contract.workers = count
+        return contract
     }
 
     // MARK: Runs
@@ -76,6 +95,9 @@ public struct AgentService: Sendable {
         let id = start.idempotencyKey.map { digest(start.agent, $0) } ?? randomID()
         request.keyMarker = try start.providerKey.map { try self.providerKeys.hold($0, on: self.actors.mesh.localNode) }
         defer { if let marker = request.keyMarker { self.providerKeys.release(marker, after: id, of: self) } }
+        if start.session != nil, let session = request.gates.first?.actor {
+            try await self.checkSessionTakesMessages(at: session, from: id)
+        }
         let isNew: Bool
         do {
             isNew = try await self.actors.call(SystemPath.run(id), RunActor.Command.start(request), as: Bool.self)
@@ -96,6 +118,11 @@ public struct AgentService: Sendable {
     func request(for start: RunStart) throws -> RunRequest {
         let (name, input, variables, session) = (start.agent, start.input, start.variables, start.session)
         let (agent, stored) = try self.catalog.find(name, in: self.actors.mesh)
+        guard agent.contract.invocable else {
+            throw MeshError(
+                .invalidArgument, "\(name) is a background task and cannot be called",
+                hint: "subscribe to its events if it publishes any")
+        }
         do {
             try (variables.isEmpty ? input : [input, .object(variables)]).checkSize(as: "the input")
         } catch {
@@ -116,7 +143,13 @@ public struct AgentService: Sendable {
             agent: name, session: session, input: input, variables: variables.isEmpty ? nil : variables,
             definition: stored,
             gates: gates, timeout: agent.timeout?.wholeMilliseconds,
-            retention: self.settings.retention.wholeMilliseconds)
+            retention: self.settings.retention.wholeMilliseconds, budget: start.budget)
+    }
+
+    func record(of id: String) async throws -> RunRecord? {
+        guard SystemPath.isSegment(id) else { return nil }
+        return try await self.actors.call(SystemPath.run(id), RunActor.Command.read(from: nil), as: RunRecord?.self)
+            .answer
     }
 
     func find(_ id: String) async throws -> RunHistory? {
@@ -129,15 +162,22 @@ public struct AgentService: Sendable {
     }
 
     /// Returns when the run has ended. Canceling the calling task does not cancel the run.
-    public func end(of id: String) async throws -> RunHistory {
+    public func end(of id: String) async throws -> RunHistory { try await self.run(id) { $0.end != nil } }
+
+    /// Returns when the run has ended or needs input.
+    public func endOrQuestion(of id: String) async throws -> RunHistory {
+        try await self.run(id) { $0.end != nil || !$0.questions.isEmpty }
+    }
+
+    private func run(_ id: String, until condition: (RunHistory) -> Bool) async throws -> RunHistory {
         guard SystemPath.isSegment(id) else { throw MeshError.noRun(id) }
-        let watch = self.watch(id)
+        let watch = self.watch(id, topic: .status(id))
         var known: RunHistory?
         while let page = try await watch.next(from: known?.count ?? 0) {
             var history = known ?? RunHistory(id: id, record: page.record)
             history.record = page.record
             for entry in page.entries { history.apply(entry) }
-            if history.end != nil { return history }
+            if condition(history) { return history }
             known = history
         }
         throw MeshError.noRun(id)
@@ -164,15 +204,14 @@ public struct AgentService: Sendable {
 
     /// Checks the run and the cursor. The stream begins after `cursor`, or at the start of the run.
     public func events(of id: String, after cursor: String? = nil) async throws -> RunEvents {
-        let read = RunActor.Command.read(from: nil)
-        guard SystemPath.isSegment(id),
-            try await self.actors.call(SystemPath.run(id), read, as: RunRecord?.self).answer != nil
-        else { throw MeshError.noRun(id) }
+        guard try await self.record(of: id) != nil else { throw MeshError.noRun(id) }
         return RunEvents(service: self, id: id, cursor: try cursor.map { try EventCursor($0, of: id) } ?? EventCursor())
     }
 
-    func watch(_ id: String) -> RunWatch {
-        RunWatch(id, actors: self.actors.persistent, service: self.live, period: self.settings.pollPeriod)
+    func watch(_ id: String, topic: Topic? = nil) -> RunWatch {
+        RunWatch(
+            id, topic: topic ?? .journal(id), actors: self.actors.persistent, service: self.live,
+            period: self.settings.pollPeriod)
     }
 }
 
@@ -187,6 +226,7 @@ public struct RunStart: Sendable {
     public var idempotencyKey: String?
     /// For the models of this run, but not of its children. Only this node's memory has it.
     public var providerKey: ProviderKey?
+    public var budget: Budget?
 
     public init(
         agent: String, input: JSONValue, variables: [String: JSONValue] = [:], session: String? = nil,

@@ -18,6 +18,8 @@ public struct AgentSettings: Sendable {
     public var stallPause = Duration.seconds(60)
     /// How often readers and attempts read the run without having received a notice.
     public var pollPeriod = Duration.seconds(5)
+    /// The runs exist in memory only, and execute at most once.
+    var isEphemeral = false
 
     public init() {}
 }
@@ -27,6 +29,8 @@ public enum AgentLimits {
     public static let valueBytesMax = 256 << 10
     /// Of arrays and objects in such a value.
     public static let valueDepthMax = 64
+    /// Of a question with its schema, and of its answer, as JSON.
+    static let answerBytesMax = 256 << 10
     /// Of runs that call runs.
     static let callDepthMax = 16
     /// Of one run at once. A turn that ends them all stays within its limit of 256 timer changes.
@@ -34,6 +38,9 @@ public enum AgentLimits {
 }
 
 extension Duration {
+    /// At most a year, which is as far as timers reach.
+    var timerMilliseconds: UInt64 { min(self, .seconds(365 * 86_400)).wholeMilliseconds }
+
     var wholeMilliseconds: UInt64 {
         UInt64(clamping: self.components.seconds) * 1_000
             + UInt64(clamping: self.components.attoseconds / 1_000_000_000_000_000)

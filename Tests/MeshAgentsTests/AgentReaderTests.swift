@@ -92,7 +92,7 @@ import Testing
         ("tools: [{name: t, type: rag}]", 27, "not supported in this version"),
         ("tools: [{name: t, type: agent}]", 11, "lacks 'agent'"),
         ("tools: [{name: a b, type: agent}]", 18, "not a valid tool name"),
-        ("tools: [{requires_approval: true, name: t, type: agent}]", 12, "not supported in this version"),
+        ("tools: [{rate_limit: {max_calls: 1}, name: t, type: agent}]", 12, "not supported in this version"),
         ("tools: [{url: x, name: t, type: agent, agent: a}]", 12, "has no field 'url'"),
         ("tools: [{parameters: {type: array}, name: t, type: agent, agent: a}]", 24, "must describe an object"),
         ("tools: [&t {name: t, type: agent, agent: a}, *t]", 21, "repeats 't'"),

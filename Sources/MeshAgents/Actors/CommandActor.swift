@@ -24,6 +24,7 @@ extension CommandActor {
     ) throws(MeshError) -> TurnAnswer {
         var turn = ActorTurn(path: path, now: wall, state: state)
         if envelope.kind == .reply || envelope.kind == .failure {
+            turn.entries = [envelope.message.body]
             try self.answered(envelope.reference, in: &turn)
         } else {
             let lines = Lines.split(envelope.message.body)
@@ -46,7 +47,7 @@ struct ActorTurn {
     /// Milliseconds since 1970.
     let now: UInt64
     var state: ActorState
-    /// The lines that followed the command.
+    /// The lines that followed the command, or the body of an answer.
     var entries: [[UInt8]] = []
     var answer = TurnAnswer([])
 

@@ -26,6 +26,8 @@ public struct Agent: Sendable {
 /// What callers can know of an agent.
 public struct AgentContract: Codable, Sendable {
     public var name: String
+    /// `Agent`, or `Function` if workers execute it.
+    public var kind = "Agent"
     public var description = ""
     @Nullable public var namespace: String?
     public var labels: [String: String] = [:]
@@ -34,12 +36,19 @@ public struct AgentContract: Codable, Sendable {
     public var inputSchema: JSONValue = [:]
     public var outputSchema: JSONValue = [:]
     public var streaming = true
+    @Nullable public var chunkSchema: JSONValue?
+    /// False for a background task, which cannot be called.
+    public var invocable = true
+    public var tags: [String] = []
     public var tools: [String] = []
+    /// Of a function, how many workers serve it now.
+    @Nullable public var workers: Int?
 
     public init(name: String) { self.name = name }
 
     private enum CodingKeys: String, CodingKey {
-        case name, description, namespace, labels, version, streaming, tools
+        case name, kind, description, namespace, labels, version, streaming, invocable, tags, tools, workers
+        case chunkSchema = "chunk_schema"
         case inputSchema = "input_schema"
         case outputSchema = "output_schema"
     }

@@ -31,6 +31,7 @@ struct Toolbox: Sendable {
             }.value
         }
         let (tool, arguments) = checked
+        if tool.requiresApproval { try await self.approve(tool, arguments, key: key, in: run) }
         switch tool.action {
         case .external(let external):
             return try await run.step("tool", name: tool.name, key: key, input: arguments, once: tool.once) { step in
@@ -48,6 +49,15 @@ struct Toolbox: Sendable {
             let variables = try run.variables.merging(Self.context(transform, of: arguments)) { $1 }
             return try await run.call(name, input, variables: variables, timeout: tool.timeout, key: key).text
         }
+    }
+
+    private func approve(_ tool: ToolSpec, _ arguments: JSONValue, key: String, in run: RunContext) async throws {
+        let answer = try await run.ask(
+            "Approve the call of \(tool.name) with \(arguments.json)?", schema: ["type": "boolean"],
+            timeout: tool.approvalTimeout, key: key + "/approval")
+        guard answer.input != true else { return }
+        let reason = answer.comment.map { ": \($0)" } ?? ""
+        throw AgentError("rejected", "\(answer.by ?? "a person") rejected the call of \(tool.name)\(reason)")
     }
 
     private func check(_ call: ToolCall) throws(AgentError) -> (tool: ToolSpec, arguments: JSONValue) {

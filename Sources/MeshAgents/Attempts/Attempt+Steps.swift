@@ -3,25 +3,71 @@ internal import Synchronization
 
 // How an attempt takes a step: it returns the recorded end, or executes the step and records it.
 extension Attempt {
+    enum StepMode {
+        /// Its start is recorded before it executes.
+        case plain
+        /// Like `plain`, and it is not executed again after an interruption.
+        case once
+        /// Its start is recorded when it streams or takes long. A short step then needs one commit instead of two.
+        case lazy
+        /// Like `lazy`, and it does not keep the run from parking.
+        case background
+    }
+
+    /// A lazy step shows in its run after this time.
+    private static let announceAfter = Duration.milliseconds(50)
+
     /// The end of a step that this attempt executes itself.
-    func execute(_ start: StepStart, once: Bool, _ body: (RunStep) async throws -> JSONValue) async throws -> StepEnd {
+    func execute(_ start: StepStart, mode: StepMode = .plain, _ body: (RunStep) async throws -> JSONValue) async throws
+        -> StepEnd
+    {
         let known = try await self.knownStep(start)
         if let end = known?.end { return self.noted(end) }
-        let name = RunService.name(ofStep: start.key, attempt: self.number, run: self.id)
+        if mode == .background { return try await self.executeLazily(start, body) }
         return try await self.whileBusy {
-            // Readers learn of the step from the journal, so its buffer exists first.
-            let end = try await self.service.live.withLiveStep(named: name) { live in
+            guard mode != .lazy else { return try await self.executeLazily(start, body) }
+            let end = try await self.withLiveStep(start) { live in
                 try await self.begin(start, nil)
-                guard !once || known == nil else { return StepEnd(key: start.key, error: .outcomeUnknown(start)) }
-                let run = "\(self.id) \(self.state.withLock { $0.history.record.created })"
-                return await Self.end(of: RunStep(key: start.key, run: run, live: live), body)
+                guard mode != .once || known == nil else {
+                    return StepEnd(key: start.key, error: .outcomeUnknown(start))
+                }
+                return await Self.end(of: RunStep(key: start.key, run: self.identity, live: live), body)
             }
             try await self.commit(.end(attempt: self.number, step: end))
             return self.noted(end)
         }
     }
 
-    /// The end of a step that the run actor carries out: a child run or a sleep.
+    private func executeLazily(_ start: StepStart, _ body: (RunStep) async throws -> JSONValue) async throws -> StepEnd
+    {
+        let (ordinal, since) = (self.nextOrdinal(), ContinuousClock.now)
+        let end = await self.withLiveStep(start) { live in
+            let streams = Signal(period: Self.announceAfter)
+            // The run actor ignores this command if it arrives after the step's end.
+            let announcer = Task {
+                try await streams.wait(after: 0)
+                try await self.commit(.begin(attempt: self.number, ordinal: ordinal, step: start, wait: nil))
+            }
+            defer { announcer.cancel() }
+            return await Self.end(of: RunStep(key: start.key, run: self.identity, live: live) { streams.fire() }, body)
+        }
+        let lasted = (ContinuousClock.now - since).wholeMilliseconds
+        try await self.commit(
+            .record(attempt: self.number, ordinal: ordinal, start: start, end: self.noted(end), milliseconds: lasted))
+        return end
+    }
+
+    /// Readers learn of a step from the journal, so its buffer exists first.
+    private func withLiveStep(_ start: StepStart, _ body: (LiveStep) async throws -> StepEnd) async rethrows -> StepEnd
+    {
+        let name = RunService.name(ofStep: start.key, attempt: self.number, run: self.id)
+        return try await self.service.live.withLiveStep(named: name, body)
+    }
+
+    /// Differs between two runs that had the same id, one after the other.
+    private var identity: String { "\(self.id) \(self.state.withLock { $0.history.record.created })" }
+
+    /// The end of a step that the run actor carries out: a child run, a sleep or a question.
     func wait(_ start: StepStart, for makeWait: () throws -> RunActor.Wait) async throws -> StepEnd {
         let known = try await self.knownStep(start)
         if let end = known?.end { return end }
@@ -29,7 +75,7 @@ extension Attempt {
             let wait: RunActor.Wait
             do { wait = try makeWait() } catch {
                 // The failure is recorded, so that a replay sees it even if its cause is gone.
-                return try await self.execute(start, once: false) { _ in throw error }
+                return try await self.execute(start) { _ in throw error }
             }
             try await self.whileBusy { try await self.begin(start, wait) }
         }
@@ -53,16 +99,17 @@ extension Attempt {
     private func knownStep(_ start: StepStart) async throws -> RunHistory.Step? {
         guard let known = self.state.withLock({ $0.history.steps[start.key] }) else { return nil }
         guard known.start.digest != start.digest || known.start.kind != start.kind else { return known }
-        self.change { $0.stall = $0.stall ?? "step \(start.key) was recorded with a different input" }
+        let reason = "step \(start.key) was recorded with a different input"
+        self.change { $0.stall = $0.stall ?? reason }
         try await self.suspend()
     }
 
-    /// On a node that is being drained, an attempt that has made progress begins no further step.
+    /// On a node or a worker that is being drained, an attempt that has made progress begins no further step.
     private func whileBusy<Result>(_ body: () async throws -> Result) async throws -> Result {
         try Task.checkCancellation()
         let isDraining = self.actors.mesh.isDraining
         let (stops, isFull) = self.state.withLock { state in
-            if isDraining, state.ordinal > 0 { state.isYielding = true }
+            if isDraining && state.ordinal > 0 || state.shouldYield { state.isYielding = true }
             state.busy += 1
             return (state.isYielding || state.stall != nil, state.busy + state.awaited.count > AgentLimits.openStepsMax)
         }
@@ -83,11 +130,14 @@ extension Attempt {
     }
 
     private func begin(_ start: StepStart, _ wait: RunActor.Wait?) async throws {
-        let ordinal = self.state.withLock { state in
+        try await self.commit(.begin(attempt: self.number, ordinal: self.nextOrdinal(), step: start, wait: wait))
+    }
+
+    private func nextOrdinal() -> Int {
+        self.state.withLock { state in
             defer { state.ordinal += 1 }
             return state.ordinal
         }
-        try await self.commit(.begin(attempt: self.number, ordinal: ordinal, step: start, wait: wait))
     }
 
     /// Also in a canceled task, which still records its partial text. Throws unless the command was accepted.

@@ -37,6 +37,10 @@ final class Attempt: Sendable {
         var changed = ContinuousClock.now
         /// The node is being drained, and a branch has stopped before its next step.
         var isYielding = false
+        /// The worker is being drained.
+        var shouldYield = false
+        /// Children whose chunks the function is reading.
+        var streams = 0
         var stall: String?
         /// Nothing more may be recorded.
         var isOver = false
@@ -54,6 +58,9 @@ final class Attempt: Sendable {
         case finish(RunEnd, exchange: [UInt8]?)
     }
 
+    /// How long a function that reads a child's stream waits for the next chunk before it parks.
+    private static let streamSilenceMax = Duration.seconds(60)
+
     let id: String
     let number: Int
     let inbox: Inbox
@@ -70,10 +77,12 @@ final class Attempt: Sendable {
         self.state = Mutex(State(history: history))
     }
 
-    func run(_ definition: StoredAgent) async throws {
+    var isStopping: Bool { self.state.withLock { $0.history.record.open?.stop != nil } }
+
+    func run(_ body: @escaping @Sendable (RunContext) async throws -> JSONValue) async throws {
         // Not a child task: a cancel of this turn must not look like a cancel of the run, which steps would record.
         let function = Task {
-            let outcome = await self.outcome(of: definition)
+            let outcome = await self.outcome(of: body)
             self.change { $0.outcome = outcome }
         }
         defer {
@@ -87,10 +96,12 @@ final class Attempt: Sendable {
                 await self.refresh()
                 lastRead = .now
             }
-            if self.state.withLock({ $0.history.record.open?.stop != nil }) { function.cancel() }
+            if self.isStopping { function.cancel() }
             switch self.state.withLock({ self.decide($0) }) {
             case .wait: try await self.inbox.signal.wait(after: version)
             case .leave: return
+            // The history lacks the steps that this attempt has taken since it was read.
+            case .park where lastRead < self.state.withLock({ $0.changed }): self.inbox.invalidate()
             case .park(let command):
                 guard try await self.send(command) == .declined else { return }
                 self.change { $0.changed = .now }
@@ -107,13 +118,19 @@ final class Attempt: Sendable {
         self.inbox.signal.fire()
     }
 
+    /// The function is working outside its steps, so the run must not park yet.
+    func noteActivity() { self.state.withLock { $0.changed = .now } }
+
+    /// Ends the attempt without recording anything more. The run actor dispatches the run again.
+    func abandon() { self.change { $0.isOver = true } }
+
     func send(_ command: RunActor.Command, entries: [[UInt8]] = []) async throws -> RunActor.Verdict {
         try await self.actors.call(SystemPath.run(self.id), command, entries: entries).answer
     }
 
-    private func outcome(of definition: StoredAgent) async -> Result<JSONValue, AgentError> {
+    private func outcome(of function: (RunContext) async throws -> JSONValue) async -> Result<JSONValue, AgentError> {
         do {
-            let output = try await self.service.catalog.load(definition).function(RunContext(self))
+            let output = try await function(RunContext(self))
             try output.checkSize(as: "the run's output")
             return .success(output)
         } catch {
@@ -141,7 +158,9 @@ final class Attempt: Sendable {
         guard state.busy == 0, open.stop == nil else { return .wait }
         if state.isYielding { return .leave }
         let isWaiting = !state.awaited.isEmpty && state.awaited.allSatisfy { state.history.steps[$0]?.end == nil }
-        let isDue = .now - state.changed >= self.service.settings.parkAfter
+        let isStreaming = state.streams > 0 && open.questions == nil
+        let isDue =
+            .now - state.changed >= max(self.service.settings.parkAfter, isStreaming ? Self.streamSilenceMax : .zero)
         guard state.stall != nil || isWaiting && isDue else { return .wait }
         return .park(.park(attempt: self.number, entries: state.history.count, stall: state.stall))
     }
@@ -172,7 +191,19 @@ extension AgentError {
         case let error as MeshError: self.init(error.code.rawValue, error.message, hint: error.hint)
         default: self.init("internal", "\(error)")
         }
-        self.message = String(String.UnicodeScalarView(self.message.unicodeScalars.prefix(4_096)))
+        func clipped(_ text: String, _ count: Int) -> String {
+            String(String.UnicodeScalarView(text.unicodeScalars.prefix(count)))
+        }
+        (self.code, self.message, self.hint) = (
+            clipped(self.code, 64), clipped(self.message, 4_096), clipped(self.hint, 1_024)
+        )
+        guard let details = self.details?.object else { return }
+        // The end of a traceback says the most.
+        let kept = details.filter { $0.value.depth <= 8 }.mapValues { value in
+            value.string.map { JSONValue.string(String(decoding: $0.utf8.suffix(16_384), as: UTF8.self)) } ?? value
+        }
+        self.details = .object(
+            JSON.encode(kept).count <= 64 << 10 ? kept : kept.filter { $0.value.json.utf8.count <= 256 })
     }
 }
 

@@ -1,6 +1,7 @@
 internal import Logging
 internal import MeshAPI
 internal import MeshCore
+internal import MeshWorkers
 
 /// The attempt actor: one long turn executes a run's function. It has no state.
 ///
@@ -28,7 +29,17 @@ struct AttemptHandlers: ActorHandlers, ActorHandler {
             let definition = try? JSON.decode(StoredAgent.self, from: lines[1])
         else { throw .refused(MeshError(.invalidArgument, "\(path) takes messages from its run only", accepted: .yes)) }
         do {
-            try await self.execute(String(id), dispatch: dispatch, definition)
+            if let hub = self.service.workers, definition.kind == WorkerRegistry.kind {
+                try await self.execute(String(id), dispatch: dispatch, definition, on: hub)
+            } else {
+                try await self.execute(String(id), dispatch: dispatch) {
+                    try await self.service.catalog.load(definition).function($0)
+                }
+            }
+        } catch WorkerHub.Refusal.later {
+            return TurnAnswer(RunActor.deferred)
+        } catch WorkerHub.Refusal.abandoned {
+            // The run has ended, or has a later dispatch.
         } catch {
             if !Task.isCancelled {
                 self.service.logger.warning("an attempt ended early", metadata: ["run": "\(id)", "reason": "\(error)"])
@@ -38,7 +49,41 @@ struct AttemptHandlers: ActorHandlers, ActorHandler {
         return TurnAnswer([])
     }
 
-    private func execute(_ id: String, dispatch: Int, _ definition: StoredAgent) async throws {
+    /// Waits for a worker before it claims an attempt, so that a run without one stays pending and loses no attempts.
+    private func execute(_ id: String, dispatch: Int, _ definition: StoredAgent, on hub: WorkerHub) async throws {
+        let contract = try self.service.catalog.load(definition).contract
+        let keepsWaiting: (Duration) async throws -> Bool = { waited in
+            if let error = self.unavailability(of: contract.name, on: hub) {
+                let refusal = RunActor.Command.refused(error)
+                _ = try await self.service.actors.call(SystemPath.run(id), refusal, as: Ignored.self)
+            } else if waited < .seconds(1) {
+                return true
+            }
+            // A run actor that cannot be reached does not cost the run its place.
+            do { return try await self.service.record(of: id)?.open?.dispatch == dispatch } catch { return true }
+        }
+        try await hub.withChannel(to: .agent(contract.name), keepsWaiting: keepsWaiting) { channel in
+            try await self.execute(id, dispatch: dispatch) {
+                try await WorkerExecution($0, contract: contract, channel: channel).output()
+            }
+        }
+    }
+
+    /// Why a run that has not begun fails instead of waiting for a worker.
+    private func unavailability(of agent: String, on hub: WorkerHub) -> AgentError? {
+        let workers = hub.workers.filter { !$0.draining && $0.agents.contains(agent) }
+        guard workers.allSatisfy({ $0.inactive.contains(agent) }) else { return nil }
+        guard workers.isEmpty else {
+            return AgentError("not_available", "\(agent) is not active", hint: "its 'active_when' condition is false")
+        }
+        guard self.service.settings.isEphemeral else { return nil }
+        return AgentError(
+            "not_available", "no worker serves \(agent)", hint: "start one, or make a durable call, which waits for it")
+    }
+
+    private func execute(
+        _ id: String, dispatch: Int, _ function: @escaping @Sendable (RunContext) async throws -> JSONValue
+    ) async throws {
         let mesh = self.service.actors.mesh
         let actors = self.service.actors.persistent
         let inbox = Attempt.Inbox(period: min(.seconds(1), self.service.settings.parkAfter))
@@ -53,6 +98,6 @@ struct AttemptHandlers: ActorHandlers, ActorHandler {
             let history = try await actors.history(of: id)
         else { return }
         try await Attempt(number: number, history: history, inbox: inbox, actors: actors, service: self.service)
-            .run(definition)
+            .run(function)
     }
 }

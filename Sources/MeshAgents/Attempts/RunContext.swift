@@ -1,6 +1,7 @@
 internal import FoundationEssentials
 public import MeshAPI
 internal import MeshCore
+internal import MeshDocuments
 public import MeshModels
 internal import Synchronization
 
@@ -24,7 +25,7 @@ public final class RunContext: Sendable {
     /// The request's `context`.
     public let variables: [String: JSONValue]
 
-    private let attempt: Attempt
+    let attempt: Attempt
     /// The start of the keys of this branch's steps.
     private let scope: String
     private let counts = Mutex<[String: Int]>([:])
@@ -51,7 +52,9 @@ public final class RunContext: Sendable {
     ) async throws -> Recorded<Value> {
         let start = self.start(kind, name: name, key: key, input: input)
         return try Self.recorded(
-            try await self.attempt.execute(start, once: once) { JSONValue(encoding: try await body($0)) })
+            try await self.attempt.execute(start, mode: once ? .once : .plain) {
+                JSONValue(encoding: try await body($0))
+            })
     }
 
     /// Runs another agent as a child, and returns its output. The run parks if that takes long.
@@ -59,24 +62,46 @@ public final class RunContext: Sendable {
     /// - Parameter timeout: applies to the child if it is shorter than the child's own.
     public func call(
         _ agent: String, _ input: JSONValue, variables: [String: JSONValue] = [:], session: String? = nil,
-        timeout: Duration? = nil, key: String? = nil
+        timeout: Duration? = nil, budget: Budget? = nil, key: String? = nil
     ) async throws -> JSONValue {
         let start = self.start("agent", name: agent, key: key, input: input)
         let end = try await self.attempt.wait(start) {
             var request = try self.attempt.service.request(
                 for: RunStart(agent: agent, input: input, variables: variables, session: session))
             request.parent = try self.parent(of: request, step: start.key)
-            request.timeout = [request.timeout, timeout?.wholeMilliseconds].compactMap(\.self).min()
+            request.budget = budget
+            request.timeout = [request.timeout, timeout?.timerMilliseconds].compactMap(\.self).min()
             return .child(request)
         }
         return try Self.recorded(end).value
     }
 
     /// Up to a year.
-    public func sleep(for duration: Duration) async throws {
-        let milliseconds = min(duration, .seconds(365 * 86_400)).wholeMilliseconds
-        let end = try await self.attempt.wait(self.start("sleep")) { .sleep(milliseconds: milliseconds) }
+    public func sleep(for duration: Duration, key: String? = nil) async throws {
+        let start = self.start("sleep", key: key)
+        let end = try await self.attempt.wait(start) { .sleep(milliseconds: duration.timerMilliseconds) }
         _ = try Self.recorded(end) as Recorded<JSONValue>
+    }
+
+    /// Waits for a person's answer that matches `schema`. After `timeout` it throws `question_expired`.
+    public func ask(_ prompt: String, schema: JSONValue = [:], timeout: Duration? = nil, key: String? = nil)
+        async throws -> Answer
+    {
+        // The prompt has no digest: it may quote the time, or a release may reword it.
+        let end = try await self.attempt.wait(self.start("question", key: key, input: schema)) {
+            guard !self.attempt.service.settings.isEphemeral else {
+                throw AgentError(
+                    "not_durable", "an ephemeral run cannot wait for a person", hint: "make a durable call")
+            }
+            guard schema.depth <= AgentLimits.valueDepthMax,
+                JSON.encode([.string(prompt), schema]).count <= AgentLimits.answerBytesMax
+            else { throw AgentError("too_large", "a question has at most \(AgentLimits.answerBytesMax >> 10) KiB") }
+            do { _ = try JSONSchema(schema) } catch {
+                throw AgentError("invalid_argument", "the schema of the question is invalid: \(error)")
+            }
+            return .question(prompt: prompt, schema: schema, timeout: timeout?.timerMilliseconds)
+        }
+        return try Self.recorded(end).value
     }
 
     /// Milliseconds since 1970.
@@ -123,7 +148,7 @@ public final class RunContext: Sendable {
         }
         let results = await self.branches(elements, contexts, body) { !$0.isCancellation }
         guard let first = results.first(where: { !$0.result.isCancellation }) else { throw CancellationError() }
-        _ = try await self.attempt.execute(start, once: false) { _ in .integer(first.index) }
+        _ = try await self.attempt.execute(start) { _ in .integer(first.index) }
         return try first.result.get()
     }
 
@@ -195,7 +220,10 @@ public final class RunContext: Sendable {
                 "deadlock", "the call of \(child.agent) would wait for \(gate.path), which one of its callers holds",
                 hint: "give the child another session, or none")
         }
-        return RunParent(run: self.id, agent: self.agent, step: step, depth: depth, gates: held)
+        let budgets = (record.parent?.budgets ?? []) + (record.open?.budget == nil ? [] : [self.id])
+        return RunParent(
+            run: self.id, agent: self.agent, step: step, depth: depth, gates: held,
+            budgets: budgets.isEmpty ? nil : budgets)
     }
 
     /// The value always passes through JSON, so that the first execution sees what a replay will see.

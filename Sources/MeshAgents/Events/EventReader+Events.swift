@@ -13,7 +13,8 @@ extension EventReader {
             position.item = page.first + offset + 1
             position.bytes += item.text?.utf8.count ?? 0
             self.cursor[history.id].steps[step.index] = position
-            let data = item.text.map(JSONValue.string) ?? item.progress ?? .null
+            let chunk = item.text.flatMap { ChunkText.chunks(in: $0, values: step.start.values == true).first }
+            let data = chunk ?? item.progress ?? .null
             self.add(item.text == nil ? .progress : .chunk, data, step: step.start.key, in: history)
         }
     }
@@ -21,7 +22,7 @@ extension EventReader {
     /// Makes the reader's text of the steps that an entry closes equal to the recorded text.
     mutating func settleText(before entry: JournalEntry, in history: RunHistory) {
         switch entry {
-        case .accepted, .began: break
+        case .accepted, .began, .asked, .settled: break
         case .attempt, .finished:
             for step in history.openSteps.compactMap({ history.steps[$0] }) {
                 self.reset(step, to: Self.afterAllItems, in: history)
@@ -35,11 +36,13 @@ extension EventReader {
                 self.reset(step, to: Self.afterAllItems, in: history)
                 position.bytes = 0
             }
-            if position.bytes < text.count {
-                self.cursor[history.id].steps[step.index] = EventCursor.Step(
-                    item: Self.afterAllItems, bytes: text.count)
-                let rest = String(decoding: text.dropFirst(position.bytes), as: UTF8.self)
-                self.add(.chunk, .string(rest), step: end.key, in: history)
+            let (rest, values) = (text.dropFirst(position.bytes), step.start.values == true)
+            for piece in values ? rest.split(separator: 0x0A) : rest.isEmpty ? [] : [rest] {
+                position = EventCursor.Step(
+                    item: Self.afterAllItems, bytes: position.bytes + piece.count + (values ? 1 : 0))
+                self.cursor[history.id].steps[step.index] = position
+                let chunk = ChunkText.chunks(in: String(decoding: piece, as: UTF8.self), values: values).first
+                self.add(.chunk, chunk ?? .null, step: end.key, in: history)
             }
             self.cursor[history.id].steps[step.index] = nil
         }
@@ -54,6 +57,12 @@ extension EventReader {
             self.add(.progress, ["attempt": .integer(attempt.number), "node": .string(attempt.node)], in: history)
         case .began(let start): self.addStep(start.key, in: history)
         case .ended(let end): self.addStep(end.key, in: history)
+        case .asked(let question):
+            // The question of a descendant is an event of each run up to the root, as their status is.
+            self.add(
+                .inputRequired, JSONValue(encoding: question), step: question.run == history.id ? question.step : nil,
+                in: history)
+        case .settled: break
         case .finished(let end):
             self.add(
                 RunEvent.Kind(rawValue: end.status.rawValue) ?? .failed, JSONValue(encoding: history.view), in: history)

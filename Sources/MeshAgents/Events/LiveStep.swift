@@ -43,6 +43,8 @@ final class LiveStep: Sendable {
         }
     }
 
+    var isEmpty: Bool { self.state.withLock { $0.items.isEmpty && $0.first == 0 } }
+
     func add(text: String) {
         self.change { state in
             state.textBytes += text.utf8.count

@@ -5,12 +5,15 @@ internal import Synchronization
 enum Topic {
     /// For readers: the run's journal has grown.
     case journal(String)
+    /// For callers: the run has ended, or its open questions have changed.
+    case status(String)
     /// For the run's attempt: a wait has ended, the run is stopping, or the attempt is stale.
     case attempt(String)
 
     var bytes: [UInt8] {
         switch self {
         case .journal(let run): Array("j\(run)".utf8)
+        case .status(let run): Array("s\(run)".utf8)
         case .attempt(let run): Array("a\(run)".utf8)
         }
     }
@@ -75,9 +78,13 @@ final class RunService: MeshService {
         self.state.withLock { $0.steps[name] = step }
         defer {
             step.end()
-            Task {
-                try? await Task.sleep(for: Self.linger)
-                _ = self.state.withLock { $0.steps.removeValue(forKey: name) }
+            if step.isEmpty {
+                self.state.withLock { $0.steps[name] = nil }
+            } else {
+                Task {
+                    try? await Task.sleep(for: Self.linger)
+                    _ = self.state.withLock { $0.steps.removeValue(forKey: name) }
+                }
             }
         }
         return try await body(step)

@@ -11,12 +11,12 @@ final class RunWatch: Sendable {
     /// The signal's version before the last read; nil if the next read must not wait.
     private let seen = Mutex<Int?>(nil)
 
-    init(_ id: String, actors: ActorClient, service: RunService, period: Duration) {
+    init(_ id: String, topic: Topic, actors: ActorClient, service: RunService, period: Duration) {
         let signal = Signal(period: period)
         self.id = id
         self.actors = actors
         self.signal = signal
-        self.subscription = service.subscribe(to: .journal(id)) { signal.fire() }
+        self.subscription = service.subscribe(to: topic) { signal.fire() }
     }
 
     /// The first call returns at once. Later ones wait until the journal may have grown. Nil if there is no such run.

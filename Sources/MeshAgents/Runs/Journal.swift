@@ -7,6 +7,9 @@ enum JournalEntry: Codable, Sendable {
     case attempt(AttemptStart)
     case began(StepStart)
     case ended(StepEnd)
+    /// A question of the run or of a descendant has opened, or some have closed.
+    case asked(Question)
+    case settled(questions: [String])
     /// Always the last.
     case finished(RunEnd)
 }
@@ -30,6 +33,10 @@ struct StepStart: Codable, Sendable {
     var child: String?
     /// The run actor ends this step, so it outlives the attempt that began it.
     var isWait: Bool?
+    /// The node of the worker that executes it.
+    var node: String?
+    /// Its chunks are JSON values; see `ChunkText`.
+    var values: Bool?
     /// Set by the run actor, in milliseconds since 1970.
     var at: UInt64 = 0
 }
@@ -43,6 +50,8 @@ struct StepEnd: Codable, Sendable {
     /// The position in the live buffer at which `text` begins, if chunks were withdrawn before it.
     var firstItem: Int?
     var usage: Usage?
+    /// Random for each answer to a question, so that its sender can tell whether it was the first.
+    var token: String?
     var at: UInt64 = 0
 }
 

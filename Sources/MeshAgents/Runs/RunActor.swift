@@ -9,6 +9,8 @@ struct RunActor: CommandActor {
         /// Answers the `RunRecord`, or null, and the journal from an index.
         case read(from: Int?)
         case watch(node: String)
+        /// Ends the step of an open question.
+        case answer(StepEnd)
         case cancel
         case delete
 
@@ -17,6 +19,8 @@ struct RunActor: CommandActor {
         /// `ordinal` counts the steps that this attempt begins, so that a repeated message is recognized.
         case begin(attempt: Int, ordinal: Int, step: StepStart, wait: Wait?)
         case end(attempt: Int, step: StepEnd)
+        /// Ends a step, and begins it first unless `begin` has arrived. It has lasted for `milliseconds`.
+        case record(attempt: Int, ordinal: Int, start: StepStart, end: StepEnd, milliseconds: UInt64)
         case cancelWait(attempt: Int, key: String)
         /// `entries` is the length of the journal that the attempt has seen.
         case park(attempt: Int, entries: Int, stall: String?)
@@ -28,6 +32,9 @@ struct RunActor: CommandActor {
         case refused(AgentError)
         case indexed(slot: Int)
         case waitEnded(StepEnd)
+        case asked(Question)
+        case settled(questions: [String])
+        case spent(Usage)
         case timedOut
         case stopOverdue
         case retryStalled
@@ -37,6 +44,7 @@ struct RunActor: CommandActor {
     enum Wait: Codable, Sendable {
         case child(RunRequest)
         case sleep(milliseconds: UInt64)
+        case question(prompt: String, schema: JSONValue, timeout: UInt64?)
     }
 
     enum Verdict: Codable, Equatable, Sendable {
@@ -49,6 +57,8 @@ struct RunActor: CommandActor {
 
     static let recordKey = "run"
     static let definitionKey = "definition"
+    /// The attempt actor's answer if it could not wait for a worker.
+    static let deferred = Array("deferred".utf8)
 
     let settings: AgentSettings
 
@@ -67,7 +77,7 @@ struct RunActor: CommandActor {
         }
         switch command {
         case .start(let request): turn = try RunMachine.start(request, turn, self.settings)
-        case .claim, .begin, .end, .cancelWait, .park, .finish: turn.reply(Verdict.stale)
+        case .claim, .begin, .end, .record, .cancelWait, .park, .finish: turn.reply(Verdict.stale)
         case .admitted(let gate, _): turn.leave(Gate(path: gate, capacity: 1))
         case .indexed(let slot): turn.updateIndex(slot, nil)
         default: turn.reply(false)
@@ -78,7 +88,7 @@ struct RunActor: CommandActor {
     func answered(_ reference: String, in turn: inout ActorTurn) throws(MeshError) {
         guard let record: RunRecord = try turn.load(Self.recordKey), let dispatch = Int(reference) else { return }
         var run = RunMachine(record, turn, self.settings)
-        run.attemptEnded(dispatch: dispatch)
+        run.attemptEnded(dispatch: dispatch, isDeferred: turn.entries == [Self.deferred])
         turn = run.commit()
     }
 }

@@ -9,6 +9,8 @@ public struct RunHistory: Sendable {
         var index: Int
         var attempt: AttemptStart?
         var end: StepEnd?
+
+        var node: String { self.start.node ?? self.attempt?.node ?? "" }
     }
 
     let id: String
@@ -21,6 +23,9 @@ public struct RunHistory: Sendable {
     private(set) var steps: [String: Step] = [:]
     /// The keys of the steps that are in progress.
     private(set) var openSteps: [String] = []
+    /// Those that are open, and all that were ever asked.
+    private(set) var questions: [Question] = []
+    private(set) var asked: [String: Question] = [:]
     private(set) var end: RunEnd?
 
     init(id: String, record: RunRecord) {
@@ -40,9 +45,13 @@ public struct RunHistory: Sendable {
         case .ended(let end):
             self.steps[end.key]?.end = end
             self.openSteps.removeAll { $0 == end.key }
+        case .asked(let question):
+            self.questions.append(question)
+            self.asked[question.id] = question
+        case .settled(let ids): self.questions.removeAll { ids.contains($0.id) }
         case .finished(let end):
             self.end = end
-            self.openSteps = []
+            (self.openSteps, self.questions) = ([], [])
         }
         self.count += 1
     }
@@ -52,24 +61,38 @@ public struct RunHistory: Sendable {
         (self.steps[key]?.end?.result, self.steps[key]?.end?.text)
     }
 
+    public var status: RunStatus {
+        self.end?.status ?? (self.attempt == nil ? .pending : self.questions.isEmpty ? .running : .inputRequired)
+    }
+
+    private var output: JSONValue? {
+        guard let step = self.end?.outputStep.flatMap({ self.steps[$0] }) else { return self.end?.output }
+        return ChunkText.output(step.end?.text ?? "", values: step.start.values == true)
+    }
+
     public var view: RunView {
         let steps = self.steps.values.sorted { $0.index < $1.index }.map(self.view)
         return RunView(
             id: self.id, agent: self.record.agent, session: self.record.session,
-            status: self.end?.status ?? (self.attempt == nil ? .pending : .running), input: self.input,
-            output: self.end?.output ?? self.end?.outputStep.map { .string(self.outcome(of: $0).text ?? "") },
+            status: self.status, input: self.input, output: self.output,
             error: self.end?.error, usage: steps.reduce(Usage()) { $0 + $1.usage }, attempts: self.attempt?.number ?? 0,
-            parent: self.record.parent?.run, question: nil, steps: steps, created: wallTime(self.record.created),
+            parent: self.record.parent?.run, question: self.questions.first, questions: self.questions, steps: steps,
+            created: wallTime(self.record.created),
             ended: self.end.map { wallTime($0.at) }, waitingFor: self.end == nil ? self.waitingFor : nil)
     }
 
     func view(of step: Step) -> StepView {
+        let question =
+            step.start.kind == "question" ? self.asked[RunMachine.question(at: step.start.key, of: self.id)] : nil
+        let answer = question.flatMap { _ in step.end?.result }.flatMap {
+            try? JSON.decode(Answer.self, from: JSON.encode($0))
+        }
         // A step that was in progress when the run ended is never recorded.
-        StepView(
-            key: step.start.key, kind: step.start.kind, name: step.start.name, node: step.attempt?.node ?? "",
+        return StepView(
+            key: step.start.key, kind: step.start.kind, name: step.start.name, node: step.node,
             started: wallTime(step.start.at), ended: (step.end?.at ?? self.end?.at).map(wallTime),
             usage: step.end?.usage ?? Usage(), child: step.start.child,
-            error: step.end == nil && self.end != nil ? .canceled : step.end?.error)
+            error: step.end == nil && self.end != nil ? .canceled : step.end?.error, question: question, answer: answer)
     }
 
     private var waitingFor: String? {
@@ -80,13 +103,19 @@ public struct RunHistory: Sendable {
         }
         if let stall = open.stall { return "code that matches its journal: \(stall)" }
         guard open.claim != nil || open.isParked else {
+            if open.needsWorker == true {
+                return "a worker of \(self.record.agent) with a free slot ('meshnode workers')"
+            }
             return "a node to execute it ('meshnode explain \(SystemPath.attempt(self.record.agent, self.id))')"
         }
-        let steps = self.openSteps.compactMap { self.steps[$0] }.map { step in
+        let steps = self.openSteps.compactMap { self.steps[$0] }.filter { $0.start.kind != "body" }.map { step in
+            if step.start.kind == "question" {
+                return "an answer to question \(RunMachine.question(at: step.start.key, of: self.id))"
+            }
             if let child = step.start.child { return "run \(child) of \(step.start.name ?? "")" }
             let name = step.start.name.map { " (\($0))" } ?? ""
             return "step \(step.start.key)\(name)"
-                + (step.start.isWait == true ? "" : " on \(step.attempt?.node ?? "")")
+                + (step.start.isWait == true ? "" : " on \(step.node)")
         }
         guard !steps.isEmpty else { return "attempt \(self.record.attempts) on \(open.claim?.node ?? "")" }
         return steps.joined(separator: ", ") + (open.isParked ? " (parked)" : "")

@@ -10,10 +10,22 @@ extension RunMachine {
         case .begin(let attempt, let ordinal, let step, let wait) where self.isCurrent(attempt):
             return self.begin(step, wait, ordinal: ordinal)
         case .end(let attempt, let step) where self.isCurrent(attempt):
-            guard let index = self.record.open?.claim?.steps.firstIndex(of: step.key) else { break }
-            self.record.open?.claim?.steps.remove(at: index)
-            self.recordEnd(of: step)
-        case .cancelWait(let attempt, let key) where self.isCurrent(attempt): self.cancelWait(key)
+            self.end(step)
+        case .record(let attempt, let ordinal, var start, let end, let milliseconds) where self.isCurrent(attempt):
+            if self.record.open?.claim?.admit(ordinal) == true {
+                start.at = self.turn.now - min(self.turn.now, milliseconds)
+                self.record.open?.claim?.steps.append(start.key)
+                self.append(.began(start))
+            }
+            self.end(end)
+            // The next step would execute before it is begun, so this is where the attempt hears of a stop.
+            if self.record.open?.stop != nil { return .declined }
+        case .cancelWait(let attempt, let key) where self.isCurrent(attempt):
+            if let open = self.record.open, open.waits[key]?.isEmpty == false, open.canceledWaits?.contains(key) != true
+            {
+                self.record.open?.canceledWaits = (open.canceledWaits ?? []) + [key]
+            }
+            self.cancelWait(key)
         case .park(let attempt, let entries, let stall) where self.isCurrent(attempt):
             return self.park(entries: entries, stall: stall)
         case .finish(let attempt, let end) where self.isCurrent(attempt):
@@ -39,6 +51,7 @@ extension RunMachine {
         self.record.open?.claim = claim
         self.record.open?.stall = nil
         self.record.open?.wasParked = nil
+        self.record.open?.deferrals = nil
         let start = AttemptStart(
             number: self.record.attempts, host: claim.host, node: claim.node, wasParked: open.wasParked)
         self.append(.attempt(start))
@@ -50,15 +63,24 @@ extension RunMachine {
         guard self.record.open?.claim?.admit(ordinal) == true, self.record.open?.waits[step.key] == nil else {
             return self.accepted
         }
-        var step = step
+        var (step, question) = (step, Question?.none)
         step.at = self.turn.now
         switch wait {
         case nil: self.record.open?.claim?.steps.append(step.key)
         case .sleep(let milliseconds):
             let end = RunActor.Command.waitEnded(StepEnd(key: step.key))
             self.turn.setTimer(Self.timer(ofSleep: step.key), after: milliseconds, end)
+        case .question(let prompt, let schema, let timeout):
+            question = Question(
+                id: Self.question(at: step.key, of: self.turn.runID), prompt: prompt, schema: schema,
+                run: self.turn.runID, agent: self.record.agent, step: step.key,
+                deadline: timeout.map { wallTime(self.turn.now + $0) })
+            guard let timeout else { break }
+            let error = AgentError("question_expired", "nobody answered within \(Duration.milliseconds(timeout))")
+            let end = RunActor.Command.waitEnded(StepEnd(key: step.key, error: error))
+            self.turn.setTimer(Self.timer(ofSleep: step.key), after: timeout, end)
         case .child(var request):
-            let child = digest(self.turn.runID, String(self.record.created), step.key)
+            let child = self.record.child(at: step.key, of: self.turn.runID)
             step.child = child
             request.watchers = self.record.open?.watchers ?? []
             self.turn.tell(SystemPath.run(child), RunActor.Command.start(request))
@@ -68,7 +90,15 @@ extension RunMachine {
             self.record.open?.waits[step.key] = step.child ?? ""
         }
         self.append(.began(step))
+        if let question { self.asked(question) }
         return self.accepted
+    }
+
+    private mutating func end(_ step: StepEnd) {
+        guard let index = self.record.open?.claim?.steps.firstIndex(of: step.key) else { return }
+        self.record.open?.claim?.steps.remove(at: index)
+        self.recordEnd(of: step)
+        if let usage = step.usage { self.spend(usage) }
     }
 
     private mutating func recordEnd(of step: StepEnd) {
@@ -103,11 +133,21 @@ extension RunMachine {
 
     mutating func endWait(_ step: StepEnd) {
         guard self.record.open?.waits.removeValue(forKey: step.key) != nil else { return }
+        var step = step
+        // A replay must see what the function saw, also if the child completed before the cancel reached it.
+        if let canceled = self.record.open?.canceledWaits, canceled.contains(step.key) {
+            self.record.open?.canceledWaits = canceled.count == 1 ? nil : canceled.filter { $0 != step.key }
+            step = StepEnd(key: step.key, error: .canceled, usage: step.usage)
+        }
         self.recordEnd(of: step)
+        if self.record.open?.questions != nil {
+            if step.token != nil { self.turn.cancelTimer(Self.timer(ofSleep: step.key)) }
+            self.settled([Self.question(at: step.key, of: self.turn.runID)])
+        }
         self.wake()
     }
 
-    /// A sleep ends at once. A child's step ends when the child has, so that its usage is counted.
+    /// A sleep or a question ends at once. A child's step ends when the child has, so that its usage is counted.
     mutating func cancelWait(_ key: String) {
         guard let child = self.record.open?.waits[key] else { return }
         guard child.isEmpty else { return self.cancelChild(child) }

@@ -15,6 +15,7 @@ struct RunMachine {
     let settings: AgentSettings
     private let watchers: [String]
     private let entriesBefore: Int
+    private let questionsBefore: [String]?
     private var isDeleted = false
 
     init(_ record: RunRecord, _ turn: ActorTurn, _ settings: AgentSettings) {
@@ -23,6 +24,7 @@ struct RunMachine {
         self.settings = settings
         self.watchers = record.open?.watchers ?? []
         self.entriesBefore = record.journal.count
+        self.questionsBefore = record.open?.questions
     }
 
     static func start(_ request: RunRequest, _ turn: ActorTurn, _ settings: AgentSettings) throws(MeshError)
@@ -31,7 +33,9 @@ struct RunMachine {
         guard turn.path.segments.count == 3, SystemPath.isSegment(request.agent) else {
             throw MeshError(.invalidArgument, "\(turn.path) cannot run this agent", accepted: .yes)
         }
-        let open = RunRecord.Open(gates: request.gates, timeout: request.timeout, watchers: request.watchers)
+        var open = RunRecord.Open(gates: request.gates, timeout: request.timeout, watchers: request.watchers)
+        open.budget = request.budget
+        if request.definition.kind == WorkerRegistry.kind { open.needsWorker = true }
         let record = RunRecord(
             agent: request.agent, session: request.session, parent: request.parent, fingerprint: request.fingerprint,
             created: turn.now, retention: request.retention, open: open)
@@ -39,7 +43,7 @@ struct RunMachine {
         run.record.keyMarker = request.keyMarker
         run.turn.store(request.definition, as: RunActor.definitionKey)
         run.append(.accepted(input: request.input, variables: request.variables))
-        run.turn.tell(IndexActor.path, IndexActor.Command.add(run: turn.runID))
+        if !settings.isEphemeral { run.turn.tell(IndexActor.path, IndexActor.Command.add(run: turn.runID)) }
         // The parent is waiting, so a child's time counts while it is queued.
         if request.parent != nil { run.startTimeout() }
         run.enterNextGate()
@@ -61,7 +65,7 @@ struct RunMachine {
         case .watch(let node): self.watch(from: node)
         case .cancel: self.stop(RunEnd(status: .canceled))
         case .delete, .expired: try self.delete()
-        case .claim, .begin, .end, .cancelWait, .park, .finish:
+        case .claim, .begin, .end, .record, .cancelWait, .park, .finish:
             let verdict = self.handleAttempt(command)
             self.turn.reply(verdict)
         case .admitted(let gate, let history): self.admitted(by: gate, history: history)
@@ -69,13 +73,18 @@ struct RunMachine {
         case .indexed(let slot):
             self.record.slot = slot
             self.updateIndex()
-        case .waitEnded(let step): self.endWait(step)
+        case .waitEnded(let step), .answer(let step): self.endWait(step)
+        case .asked(let question): self.asked(question)
+        case .settled(let questions): self.settled(questions)
+        case .spent(let usage): self.spent(usage)
         case .timedOut:
+            guard self.record.open?.questions == nil else { return }
             let limit = Duration.milliseconds(self.record.open?.timeout ?? 0)
             let error = AgentError(
                 "timeout", "the run did not end within \(limit)",
-                hint: "raise orchestration.timeout_seconds"
-                    + (self.record.parent == nil ? "" : ", or the timeout of the agent tool"))
+                hint: (self.record.open?.needsWorker == true
+                    ? "raise its timeout" : "raise orchestration.timeout_seconds")
+                    + (self.record.parent == nil ? "" : ", or the timeout of the call"))
             self.stop(RunEnd(status: .failed, error: error))
         case .stopOverdue: if let stop = self.record.open?.stop { self.finish(stop) }
         case .retryStalled: if self.record.open?.isParked == true { self.dispatch() }
@@ -87,7 +96,11 @@ struct RunMachine {
         guard !self.isDeleted else { return self.turn }
         self.turn.store(self.record, as: RunActor.recordKey)
         if self.record.journal.count > self.entriesBefore {
-            for node in self.watchers { self.turn.notify(node, of: .journal(self.turn.runID)) }
+            let hasSettled = self.record.open == nil || self.record.open?.questions != self.questionsBefore
+            for node in self.watchers {
+                self.turn.notify(node, of: .journal(self.turn.runID))
+                if hasSettled { self.turn.notify(node, of: .status(self.turn.runID)) }
+            }
         }
         return self.turn
     }
@@ -110,8 +123,9 @@ struct RunMachine {
         self.dispatch()
     }
 
-    private mutating func startTimeout() {
-        guard let timeout = self.record.open?.timeout else { return }
+    mutating func startTimeout(after left: UInt64? = nil) {
+        guard let timeout = left ?? self.record.open?.timeout else { return }
+        self.record.open?.timeoutDue = self.turn.now + timeout
         self.turn.setTimer("timeout", after: timeout, RunActor.Command.timedOut)
     }
 
@@ -142,8 +156,15 @@ struct RunMachine {
         self.turn.answer.sendings.append(sending)
     }
 
-    mutating func attemptEnded(dispatch: Int) {
+    mutating func attemptEnded(dispatch: Int, isDeferred: Bool) {
         guard let open = self.record.open, open.dispatch == dispatch, !open.isParked else { return }
+        if isDeferred {
+            // From half a second to half a minute, spread so that a backlog does not return all at once.
+            let count = min(open.deferrals ?? 0, 5)
+            self.record.open?.deferrals = count + 1
+            let spread = UInt64(self.turn.runID.utf8.reduce(0) { $0 + Int($1) } * 37 % 500)
+            return self.dispatch(after: (500 + spread) << count)
+        }
         // A claim has counted the attempt already.
         if open.claim == nil, !self.countAttempt() { return }
         self.dispatch(after: UInt64(max(0, open.failures - 1)) * self.settings.retryPause.wholeMilliseconds)
@@ -155,7 +176,7 @@ struct RunMachine {
         guard open.failures < self.settings.attemptsMax else {
             let error = AgentError(
                 "attempts_exhausted", "\(open.failures) attempts in a row were interrupted before they recorded a step",
-                hint: "'meshnode logs --all' shows why nodes stopped; then start the run again")
+                hint: "'meshnode logs --all' shows why nodes or workers stopped; then start the run again")
             self.finish(open.stop ?? RunEnd(status: .failed, error: error))
             return false
         }
@@ -173,7 +194,7 @@ struct RunMachine {
     // MARK: The end
 
     /// The attempt gets a moment to record its partial text and its part of the conversation.
-    private mutating func stop(_ end: RunEnd) {
+    mutating func stop(_ end: RunEnd) {
         guard let open = self.record.open, open.stop == nil else { return }
         guard self.record.attempts > 0 else { return self.finish(end) }
         self.record.open?.stop = end
@@ -194,6 +215,7 @@ struct RunMachine {
             let keeps = index == 0 && self.record.session != nil && end.status != .failed
             self.turn.leave(gate, exchange: keeps ? exchange : [])
         }
+        if let questions = open.questions { self.tellParent(.settled(questions: questions)) }
         self.tellParent(of: end, usage: open.usage)
         if let claim = open.claim { self.turn.notify(claim.host, of: .attempt(self.turn.runID)) }
         if open.timeout != nil { self.turn.cancelTimer("timeout") }
@@ -208,14 +230,14 @@ struct RunMachine {
     }
 
     private mutating func tellParent(of end: RunEnd, usage: Usage) {
-        guard let parent = self.record.parent, SystemPath.isSegment(parent.run) else { return }
+        guard let parent = self.record.parent else { return }
         var step = StepEnd(key: parent.step, error: end.error, usage: usage)
         switch end.status {
         case .completed: step.result = end.output
         case .canceled: step.error = AgentError("child_canceled", "the run of \(self.record.agent) was canceled")
         default: break
         }
-        self.turn.tell(SystemPath.run(parent.run), RunActor.Command.waitEnded(step))
+        self.tellParent(.waitEnded(step))
     }
 
     private mutating func delete() throws(MeshError) {

@@ -22,6 +22,7 @@ struct RunRequest: Codable, Sendable {
     var timeout: UInt64?
     var retention: UInt64
     var parent: RunParent?
+    var budget: Budget?
     /// Ids of the nodes to notify of changes.
     var watchers: [String] = []
     var keyMarker: KeyMarker?
@@ -48,6 +49,8 @@ struct RunParent: Codable, Hashable, Sendable {
     var depth: Int
     /// The paths of the gates that ancestors hold.
     var gates: [String]
+    /// The ancestors that have a budget.
+    var budgets: [String]?
 }
 
 /// A run actor's state apart from its journal. This is a stored format, like `JournalEntry`.
@@ -71,8 +74,22 @@ struct RunRecord: Codable, Sendable {
         var wasParked: Bool?
         /// Why the code cannot continue from the journal.
         var stall: String?
-        /// The steps that the run actor will end, each with its child's id, or an empty text for a sleep.
+        /// The steps that the run actor will end, each with its child's id, or an empty text for a sleep or a question.
         var waits: [String: String] = [:]
+        /// The steps whose child the function has canceled.
+        var canceledWaits: [String]?
+        /// The ids of the open questions, with those of descendants. Never empty.
+        var questions: [String]?
+        /// When the timeout is due, and how much of it was left when a question opened.
+        var timeoutDue: UInt64?
+        var timeoutLeft: UInt64?
+        var budget: Budget?
+        /// Against the budget. Unlike `usage`, it includes descendants that have not ended.
+        var spent: Usage?
+        /// Dispatches in a row that found no room to wait for a worker.
+        var deferrals: Int?
+        /// A worker executes the function.
+        var needsWorker: Bool?
         /// How the run ends, once it was canceled or has timed out.
         var stop: RunEnd?
         var usage = Usage()
@@ -115,4 +132,7 @@ struct RunRecord: Codable, Sendable {
     var slot: Int?
     var open: Open?
     var keyMarker: KeyMarker?
+
+    /// The id of the child that a step of this run starts.
+    func child(at step: String, of run: String) -> String { digest(run, String(self.created), step) }
 }

@@ -14,7 +14,10 @@ public struct RunView: Codable, Sendable {
     public var usage: Usage
     public var attempts: Int
     @Nullable public var parent: String?
-    @Nullable public var question: JSONValue?
+    /// The first of `questions`.
+    @Nullable public var question: Question?
+    /// Those that are open, with those of its descendants.
+    public var questions: [Question]
     public var steps: [StepView]
     /// RFC 3339.
     public var created: String
@@ -24,6 +27,7 @@ public struct RunView: Codable, Sendable {
 
     private enum CodingKeys: String, CodingKey {
         case id, agent, session, status, input, output, error, usage, attempts, parent, question, steps, created, ended
+        case questions
         case waitingFor = "waiting_for"
     }
 }
@@ -39,6 +43,9 @@ public struct StepView: Codable, Sendable {
     public var usage = Usage()
     @Nullable public var child: String?
     @Nullable public var error: AgentError?
+    /// Only of a question.
+    public var question: Question?
+    public var answer: Answer?
 }
 
 /// An optional that is encoded as `null` instead of being left out.

@@ -15,6 +15,9 @@ public struct ToolSpec: Sendable {
     public var timeout: Duration
     /// The tool is never executed twice for one call, not even after a crash.
     public var once: Bool
+    /// A person approves each call, within `approvalTimeout` if there is one.
+    public var requiresApproval: Bool
+    public var approvalTimeout: Duration?
     public var action: Action
     /// Where an agent tool names its agent. Nil for other tools, and in a compiled definition.
     public var place: Document.Place?
@@ -39,7 +42,9 @@ extension ToolSpec: Decodable {
         let type = try fields.requiredChoice(
             "type", among: Self.types.keys.sorted(), unsupported: Self.unsupportedTypes)
         guard let read = Self.types[type] else { preconditionFailure("an unlisted tool type") }
-        try fields.refuseUnsupported("requires_approval", "rate_limit")
+        try fields.refuseUnsupported("rate_limit")
+        self.requiresApproval = try fields.optional("requires_approval") ?? false
+        self.approvalTimeout = try fields.duration("approval_timeout", in: .milliseconds(1) ... .seconds(365 * 86400))
         self.action = try read(fields)
         // A child run has its own limits.
         self.timeout =

@@ -3,10 +3,11 @@ internal import Logging
 internal import MeshAgents
 internal import MeshModels
 internal import MeshRuntime
+internal import MeshWorkers
 
 extension Daemon {
     /// Installs the agent layer in the runtime, and lends it to `body`.
-    func withAgents(_ body: (AgentService) async throws -> Void) async throws {
+    func withAgents(_ body: (AgentService, WorkerRegistry) async throws -> Void) async throws {
         var settings = AgentSettings()
         settings.retention = self.configuration.runRetention
         // An executing run usually has a connection to a model.
@@ -17,12 +18,18 @@ extension Daemon {
             AgentDefinitions.kind: { compiled in
                 let spec = try AgentSpec(compiled: compiled)
                 return Agent(spec, model: models.model(for: spec.model), tools: tools)
-            }
+            },
+            WorkerRegistry.kind: { try WorkerRegistry.agent(from: $0) },
         ])
+        // The runs of an agent without workers must leave room for those of other agents.
+        let hub = WorkerHub(
+            mesh: self.runtime, waitersMax: max(1, settings.activationsMax / 8), logger: Logger(label: "worker"))
+        let workers = WorkerRegistry(hub: hub, mesh: self.runtime) { _ = try await self.runtime.apply($0) }
         let service = AgentService(
-            mesh: self.runtime, catalog: catalog, settings: settings, logger: Logger(label: "agents"))
+            mesh: self.runtime, catalog: catalog, workers: hub, settings: settings, logger: Logger(label: "agents"))
         self.runtime.install(service.meshExtension)
-        do { try await body(service) } catch {
+        self.runtime.install(hub.meshExtension)
+        do { try await body(service, workers) } catch {
             await models.shutdown()
             throw error
         }

@@ -65,7 +65,7 @@ package struct Daemon: Sendable {
         try await Self.checkPorts(of: configuration)
         let manager = ServiceManager(takingFrom: ProcessInfo.processInfo.environment)
         let daemon = try Daemon(configuration, folder, manager, journal, configure)
-        try await daemon.withAgents { try await daemon.serve($0, metrics) }
+        try await daemon.withAgents { try await daemon.serve($0, $1, metrics) }
         // First who could still write.
         await daemon.loops.close()
         daemon.storage.close()
@@ -130,14 +130,14 @@ package struct Daemon: Sendable {
 
     // MARK: life
 
-    private func serve(_ agents: AgentService, _ metrics: PrometheusRegistry) async throws {
+    private func serve(_ agents: AgentService, _ workers: WorkerRegistry, _ metrics: PrometheusRegistry) async throws {
         let signals = await UnixSignalsSequence(trapping: .sigterm, .sigint)
         let reloads = await UnixSignalsSequence(trapping: .sighup)
         try await self.boots.recover()
         try await self.runtime.recover()
         self.runtime.attach(self.network)
         let addresses = try await self.network.start(handler: self.runtime)
-        let gateway = try self.gateway(agents, metrics, addresses)
+        let gateway = try self.gateway(agents, workers, metrics, addresses)
         let (bound, whenBound) = AsyncStream.makeStream(of: [HTTPGateway.Address].self)
 
         // After the departure, the parts are stopped from the last to the first.
@@ -152,6 +152,7 @@ package struct Daemon: Sendable {
             self.part("member list") { await self.tellOfMembers() },
             self.part("bootstrap") { await self.beginPartitions() },
             self.part("capabilities") { await self.keepAdvertising() },
+            self.part("workers") { await workers.hub.run() },
             self.part("free space") { await self.watchRoom() },
             self.part("reloads") { await self.followReloads(reloads) },
         ]
@@ -208,7 +209,10 @@ package struct Daemon: Sendable {
 
     // MARK: parts
 
-    private func gateway(_ agents: AgentService, _ metrics: PrometheusRegistry, _ addresses: MeshNetwork.Addresses)
+    private func gateway(
+        _ agents: AgentService, _ workers: WorkerRegistry, _ metrics: PrometheusRegistry,
+        _ addresses: MeshNetwork.Addresses
+    )
         throws -> HTTPGateway
     {
         let admin = try self.folder.adminToken { randomBytes(32).map(hexadecimal).joined() }
@@ -229,7 +233,10 @@ package struct Daemon: Sendable {
         limits.fit(openFilesMax: Int(getdtablesize()))
         return HTTPGateway(
             control: service, listeners: listeners, definitions: MeshDefinitions(runtime: self.runtime).read,
-            routes: [AgentRoutes(agents), RunRoutes(agents), OpenAIRoutes(agents, served: nil)], metrics: metrics,
+            routes: [
+                AgentRoutes(agents), RunRoutes(agents), WorkerRoutes(agents, workers),
+                OpenAIRoutes(agents, served: nil),
+            ], metrics: metrics,
             limits: limits, logger: Logger(label: "http"))
     }
 

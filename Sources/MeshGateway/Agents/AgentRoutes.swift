@@ -51,7 +51,7 @@ public struct AgentRoutes: RouteGroup {
         let headers: HTTPFields = [.location: "/v1/runs/\(id)"]
         switch call.answer {
         case .accepted: return .json(try await self.service.run(id).view, status: .accepted, headers: headers)
-        case .whole: return call.response(for: try await self.service.end(of: id))
+        case .whole: return call.response(for: try await self.service.endOrQuestion(of: id))
         case .events:
             let events = try await self.service.events(of: id, after: call.lastEventID)
             return .eventStream(headers: headers) { try await $0.send(events) }
@@ -78,10 +78,30 @@ extension Routes {
     ) {
         self.add(method, path, label: label, query: query, options: options) { request in
             try await service.checkAvailable()
-            do { return try await handler(request) } catch let error as AgentError {
+            do { return try await handler(request) } catch let refusal as InputRequired {
+                return .inputRequired(refusal.run)
+            } catch let error as AgentError {
                 throw HTTPFailure(.internalServerError, error.code, error.message, hint: error.hint)
             }
         }
+    }
+}
+
+extension Response {
+    /// The usual error body, with the run that waits for an answer and its question.
+    static func inputRequired(_ run: RunView) -> Response {
+        struct Body: Encodable {
+            var error: [String: String]
+            var run: RunView
+            var question: Question?
+        }
+        let error = [
+            "code": MeshError.Code.conflict.rawValue, "accepted": "no",
+            "message": "run \(run.id) of this session needs input: \(run.question?.prompt.prefix(400) ?? "")",
+            "hint":
+                "answer with 'meshnode runs resume \(run.id) ANSWER' or POST /v1/runs/\(run.id)/resume, or cancel it",
+        ]
+        return .json(Body(error: error, run: run, question: run.question), status: .conflict)
     }
 }
 

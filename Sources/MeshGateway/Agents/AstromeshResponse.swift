@@ -7,6 +7,7 @@ extension Response {
     /// A finished run in the shape of Astromesh's `POST /v1/agents/{name}/run`, with our run's id as `run`.
     static func astromesh(_ history: RunHistory) -> Response {
         let run = history.view
+        guard run.status != .inputRequired else { return .inputRequired(run) }
         guard run.status == .completed, let output = run.output else {
             let error = run.error ?? AgentError("canceled", "the run was canceled")
             let detail: [String: JSONValue] = [

@@ -23,7 +23,7 @@ struct RunCall: Sendable {
         }
         self.isAstromesh = body["query"] != nil && body["input"] == nil
         let (inputField, sessionField) = self.isAstromesh ? ("query", "session_id") : ("input", "session")
-        let known = [inputField, sessionField, "context"]
+        let known = [inputField, sessionField, "context", "budget"]
         // Astromesh ignores fields that it does not know.
         if !self.isAstromesh, let field = body.keys.sorted().first(where: { !known.contains($0) }) {
             throw MeshError(
@@ -60,6 +60,7 @@ struct RunCall: Sendable {
             session: session.string ?? (self.isAstromesh && !self.isEphemeral ? "default" : nil),
             idempotencyKey: try request.text(.idempotencyKey))
         self.start.providerKey = try request.providerKey()
+        self.start.budget = try Self.budget(body["budget"] ?? .null)
         guard
             !self.isEphemeral
                 || self.start.session == nil && self.start.idempotencyKey == nil && self.answer != .accepted
@@ -71,7 +72,19 @@ struct RunCall: Sendable {
         }
     }
 
-    /// The answer for a run that has ended.
+    private static func budget(_ json: JSONValue) throws(MeshError) -> Budget? {
+        guard json != .null else { return nil }
+        let members = json.object?.filter { $0.value != .null }
+        let budget = Budget(tokens: json["tokens"]?.integer, cost: json["cost"]?.double)
+        let limits = [budget.tokens.map(Double.init), budget.cost].compactMap(\.self)
+        guard limits.count == members?.count, limits.allSatisfy({ $0 >= 0 }) else {
+            throw MeshError(
+                .invalidArgument, "'budget' is invalid", hint: #"write it as {"tokens": 10000, "cost": 0.5}"#)
+        }
+        return budget
+    }
+
+    /// The answer for a run that has ended or needs input.
     func response(for run: RunHistory) -> Response { self.isAstromesh ? .astromesh(run) : .json(run.view) }
 }
 

@@ -1,9 +1,10 @@
 internal import HTTPTypes
 internal import HummingbirdCore
+internal import MeshAPI
 public import MeshAgents
 internal import MeshCore
 
-/// Runs: list, read, follow, cancel and delete.
+/// Runs: list, read, follow, answer, cancel and delete.
 public struct RunRoutes: RouteGroup {
     private static let limits = 1...500
 
@@ -31,11 +32,28 @@ public struct RunRoutes: RouteGroup {
         routes.add(.post, "/v1/runs/{id}/cancel", label: "cancel", options: [.body, .uninterrupted], on: self.service) {
             .json(try await self.service.cancel($0["id"]).view)
         }
-        // No agent can ask a question yet, so this is the answer for every run.
-        routes.add(.post, "/v1/runs/{id}/resume", label: "resume", options: .body, on: self.service) {
-            let run = try await self.service.run($0["id"]).view
-            throw MeshError(.conflict, "run \(run.id) has no open question; its status is \(run.status.rawValue)")
+        routes.add(.post, "/v1/runs/{id}/resume", label: "resume", options: [.body, .uninterrupted], on: self.service) {
+            try await self.resume($0)
         }
+    }
+
+    private func resume(_ request: RoutedRequest) async throws -> Response {
+        let example = #"send JSON such as {"input": true, "by": "ann", "comment": "checked"}"#
+        guard let body = (try? JSON.decode(JSONValue.self, from: request.body))?.object, let input = body["input"]
+        else {
+            throw MeshError(.invalidArgument, "the body is not a JSON object with 'input'", hint: example)
+        }
+        let texts = ["question", "by", "comment"]
+        for (field, value) in body.sorted(by: { $0.key < $1.key }) where field != "input" {
+            guard texts.contains(field) else {
+                throw MeshError(.invalidArgument, "the body has an unknown field '\(field.prefix(64))'", hint: example)
+            }
+            guard value == .null || value.string != nil else {
+                throw MeshError(.invalidArgument, "'\(field)' must be a string")
+            }
+        }
+        let answer = Answer(input, by: body["by"]?.string, comment: body["comment"]?.string)
+        return .json(try await self.service.resume(request["id"], with: answer, to: body["question"]?.string).view)
     }
 
     private func list(_ request: RoutedRequest) async throws -> Response {

@@ -44,6 +44,7 @@ private struct RouteResponder: HTTPResponder {
         exchange.label = self.route.label
         var routed = try RoutedRequest(
             parameters: parameters, headers: request.headers, query: request.uri.query, accepted: self.route.query)
+        routed.connection = exchange.connection
         if self.route.options.contains(.body) {
             routed.body = try await exchange.body.collect(
                 upTo: self.limits.bodyBytesMax, within: self.limits.bodyTimeout)

@@ -27,6 +27,8 @@ struct RoutedRequest: Sendable {
     var headers: HTTPFields
     var query: [String: Substring]
     var body: [UInt8] = []
+    /// Nil for a request that did not come over a connection.
+    var connection: Connection?
 
     /// Unknown parameters are refused: a filter that is spelled wrong must not answer with everything.
     init(parameters: [String: String], headers: HTTPFields, query: String?, accepted: [String]) throws(MeshError) {

@@ -7,6 +7,7 @@ final class Connection: Sendable {
         var hasSlot = false
         var isClosed = false
         var cancelsOnHangUp = false
+        var takeover: (@Sendable () async -> Void)?
     }
 
     let channel: any Channel
@@ -27,6 +28,12 @@ final class Connection: Sendable {
     var cancelsOnHangUp: Bool {
         get { self.state.withLock { $0.cancelsOnHangUp } }
         set { self.update { $0.cancelsOnHangUp = newValue } }
+    }
+
+    /// Set by a route that switches to another protocol. It serves the connection from then on.
+    var takeover: (@Sendable () async -> Void)? {
+        get { self.state.withLock { $0.takeover } }
+        set { self.state.withLock { $0.takeover = newValue } }
     }
 
     /// Takes a slot unless the connection has one. Returns false if the listener is at its limit.

@@ -23,6 +23,12 @@ struct RequestService: Sendable {
             try await writer.writeInformationalHead(HTTPResponse(status: .continue))
         }
         let answer = try await self.router.respond(to: request, exchange)
+        if let takeover = exchange.connection?.takeover {
+            // The last messages may arrive together with the end of the connection.
+            (connection.takeover, connection.cancelsOnHangUp) = (nil, false)
+            await takeover()
+            throw ConnectionDone()
+        }
         var response = request.method == .head ? answer.createHeadResponse() : answer
         response.headers[.date] = httpDate(secondsSince1970: Int(Date.now.timeIntervalSince1970))
         let isLast = !exchange.body.isFinished || !connection.hasSlot

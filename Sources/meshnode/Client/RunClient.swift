@@ -40,10 +40,58 @@ struct RunClient: Sendable {
         try await self.ask { try await $0.decoded(RunView.self, Self.path(ofRun: id) + "/cancel", method: "POST") }
     }
 
+    func run(_ id: String) async throws -> RunView {
+        try await self.ask { try await $0.decoded(RunView.self, Self.path(ofRun: id)).value }
+    }
+
+    func resume(_ id: String, _ input: JSONValue, to question: String?, by: String? = nil, comment: String? = nil)
+        async throws -> (run: RunView, json: [UInt8])
+    {
+        let by = by ?? ProcessInfo.processInfo.environment["USER"]
+        var body = ["question": question, "by": by, "comment": comment].compactMapValues { $0.map(JSONValue.string) }
+        body["input"] = input
+        let json = try await self.ask {
+            try await $0.request(
+                "POST", Self.path(ofRun: id) + "/resume", headers: [("Content-Type", "application/json")],
+                body: JSON.encode(body), timeout: .seconds(45)
+            ).body
+        }
+        return (try JSON.decode(from: json), json)
+    }
+
     /// Passes on each event until the run has ended, and returns the run. A stream that breaks is resumed.
     func follow(_ id: String, _ receive: (RunEvent.Kind, RunEvent.Body, [UInt8]) throws -> Void) async throws -> RunView
     {
-        var (cursor, wasConnected, lastContact) = ("", false, ContinuousClock.now)
+        var cursor = ""
+        return try await self.follow(id, from: &cursor, receive)
+    }
+
+    /// Like `follow`, and also returns when the run needs input. `cursor` then says where to go on.
+    func followUntilQuestion(_ id: String, from cursor: inout String, _ receive: (RunEvent.Kind, RunEvent.Body) -> Void)
+        async throws -> RunView
+    {
+        while true {
+            var asked: String?
+            do {
+                return try await self.follow(id, from: &cursor) { kind, event, _ in
+                    receive(kind, event)
+                    guard kind == .inputRequired, event.run == id else { return }
+                    asked = event.data["id"]?.text
+                    throw CommandFailure("the run needs input")
+                }
+            } catch  where asked != nil {
+                // It may have been answered since.
+                var run = try await self.run(id)
+                run.question = run.questions.first { $0.id == asked }
+                if run.question != nil { return run }
+            }
+        }
+    }
+
+    private func follow(
+        _ id: String, from cursor: inout String, _ receive: (RunEvent.Kind, RunEvent.Body, [UInt8]) throws -> Void
+    ) async throws -> RunView {
+        var (wasConnected, lastContact) = (false, ContinuousClock.now)
         var ended: RunView?
         var tries = 0
         while true {
@@ -93,7 +141,7 @@ struct RunClient: Sendable {
         return try await body()
     }
 
-    private func ask<Result>(_ body: (NodeClient) async throws -> Result) async throws -> Result {
+    func ask<Result>(_ body: (NodeClient) async throws -> Result) async throws -> Result {
         for address in self.addresses.dropLast() {
             do { return try await NodeClient.with(address, body) } catch let failure as CommandFailure
                 where failure.isAbsence || failure.isLost || failure.code == .unavailable
@@ -104,10 +152,16 @@ struct RunClient: Sendable {
 }
 
 extension RunView {
-    /// Why a run that has ended did not complete.
+    /// Why a run that has ended or needs input did not complete.
     var failure: CommandFailure? {
         guard self.status != .completed else { return nil }
+        guard self.status != .inputRequired else {
+            return CommandFailure(
+                "run \(self.id) needs input", hint: "answer it: meshnode runs resume \(self.id) ANSWER",
+                status: .accepted)
+        }
         guard let error = self.error else { return CommandFailure("run \(self.id) was canceled") }
-        return CommandFailure("run \(self.id) failed: \(printable(error.message))", hint: printable(error.hint))
+        let place = error.details?["node"]?.string.map { " on \(printable($0))" } ?? ""
+        return CommandFailure("run \(self.id) failed\(place): \(printable(error.message))", hint: printable(error.hint))
     }
 }

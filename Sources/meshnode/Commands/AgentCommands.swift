@@ -30,7 +30,8 @@ struct RunCommand: FolderCommand {
         commandName: "run", abstract: "Run an agent and stream its answer.",
         discussion: """
             The answer goes to standard output, and tool calls to standard error. Ctrl-C cancels the run. The command \
-            exits with 1 if the run fails or is canceled.
+            exits with 1 if the run fails or is canceled. At a terminal it asks you the run's questions; elsewhere it \
+            exits with 6 when the run needs input.
             """)
 
     @OptionGroup var client: ClientOptions
@@ -47,20 +48,33 @@ struct RunCommand: FolderCommand {
         var output = self.output
         if self.json { output.format = .json }
         let runs = RunClient(addresses: try self.addresses())
-        let body = try self.call.body(self.checkedInput(), session: self.call.session)
-        // A model may wrap structured output in prose, or need several tries; only the checked value is printed.
-        let streams = try await runs.contract(of: self.call.agent).outputSchema == ["type": "string"]
+        var input = try self.checkedInput()
+        let contract = try await runs.contract(of: self.call.agent)
+        if self.input == nil { input = try input?.string.map(contract.input) ?? self.missingInput(for: contract) }
+        let body = try self.call.body(input ?? .null, session: self.call.session)
         let (started, json) = try await runs.start(self.call.agent, body: body, key: self.idempotencyKey)
         guard !self.detach else { return try output.show(json) { printLine(printable(started.id)) } }
-        var printer = AnswerPrinter(run: started.id, streams: streams)
-        let ended = try await runs.cancelingOnInterrupt(started.id) {
-            try await runs.follow(started.id) { kind, event, _ in if output.isText { printer.receive(kind, event) } }
+        let isTyped = isatty(STDIN_FILENO) == 1 && output.isText
+        let ended = try await runs.converse(in: started.id, streams: contract.printsChunks, prints: output.isText) {
+            isTyped ? readMessage(prompt: "? ") : nil
         }
         try output.show(ended) {}
         if let failure = ended.failure { throw failure }
     }
 
-    private func checkedInput() throws -> JSONValue {
+    /// A function may take no input.
+    private func missingInput(for contract: AgentContract) throws -> JSONValue {
+        guard contract.kind == WorkerRegistry.kind else { throw self.inputFailure }
+        return .null
+    }
+
+    private var inputFailure: CommandFailure {
+        CommandFailure(
+            "give the input either as text or with --input",
+            hint: "for example: meshnode run \(self.call.agent) \"Hello\"", status: .usage)
+    }
+
+    private func checkedInput() throws -> JSONValue? {
         switch (self.text, self.input) {
         case ("-", nil):
             guard let text = String(validating: try readInput("-", limit: AgentLimits.valueBytesMax), as: UTF8.self)
@@ -75,11 +89,8 @@ struct RunCommand: FolderCommand {
                     "--input is not JSON", hint: "give plain text as an argument instead", status: .usage)
             }
             return value
-        default:
-            throw CommandFailure(
-                "give the input either as text or with --input",
-                hint: "for example: meshnode run \(self.call.agent) \"Hello\"",
-                status: .usage)
+        case (nil, nil): return nil
+        default: throw self.inputFailure
         }
     }
 }
@@ -89,7 +100,8 @@ struct ChatCommand: FolderCommand {
         commandName: "chat", abstract: "Hold a conversation with an agent.",
         discussion: """
             Each line of standard input is one message. Ctrl-C cancels the answer in progress, and Ctrl-D ends the \
-            chat. Without --session the chat begins a new session.
+            chat. When the agent asks a question, the next line is the answer. Without --session the chat begins a new \
+            session.
             """)
 
     @OptionGroup var client: ClientOptions
@@ -99,25 +111,25 @@ struct ChatCommand: FolderCommand {
     func run() async throws {
         let runs = RunClient(addresses: try self.addresses())
         let session = self.call.session ?? "chat-" + UUID().uuidString.prefix(8).lowercased()
-        _ = try await runs.contract(of: self.call.agent)
+        let contract = try await runs.contract(of: self.call.agent)
         let isTyped = isatty(STDIN_FILENO) == 1
         warn(
             raw: printable("[session \(session)" + (isTyped ? "; Ctrl-D ends the chat, --session continues it]" : "]")))
         var hasFailed = false
+        var waiting = self.call.session == nil ? nil : try await runs.waitingRun(of: self.call.agent, session: session)
         while true {
-            if isTyped, Terminal.isInteractive { printRaw(Array("> ".utf8)) }
-            guard var line = readLine(), !(isTyped && ["/exit", "/quit"].contains(line)) else { break }
-            // The terminal edits the line, and passes arrow keys through.
-            if isTyped { for key in "ABCD" { line.replace("\u{1B}[\(key)", with: "") } }
-            guard !line.allSatisfy(\.isWhitespace) else { continue }
-            let id = try await runs.start(
-                self.call.agent, body: self.call.body(.string(line), session: session), key: nil
-            ).run.id
-            var printer = AnswerPrinter(run: id)
-            let ended = try await runs.cancelingOnInterrupt(id) {
-                try await runs.follow(id) { kind, event, _ in if self.output.isText { printer.receive(kind, event) } }
+            if waiting == nil {
+                guard let line = readMessage(prompt: "> ") else { break }
+                let body = try self.call.body(contract.input(from: line), session: session)
+                waiting = try await runs.start(self.call.agent, body: body, key: nil).run.id
+            }
+            guard let id = waiting.take() else { break }
+            let streams = contract.kind != WorkerRegistry.kind || contract.streaming
+            let ended = try await runs.converse(in: id, streams: streams, prints: self.output.isText) {
+                readMessage(prompt: "? ")
             }
             try self.output.showNext(JSON.encode(ended)) {}
+            guard ended.status != .inputRequired else { break }
             if let failure = ended.failure { hasFailed = Meshnode.report(failure) != .success }
         }
         if isTyped, Terminal.isInteractive { printLine("") }
@@ -158,6 +170,31 @@ struct AgentsCommand: FolderCommand {
                 printLine(table.text(width: Terminal.width, color: Terminal.hasColor))
             }
         }
+    }
+}
+
+/// The next line of standard input that is not blank. Nil at its end.
+private func readMessage(prompt: String) -> String? {
+    let isTyped = isatty(STDIN_FILENO) == 1
+    while true {
+        if isTyped, Terminal.isInteractive { printRaw(Array(prompt.utf8)) }
+        guard var line = readLine(), !(isTyped && ["/exit", "/quit"].contains(line)) else { return nil }
+        // The terminal edits the line, and passes arrow keys through.
+        if isTyped { for key in "ABCD" { line.replace("\u{1B}[\(key)", with: "") } }
+        if !line.allSatisfy(\.isWhitespace) { return line }
+    }
+}
+
+extension AgentContract {
+    /// A model may wrap structured output in prose, or need several tries; then only the checked value is printed.
+    fileprivate var printsChunks: Bool {
+        self.kind == WorkerRegistry.kind ? self.streaming : self.outputSchema == ["type": "string"]
+    }
+
+    /// Text is read as JSON for an agent that takes another type than a string.
+    fileprivate func input(from text: String) -> JSONValue {
+        let takesOther = self.inputSchema["type"]?.string.map { $0 != "string" } ?? false
+        return (takesOther ? try? JSON.decode(JSONValue.self, from: text.utf8) : nil) ?? .string(text)
     }
 }
 

@@ -4,10 +4,10 @@ internal import MeshAgents
 
 struct RunsCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "runs", abstract: "List, inspect, follow, cancel and delete the runs of agents.",
+        commandName: "runs", abstract: "List, inspect, follow, answer, cancel and delete the runs of agents.",
         subcommands: [
             RunsListCommand.self, RunsShowCommand.self, RunsWatchCommand.self, RunsCancelCommand.self,
-            RunsDeleteCommand.self,
+            RunsResumeCommand.self, RunsDeleteCommand.self,
         ], defaultSubcommand: RunsListCommand.self)
 }
 
@@ -19,8 +19,8 @@ struct RunsListCommand: FolderCommand {
     @Option(help: ArgumentHelp("Only the runs of this agent.", valueName: "NAME"), completion: .agents) var agent:
         String?
     @Option(help: ArgumentHelp("Only the runs of this session.", valueName: "NAME")) var session: String?
-    @Option(help: ArgumentHelp("pending, running, completed, failed or canceled.", valueName: "STATUS")) var status:
-        String?
+    @Option(help: ArgumentHelp("pending, running, input_required, completed, failed or canceled.", valueName: "STATUS"))
+    var status: String?
     @Option(help: ArgumentHelp("How many runs, at most 500.", valueName: "N")) var limit = 20
     @Option(help: ArgumentHelp("Continue where an earlier listing ended.", valueName: "CURSOR")) var after: String?
 

@@ -12,7 +12,8 @@ struct DevCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "dev", abstract: "Run a local mesh, and apply a directory's definitions as you save them.",
         discussion: """
-            Programs named by the definitions run in the directory. Commands in other terminals find the mesh without \
+            Programs named by the definitions run in the directory. Its Python files that declare agents or actors run as \
+            workers, and restart when you save. Commands in other terminals find the mesh without \
             flags. Each directory has its own mesh, whose data is kept between starts. Ctrl-C stops it.
             """)
 
@@ -111,7 +112,10 @@ struct DevCommand: AsyncParsableCommand {
                 try await withThrowingTaskGroup(of: Void.self) { work in
                     work.addTask {
                         try await mesh.waitUntilReady()
-                        await self.watch(mesh)
+                        let workers = DevWorkers(project: absolute(self.directory), node: mesh.nodes[0])
+                        async let running: Void = workers.run()
+                        await self.watch(mesh, workers)
+                        await running
                     }
                     work.addTask { for await _ in stopped {} }
                     try await work.next()
@@ -147,7 +151,7 @@ struct DevCommand: AsyncParsableCommand {
         }
     }
 
-    private func watch(_ mesh: DevMesh) async {
+    private func watch(_ mesh: DevMesh, _ workers: DevWorkers) async {
         var known: [DevNode: String] = [:]
         self.announce(mesh, &known)
         let restarts = Task { [known] in
@@ -166,9 +170,14 @@ struct DevCommand: AsyncParsableCommand {
                 throw MeshError(failure.code ?? .unavailable, failure.message, hint: failure.hint)
             }
         } report: { result in
-            DevText.changes(result, in: self.directory, listsUnchanged: isFirst).forEach(printLine)
+            let hasWorkers = !workers.files.isEmpty
+            if !hasWorkers || (try? result.get())?.isEmpty != true {
+                DevText.changes(result, in: self.directory, listsUnchanged: isFirst).forEach(printLine)
+            }
             if isFirst {
-                DevText.nextSteps(for: mesh.nodes[0], definitions: (try? result.get()) ?? []).forEach(printLine)
+                let definitions = (try? result.get()) ?? []
+                DevText.nextSteps(for: mesh.nodes[0], definitions: definitions, hasWorkers: hasWorkers).forEach(
+                    printLine)
             }
             isFirst = false
         }

@@ -14,7 +14,7 @@ enum DevText {
             let label = Style.bad.applied(to: "not applied:", color: Terminal.hasColor)
             return ["\(label) \(printable(error.message))"] + (error.hint.isEmpty ? [] : ["  " + printable(error.hint)])
         case .success(let definitions) where definitions.isEmpty:
-            return ["No definitions in \(printable(directory)) yet; save a .yaml file there"]
+            return ["No definitions in \(printable(directory)) yet; save a .yaml or .py file there"]
         case .success(let definitions):
             let shown = definitions.filter { listsUnchanged || $0.change != "unchanged" }
             return shown.isEmpty
@@ -26,7 +26,7 @@ enum DevText {
         }
     }
 
-    static func nextSteps(for node: DevNode, definitions: [DefinitionView]) -> [String] {
+    static func nextSteps(for node: DevNode, definitions: [DefinitionView], hasWorkers: Bool) -> [String] {
         let environment = ProcessInfo.processInfo.environment
         var commands: [String] = []
         if environment["MESHNODE_NODE"] != nil { commands.append("unset MESHNODE_NODE") }
@@ -38,6 +38,7 @@ enum DevText {
             ["meshnode run \($0.name) \"Hello\"", "meshnode chat \($0.name)", "meshnode runs list"]
         }
         commands += definitions.filter { $0.kind == ActorDefinition.actorKind }.prefix(1).map(self.example)
+        if hasWorkers { commands += ["meshnode agents", "meshnode run AGENT \"Hello\""] }
         commands += ["meshnode status", "meshnode logs -f --all"]
         if let http = node.addresses?.http {
             let token = self.quoted(node.directory + "/admin.token")

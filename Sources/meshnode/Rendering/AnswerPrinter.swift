@@ -28,14 +28,20 @@ struct AnswerPrinter {
         let isOwn = event.run == self.run
         let prefix = isOwn ? "" : "\(event.agent): "
         switch kind {
-        case .chunk where isOwn && self.streams: self.add(Array(event.data.text.utf8), of: event.step)
+        case .chunk where isOwn && self.streams:
+            self.add(Array((event.data.string ?? event.data.json + "\n").utf8), of: event.step)
+        case .inputRequired where isOwn:
+            self.endLine()
+            self.say("question \(event.data["id"]?.text ?? ""): \(event.data["prompt"]?.text ?? "")")
+        case .step where event.data["kind"] == "question": break
         case .reset where isOwn && event.step == self.step: self.confirmed = 0
-        case .step where event.data["kind"] == "model":
+        case .step where event.data["kind"] == "model" || event.data["kind"] == "body":
             if isOwn, event.step == self.step, event.data["ended"] != .null { self.dropWithdrawn() }
         case .step:
             let name = "\(prefix)\(event.data["kind"]?.text ?? "") \(event.data["name"]?.string ?? event.step ?? "")"
             if event.data["ended"] == .null { self.say(name) }
             if let message = event.data["error"]?["message"]?.string { self.say("\(name) failed: \(message)") }
+        case .progress where event.data.string != nil: self.say(prefix + event.data.text)
         case .progress:
             if event.data["truncated"] == true { self.say("\(prefix)the answer was cut at the model's token limit") }
             if let reason = event.data["retry"]?.string { self.say("\(prefix)\(reason); trying again") }
@@ -44,7 +50,10 @@ struct AnswerPrinter {
             // An agent need not stream its output.
             if self.step == nil, let output = event.data["output"] { self.write(Array(output.text.utf8)) }
             self.endLine()
-        case .failed where isOwn, .canceled where isOwn: self.endLine()
+        case .failed where isOwn, .canceled where isOwn:
+            self.endLine()
+            let traceback = event.data["error"]?["details"]?["traceback"]?.string ?? ""
+            for line in traceback.split(separator: "\n") { self.note(printable(String(line))) }
         default: break
         }
     }

@@ -33,12 +33,19 @@ struct RunText {
     func details(_ run: RunView, children: [String: RunView]) -> String {
         let span = self.span(run.created, run.ended)
         let status = Self.style(of: run.status).applied(to: run.status.rawValue, color: self.color)
-        let fields: [(String, String?)] = [
+        var fields: [(String, String?)] = [
             ("agent", run.agent), ("session", run.session), ("parent", run.parent), ("started", run.created),
             ("time", Self.length(of: span)), ("attempts", String(run.attempts)),
             ("tokens", "\(run.usage.tokensIn) in, \(run.usage.tokensOut) out"), ("waits for", run.waitingFor),
             ("input", run.input.text), ("output", run.output?.text), ("error", run.error.map { "\($0) (\($0.code))" }),
         ]
+        fields.append(("traceback", run.error?.details?["traceback"]?.string))
+        fields += run.questions.map { ("question", "\($0.id): \($0.prompt)\nexpects \($0.schema.json)") }
+        for step in run.steps {
+            guard let question = step.question, let answer = step.answer else { continue }
+            let note = (answer.by.map { " by \($0)" } ?? "") + (answer.comment.map { ": \($0)" } ?? "")
+            fields.append(("answered", "\(question.prompt)\n\(answer.input.json)\(note)"))
+        }
         var lines = ["run        \(printable(run.id))", "status     \(status)"]
         for case (let name, let value?) in fields {
             let shown = value.count > 2_000 ? value.prefix(2_000) + "… (-o json shows all)" : value[...]
@@ -54,7 +61,9 @@ struct RunText {
         func add(_ steps: [StepView], depth: Int) {
             for step in steps {
                 let own = self.span(step.started, step.ended)
-                let name = String(repeating: "  ", count: depth) + step.key + (step.name.map { " " + $0 } ?? "")
+                let name =
+                    String(repeating: "  ", count: depth) + step.key
+                    + (step.name.map { step.key.contains($0 + "#") ? "" : " " + $0 } ?? "")
                 table.add(
                     [
                         name, step.node, "+" + Self.length(of: min(span.lowerBound, own.lowerBound)...own.lowerBound),

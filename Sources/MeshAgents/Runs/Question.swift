@@ -1,0 +1,64 @@
+public import MeshAPI
+
+/// A question of a run to a person. A stored format, like `JournalEntry`.
+public struct Question: Codable, Sendable {
+    public var id: String
+    public var prompt: String
+    /// The JSON Schema of the answer.
+    public var schema: JSONValue
+    /// The run that asks. Its ancestors show the question too.
+    public var run: String
+    public var agent: String
+    public var step: String
+    /// RFC 3339.
+    @Nullable public var deadline: String?
+
+    /// The answer that a person means by a line of text.
+    public func input(from text: String) -> JSONValue {
+        if self.schema["type"] == "string" { return .string(text) }
+        let word = text.lowercased().filter { !$0.isWhitespace }
+        if self.schema["type"] == "boolean" {
+            if ["y", "yes", "true", "approve"].contains(word) { return true }
+            if ["n", "no", "false", "reject"].contains(word) { return false }
+        }
+        return (try? JSON.decode(from: text.utf8)) ?? .string(text)
+    }
+}
+
+/// What a person answered. It is the result of the question's step.
+public struct Answer: Codable, Sendable {
+    public var input: JSONValue
+    /// Who answered, in the caller's words.
+    @Nullable public var by: String?
+    @Nullable public var comment: String?
+
+    public init(_ input: JSONValue, by: String? = nil, comment: String? = nil) {
+        self.input = input
+        self.by = by
+        self.comment = comment
+    }
+}
+
+/// What a run and its descendants may use together.
+public struct Budget: Codable, Hashable, Sendable {
+    /// In and out.
+    public var tokens: Int?
+    public var cost: Double?
+
+    public init(tokens: Int? = nil, cost: Double? = nil) {
+        self.tokens = tokens
+        self.cost = cost
+    }
+
+    /// Nil while `usage` is within the budget.
+    func error(for usage: Usage) -> AgentError? {
+        let used = usage.tokensIn &+ usage.tokensOut
+        let excess: String? =
+            if let tokens = self.tokens, used > tokens {
+                "\(used) tokens, and its budget is \(tokens)"
+            } else if let cost = self.cost, usage.cost > cost {
+                "a cost of \(usage.cost), and its budget is \(cost)"
+            } else { nil }
+        return excess.map { AgentError("budget_exceeded", "the run has used \($0)", hint: "raise the budget") }
+    }
+}

@@ -1,0 +1,226 @@
+internal import MeshAPI
+internal import MeshModels
+internal import MeshWorkers
+internal import Synchronization
+
+/// One execution of a run's function in a worker. It takes the steps that the worker's frames ask for.
+final class WorkerExecution: Sendable {
+    /// A step, a wait or the body, in a task of its own.
+    private struct Open {
+        var task: Task<Void, Never>
+        /// The worker's frames for a step that it executes.
+        var frames: AsyncStream<WorkerFrame>.Continuation?
+    }
+
+    private struct State {
+        var open: [String: Open] = [:]
+        var body: StepEnd?
+        var isWaiting = false
+    }
+
+    let run: RunContext
+    let channel: WorkerChannel
+    private let contract: AgentContract
+    private let state = Mutex(State())
+
+    init(_ run: RunContext, contract: AgentContract, channel: WorkerChannel) {
+        self.run = run
+        self.contract = contract
+        self.channel = channel
+    }
+
+    private var attempt: Attempt { self.run.attempt }
+    private var isEphemeral: Bool { self.attempt.service.settings.isEphemeral }
+
+    func output() async throws -> JSONValue {
+        guard !self.attempt.isStopping else { throw CancellationError() }
+        self.run.remember(ChatMessage(.user, self.run.input.text))
+        let finish = try? await self.serve()
+        if finish == nil {
+            // An execution that has lost its worker records nothing more, and the run is dispatched again.
+            if !Task.isCancelled, !self.isEphemeral { self.attempt.abandon() }
+            let reason: JSONValue = self.attempt.isStopping ? "canceled" : "suspended"
+            try? await self.send(["type": "stop", "reason": reason])
+        }
+        if let finish { await self.endBody(usage: finish.usage) }
+        let open = self.state.withLock { Array($0.open.values) }
+        for entry in open { entry.task.cancel() }
+        for entry in open { await entry.task.value }
+        guard let finish else {
+            try Task.checkCancellation()
+            throw AgentError("agent_died", "the worker \(self.channel.instance) disconnected during the call")
+        }
+        if let failure = finish.error { throw self.error(failure) }
+        let body = self.state.withLock { $0.body }
+        if let error = body?.error { throw error }
+        let streamed = self.contract.streaming ? ChunkText.output(body?.text ?? "", values: self.streamsValues) : .null
+        let output = finish.output ?? streamed
+        self.run.remember(ChatMessage(.assistant, output.text))
+        return output
+    }
+
+    func send(_ frame: JSONValue) async throws { try await self.channel.send(JSON.encode(frame)) }
+
+    private var streamsValues: Bool { self.contract.chunkSchema.map { $0["type"] != "string" } ?? false }
+
+    /// Returns the `finish` frame, or nil if the worker has gone.
+    private func serve() async throws -> WorkerFrame? {
+        try await self.send([
+            "type": "run", "agent": .string(self.run.agent), "run": .string(self.run.id), "input": self.run.input,
+            "attempt": .integer(self.attempt.number), "context": .object(self.run.variables),
+            "session": self.run.session.map(JSONValue.string) ?? .null, "ephemeral": .bool(self.isEphemeral),
+            "parent": self.attempt.state.withLock { $0.history.record.parent }.map { .string($0.run) } ?? .null,
+        ])
+        while case let lines = try await self.channel.incoming.receive(), !lines.isEmpty {
+            for line in lines {
+                do {
+                    let frame = try JSON.decode(WorkerFrame.self, from: line)
+                    if frame.type == "finish" { return frame }
+                    try self.handle(frame)
+                } catch {
+                    let start = String(decoding: line.prefix(100), as: UTF8.self)
+                    await self.channel.reject(because: "invalid frame: \(describe(decodingError: error)): \(start)")
+                    return nil
+                }
+            }
+            await self.updateSlot()
+        }
+        return nil
+    }
+
+    private func handle(_ frame: WorkerFrame) throws {
+        switch frame.type {
+        case "drain": return self.attempt.change { $0.shouldYield = !self.isEphemeral }
+        case "stopped": return
+        default: break
+        }
+        guard let key = frame.key, 1...WorkerFrame.keyBytesMax ~= key.utf8.count else {
+            throw AgentError("", "it needs a 'key' of up to \(WorkerFrame.keyBytesMax) bytes")
+        }
+        let open = self.state.withLock { $0.open[key] }
+        switch frame.type {
+        case "chunk", "progress", "reset":
+            let frames = open == nil && key == WorkerFrame.body ? self.beginBody() : open?.frames
+            frames?.yield(frame)
+            self.attempt.noteActivity()
+        case "end" where key != WorkerFrame.body: open?.frames?.yield(frame)
+        case "cancel": open?.task.cancel()
+        case _ where open != nil || key == WorkerFrame.body: throw AgentError("", "its key is in use")
+        case "step": self.beginStep(frame, key: key)
+        default:
+            let request = try self.request(for: frame, key: key)
+            self.spawn(key, frames: nil) { try await request() }
+        }
+    }
+
+    private func beginStep(_ frame: WorkerFrame, key: String) {
+        let start = StepStart(
+            key: key, kind: String((frame.kind ?? "step").prefix(64)), name: frame.name.map { String($0.prefix(128)) },
+            digest: frame.digest.map { String($0.prefix(64)) }, node: self.channel.node, values: frame.values)
+        let (frames, continuation) = AsyncStream.makeStream(of: WorkerFrame.self)
+        self.spawn(key, frames: continuation) {
+            var outcome: StepEnd?
+            let end = try await self.attempt.execute(start, mode: frame.once == true ? .once : .lazy) { step in
+                try await self.send([
+                    "type": "execute", "key": .string(key), "idempotency_key": .string(step.idempotencyKey),
+                ])
+                let end = try await self.follow(frames, of: step, values: start.values == true)
+                outcome = StepEnd(key: key, error: end.error.map { AgentError(wrapping: self.error($0)) })
+                if let error = outcome?.error { throw error }
+                return end.value ?? .null
+            }
+            guard let outcome, outcome.error == end.error else { return self.result(of: end) }
+            return ["type": "recorded"]
+        }
+    }
+
+    private func beginBody() -> AsyncStream<WorkerFrame>.Continuation {
+        let values = self.streamsValues
+        let start = StepStart(key: WorkerFrame.body, kind: "body", node: self.channel.node, values: values ? true : nil)
+        let (frames, continuation) = AsyncStream.makeStream(of: WorkerFrame.self)
+        let task = Task {
+            let end = try? await self.attempt.execute(start, mode: .background) { step in
+                _ = try await self.follow(frames, of: step, values: values)
+                return .null
+            }
+            continuation.finish()
+            self.state.withLock { $0.body = end }
+        }
+        self.state.withLock { $0.open[WorkerFrame.body] = Open(task: task, frames: continuation) }
+        return continuation
+    }
+
+    private func endBody(usage: WorkerFrame.Count?) async {
+        if self.state.withLock({ $0.open[WorkerFrame.body] }) == nil, usage?.usage ?? Usage() != Usage() {
+            _ = self.beginBody()
+        }
+        guard let body = self.state.withLock({ $0.open[WorkerFrame.body] }) else { return }
+        body.frames?.yield(WorkerFrame(type: "end", usage: usage))
+        await withTaskCancellationHandler {
+            await body.task.value
+        } onCancel: {
+            body.task.cancel()
+        }
+    }
+
+    /// Passes a step's chunks and progress on, and returns its `end` frame.
+    private func follow(_ frames: AsyncStream<WorkerFrame>, of step: RunStep, values: Bool) async throws -> WorkerFrame
+    {
+        for await frame in frames {
+            switch frame.type {
+            case "chunk": step.chunk(ChunkText.text(of: frame.data ?? .null, values: values))
+            case "progress": step.progress(frame.data ?? .null)
+            case "reset": step.reset()
+            default:
+                if let count = frame.usage { step.count(count.usage) }
+                return frame
+            }
+        }
+        throw CancellationError()
+    }
+
+    /// The frame for a step's end. A canceled step has none: the function that canceled it will do so again.
+    func result(of end: StepEnd) -> [String: JSONValue]? {
+        guard let error = end.error else { return ["type": "result", "value": end.result ?? .null] }
+        return error == .canceled ? nil : ["type": "result", "error": JSONValue(encoding: WorkerFrame.Failure(error))]
+    }
+
+    /// Runs `answer` in a task, and sends the frame that it returns.
+    private func spawn(
+        _ key: String, frames: AsyncStream<WorkerFrame>.Continuation?,
+        _ answer: @escaping @Sendable () async throws -> [String: JSONValue]?
+    ) {
+        self.state.withLock { state in
+            let task = Task {
+                var frame: [String: JSONValue]?
+                do { frame = try await answer() } catch {
+                    frame = self.result(of: StepEnd(key: key, error: AgentError(wrapping: error)))
+                }
+                frames?.finish()
+                self.state.withLock { $0.open[key] = nil }
+                await self.updateSlot()
+                frame?["key"] = .string(key)
+                if let frame, !Task.isCancelled { try? await self.send(.object(frame)) }
+            }
+            state.open[key] = Open(task: task, frames: frames)
+        }
+    }
+
+    /// Gives the slot back while the function waits and executes no step.
+    private func updateSlot() async {
+        let changed = self.state.withLock { state -> Bool? in
+            let open = state.open.lazy.filter { $0.key != WorkerFrame.body }
+            let isWaiting = !open.isEmpty && open.allSatisfy { $0.value.frames == nil }
+            return exchange(&state.isWaiting, with: isWaiting) == isWaiting ? nil : isWaiting
+        }
+        if let changed { try? await self.channel.setWaiting(changed) }
+    }
+
+    /// An error that passes through from a child keeps the place where it arose.
+    private func error(_ failure: WorkerFrame.Failure) -> AgentError {
+        let place: [String: JSONValue] = ["node": .string(self.channel.node), "worker": .string(self.channel.instance)]
+        return AgentError(
+            failure.code, failure.message, hint: failure.hint ?? "",
+            details: .object(place.merging(failure.details?.object ?? [:]) { $1 }))
+    }
+}

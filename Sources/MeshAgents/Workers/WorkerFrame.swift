@@ -1,0 +1,67 @@
+internal import MeshAPI
+
+/// A frame of a run, in either direction (docs/reference/worker-protocol.md). Each type uses some of the fields.
+struct WorkerFrame: Codable, Sendable {
+    /// An error as workers write it.
+    struct Failure: Codable, Sendable {
+        var code: String
+        var message: String
+        var hint: String?
+        var details: JSONValue?
+
+        init(_ error: AgentError) {
+            (self.code, self.message, self.hint, self.details) = (error.code, error.message, error.hint, error.details)
+        }
+    }
+
+    /// Usage as workers write it.
+    struct Count: Codable, Sendable {
+        var tokensIn: UInt32?
+        var tokensOut: UInt32?
+        var cost: Double?
+
+        var usage: Usage {
+            Usage(tokensIn: Int(self.tokensIn ?? 0), tokensOut: Int(self.tokensOut ?? 0), cost: max(0, self.cost ?? 0))
+        }
+
+        private enum CodingKeys: String, CodingKey {
+            case cost
+            case tokensIn = "tokens_in"
+            case tokensOut = "tokens_out"
+        }
+    }
+
+    /// The step that takes the chunks and the usage outside all other steps.
+    static let body = "body"
+    static let keyBytesMax = 512
+
+    var type: String
+    var key: String?
+    var kind: String?
+    var name: String?
+    var digest: String?
+    var once: Bool?
+    var values: Bool?
+    var value: JSONValue?
+    var data: JSONValue?
+    var output: JSONValue?
+    var error: Failure?
+    var usage: Count?
+    var agent: String?
+    var input: JSONValue?
+    var session: String?
+    var context: [String: JSONValue]?
+    var timeout: UInt64?
+    var budget: Budget?
+    var stream: Bool?
+    var ms: UInt64?
+    var prompt: String?
+    var schema: JSONValue?
+    var count: Int?
+
+    private enum CodingKeys: String, CodingKey {
+        case type, key, kind, name, digest, once, values, value, data, output, error, usage, agent, input, session
+        case context, budget, stream, ms, prompt, schema, count
+        case timeout = "timeout_ms"
+    }
+}

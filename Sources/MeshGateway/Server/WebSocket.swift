@@ -1,0 +1,175 @@
+internal import Glibc
+internal import HTTPTypes
+internal import HummingbirdCore
+internal import MeshAPI
+internal import MeshCore
+internal import MeshWorkers
+internal import NIOCore
+internal import NIOHTTP1
+internal import NIOWebSocket
+
+extension Response {
+    /// Switches the request's connection to WebSocket, and closes it when `serve` returns.
+    static func webSocket(
+        for request: RoutedRequest, serve: @escaping @Sendable (WebSocket) async -> Void
+    ) async throws -> Response {
+        let refusal = MeshError(.invalidArgument, "this route takes a WebSocket of version 13, not a plain request")
+        guard let connection = request.connection, request.headers[.upgrade]?.lowercased() == "websocket" else {
+            throw refusal
+        }
+        let head = HTTPRequestHead(
+            version: .http1_1, method: .GET, uri: "/",
+            headers: HTTPHeaders(request.headers.map { ($0.name.rawName, $0.value) }))
+        let upgrader = NIOWebSocketServerUpgrader { channel, _ in
+            channel.eventLoop.makeSucceededFuture(HTTPHeaders())
+        } upgradePipelineHandler: { channel, _ in
+            channel.eventLoop.makeSucceededVoidFuture()
+        }
+        let headers = upgrader.buildUpgradeResponse(
+            channel: connection.channel, upgradeRequest: head, initialResponseHeaders: [:])
+        guard let lines = try? await headers.get().map({ "\($0.name): \($0.value)\r\n" }) else { throw refusal }
+        connection.takeover = {
+            let greeting = "HTTP/1.1 101 Switching Protocols\r\n\(lines.joined())\r\n"
+            guard let socket = try? await WebSocket(on: connection.channel, greeting: greeting) else { return }
+            await serve(socket)
+            await socket.close()
+        }
+        return Response(status: .switchingProtocols)
+    }
+}
+
+/// A WebSocket on a connection that began as HTTP. Its handlers stand in front of the HTTP ones, which see no more bytes.
+struct WebSocket: WorkerSocket {
+    private static let messageBytesMax = 40 << 20
+
+    private let handler: NIOLoopBound<WebSocketHandler>
+    private let inbox = MessageQueue(bytesMax: .max)
+
+    fileprivate init(on channel: any Channel, greeting: String) async throws {
+        let inbox = self.inbox
+        self.handler = try await channel.eventLoop.submit {
+            let (encoder, handler) = (WebSocketFrameEncoder(), WebSocketHandler(inbox: inbox, loop: channel.eventLoop))
+            let pipeline = channel.pipeline.syncOperations
+            let handlers: [any ChannelHandler] = [
+                encoder, ByteToMessageHandler(WebSocketFrameDecoder(maxFrameSize: Self.messageBytesMax)),
+                NIOWebSocketFrameAggregator(
+                    minNonFinalFragmentSize: 0, maxAccumulatedFrameCount: 1 << 16,
+                    maxAccumulatedFrameSize: Self.messageBytesMax), handler,
+            ]
+            for handler in handlers.reversed() { try pipeline.addHandler(handler, position: .first) }
+            try pipeline.context(handler: encoder).writeAndFlush(NIOAny(ByteBuffer(string: greeting)), promise: nil)
+            channel.read()
+            return NIOLoopBound(handler, eventLoop: channel.eventLoop)
+        }.get()
+        channel.closeFuture.whenComplete { _ in inbox.finish() }
+    }
+
+    func receive() async throws -> [[UInt8]] {
+        let messages = try await self.inbox.receive()
+        let bytes = messages.reduce(0) { $0 + $1.count + 1 }
+        self.handler.eventLoop.execute { self.handler.value.consumed(bytes) }
+        return messages
+    }
+
+    /// Waits while the peer does not read. Cancelling the task closes the connection.
+    func send(_ message: [UInt8]) async throws {
+        let written = self.handler.eventLoop.flatSubmit { self.handler.value.write(.text, ByteBuffer(bytes: message)) }
+        try await withTaskCancellationHandler {
+            try await written.get()
+        } onCancel: {
+            self.handler.eventLoop.execute { self.handler.value.close() }
+        }
+    }
+
+    fileprivate func close() async { try? await self.handler.eventLoop.submit { self.handler.value.close() }.get() }
+}
+
+/// Turns frames into messages, stops reading while too many wait, and closes a connection whose peer's machine is gone.
+private final class WebSocketHandler: ChannelDuplexHandler {
+    typealias InboundIn = WebSocketFrame
+    typealias OutboundIn = NIOAny
+    typealias OutboundOut = WebSocketFrame
+
+    private static let unreadBytesMax = 4 << 20
+    /// A ping keeps proxies from closing the connection, and gives TCP something that the peer must acknowledge.
+    private static let pingPeriod = TimeAmount.seconds(3)
+    /// Take about 13 s, since the pauses between them double from 200 ms.
+    private static let retransmitsMax = 6
+
+    private let inbox: MessageQueue
+    private let loop: any EventLoop
+    private var context: ChannelHandlerContext?
+    private var unreadBytes = 0
+    private var isReadHeld = false
+    private var timer: Scheduled<Void>?
+
+    init(inbox: MessageQueue, loop: any EventLoop) {
+        self.inbox = inbox
+        self.loop = loop
+    }
+
+    func handlerAdded(context: ChannelHandlerContext) {
+        self.context = context
+        self.schedulePing(context)
+    }
+
+    func handlerRemoved(context: ChannelHandlerContext) {
+        self.context = nil
+        self.timer?.cancel()
+    }
+
+    func channelRead(context: ChannelHandlerContext, data: NIOAny) {
+        let frame = self.unwrapInboundIn(data)
+        switch frame.opcode {
+        case .text, .binary:
+            let message = Array(buffer: frame.unmaskedData)
+            self.unreadBytes += message.count + 1
+            _ = try? self.inbox.offer(message)
+        case .ping: if context.channel.isWritable { _ = self.write(.pong, frame.unmaskedData) }
+        case .connectionClose: self.close()
+        default: break
+        }
+    }
+
+    func read(context: ChannelHandlerContext) {
+        self.isReadHeld = self.unreadBytes > Self.unreadBytesMax
+        if !self.isReadHeld { context.read() }
+    }
+
+    func errorCaught(context: ChannelHandlerContext, error: any Error) {
+        guard !(error is IOError) else { return self.close() }
+        self.inbox.finish(
+            throwing: MeshError(.invalidArgument, "a WebSocket message is invalid or too large: \(error)"))
+    }
+
+    func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
+        if event is ChannelShouldQuiesceEvent || event as? ChannelEvent == .inputClosed { self.close() }
+    }
+
+    func consumed(_ bytes: Int) {
+        self.unreadBytes -= bytes
+        if self.isReadHeld, let context = self.context { self.read(context: context) }
+    }
+
+    func write(_ opcode: WebSocketOpcode, _ data: ByteBuffer) -> EventLoopFuture<Void> {
+        guard let context = self.context else { return self.loop.makeFailedFuture(ChannelError.ioOnClosedChannel) }
+        return context.writeAndFlush(self.wrapOutboundOut(WebSocketFrame(fin: true, opcode: opcode, data: data)))
+    }
+
+    func close() {
+        // 1001: going away.
+        _ = self.write(.connectionClose, ByteBuffer(integer: UInt16(1001)))
+        self.context?.close(promise: nil)
+    }
+
+    private func schedulePing(_ context: ChannelHandlerContext) {
+        self.timer = context.eventLoop.assumeIsolated().scheduleTask(in: Self.pingPeriod) {
+            if context.channel.isWritable { _ = self.write(.ping, ByteBuffer()) }
+            self.schedulePing(context)
+            // A peer that is merely busy still acknowledges, so nothing is retransmitted.
+            (context.channel as? any SocketOptionProvider)?.getTCPInfo().assumeIsolated().whenSuccess {
+                if $0.tcpi_retransmits >= Self.retransmitsMax { self.close() }
+            }
+        }
+    }
+}

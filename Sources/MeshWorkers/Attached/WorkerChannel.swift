@@ -1,0 +1,110 @@
+public import MeshAPI
+internal import MeshCore
+internal import Synchronization
+
+/// The frames of one execution of a run, or of one activation of an actor, to and from a worker on any node.
+public struct WorkerChannel: Sendable {
+    /// Messages that are for the worker's node. A frame begins with a brace instead.
+    fileprivate enum Control: UInt8 { case busy, waiting, reject }
+
+    /// The name of the worker's node.
+    public let node: String
+    public let instance: String
+    /// The worker's frames. A `drain` frame says that it takes no new work. The queue ends when the worker has gone.
+    public let incoming: MessageQueue
+    private let deliver: @Sendable ([UInt8]) async throws -> Void
+
+    init(
+        node: String, instance: String, incoming: MessageQueue,
+        deliver: @escaping @Sendable ([UInt8]) async throws -> Void
+    ) {
+        self.node = node
+        self.instance = instance
+        self.incoming = incoming
+        self.deliver = deliver
+    }
+
+    /// Sends a JSON object that has a `type`, on one line. The `id` is added.
+    public func send(_ frame: [UInt8]) async throws { try await self.deliver(frame) }
+
+    /// A run that only waits uses no slot.
+    public func setWaiting(_ isWaiting: Bool) async throws {
+        try await self.deliver([(isWaiting ? Control.waiting : .busy).rawValue])
+    }
+
+    /// Disconnects a worker that has broken the protocol, and tells it why.
+    public func reject(because reason: String) async {
+        try? await self.deliver([Control.reject.rawValue] + reason.utf8)
+    }
+}
+
+/// The end of a channel on the worker's node. It holds its slot until the worker has stopped the work.
+final class WorkerSlot: Sendable {
+    private struct State {
+        var isCounted = true
+        var hasStarted = false
+        var wasStopped = false
+        var hasEnded = false
+        var isClosed = false
+    }
+
+    let id: Int
+    let incoming = MessageQueue(bytesMax: 4 << 20)
+    private let target: WorkerTarget
+    private let connection: WorkerConnection
+    private let state = Mutex(State())
+
+    init(id: Int, target: WorkerTarget, connection: WorkerConnection) {
+        self.id = id
+        self.target = target
+        self.connection = connection
+    }
+
+    var channel: WorkerChannel {
+        WorkerChannel(node: self.connection.node, instance: self.connection.instance, incoming: self.incoming) {
+            try await self.send($0)
+        }
+    }
+
+    /// The execution has no more use for the worker.
+    func close() {
+        self.incoming.finish()
+        let state = self.state.withLock { state in
+            state.isClosed = true
+            return state
+        }
+        guard state.hasStarted, !state.hasEnded else { return self.end() }
+        self.setCounted(true)
+        if !state.wasStopped { self.connection.post(["type": "stop", "id": .integer(self.id), "reason": "suspended"]) }
+    }
+
+    /// The worker has ended the work, or has gone.
+    func end() {
+        self.incoming.finish()
+        self.setCounted(false)
+        self.state.withLock { $0.hasEnded = true }
+        self.connection.forget(self)
+    }
+
+    private func send(_ message: [UInt8]) async throws {
+        guard !self.state.withLock({ $0.isClosed }) else { throw CancellationError() }
+        switch message.first.flatMap(WorkerChannel.Control.init) {
+        case .busy: self.setCounted(true)
+        case .waiting: self.setCounted(false)
+        case .reject: self.connection.reject(because: String(decoding: message.dropFirst(), as: UTF8.self))
+        case nil:
+            try await self.connection.outgoing.send(Array("{\"id\":\(self.id),".utf8) + message.dropFirst())
+            let isStop = message.reversed().starts(with: #""type":"stop"}"#.utf8.reversed())
+            self.state.withLock { ($0.hasStarted, $0.wasStopped) = (true, $0.wasStopped || isStop) }
+        }
+    }
+
+    private func setCounted(_ isCounted: Bool) {
+        // Under this lock, so that changes reach the table in their order.
+        self.state.withLock { state in
+            guard !state.hasEnded, state.isCounted != isCounted else { return }
+            state.isCounted = isCounted
+            self.connection.change { $0.count(self.target, isCounted ? 1 : -1) }
+        }
+    }
+}

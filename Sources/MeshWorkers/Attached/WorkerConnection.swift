@@ -1,0 +1,268 @@
+internal import Logging
+public import MeshAPI
+internal import MeshCore
+internal import Synchronization
+
+/// The WebSocket of a worker.
+public protocol WorkerSocket: Sendable {
+    /// Waits for messages. None means that the connection has ended.
+    func receive() async throws -> [[UInt8]]
+    func send(_ message: [UInt8]) async throws
+}
+
+/// A worker's first frame.
+public struct WorkerHello: Decodable, Sendable {
+    public var instance: String
+    public var worker: String?
+    public var slots: Int?
+    public var agents: [JSONValue]?
+    public var actors: [JSONValue]?
+    public var inactive: [String]?
+}
+
+extension WorkerHub {
+    /// Serves one worker until its connection ends (docs/reference/worker-protocol.md).
+    ///
+    /// - Parameter register: checks and stores the contracts.
+    public func serve(_ socket: any WorkerSocket, register: @escaping @Sendable (WorkerHello) async throws -> Void)
+        async
+    {
+        await WorkerConnection(hub: self, socket: socket).run(register)
+    }
+}
+
+/// One attached worker: its greeting, and the routing of its frames to their slots.
+final class WorkerConnection: Sendable {
+    private struct State {
+        var instance = ""
+        var slots: [Int: WorkerSlot] = [:]
+        var isOpen = false
+        var wasSentAway = false
+    }
+
+    private static let version = 1
+    private static let helloTimeout = Duration.seconds(10)
+    /// For the last frames, to a worker that does not read.
+    private static let closeTimeout = Duration.seconds(2)
+    private static let messageBytes = 1 << 20
+
+    let node: String
+    let outgoing = MessageQueue(bytesMax: 8 << 20)
+    private let hub: WorkerHub
+    private let socket: any WorkerSocket
+    private let number: Int
+    private let state = Mutex(State())
+    private let closing = MessageQueue()
+
+    init(hub: WorkerHub, socket: any WorkerSocket) {
+        self.hub = hub
+        self.socket = socket
+        self.number = hub.nextNumber()
+        self.node = hub.mesh.name(of: hub.mesh.localNode)
+    }
+
+    var instance: String { self.state.withLock { $0.instance } }
+
+    func run(_ register: @escaping @Sendable (WorkerHello) async throws -> Void) async {
+        await withTaskGroup(of: Bool.self) { group in
+            group.addTask {
+                try? await self.write()
+                return true
+            }
+            group.addTask {
+                do { try await self.read(register) } catch let error as MeshError { self.close(with: error) } catch {}
+                self.close(with: nil)
+                return false
+            }
+            group.addTask {
+                try? await Task.sleep(for: Self.helloTimeout)
+                if self.instance.isEmpty { self.reject(because: "no 'hello' arrived within \(Self.helloTimeout)") }
+                return false
+            }
+            group.addTask {
+                _ = try? await self.closing.receive()
+                try? await Task.sleep(for: Self.closeTimeout)
+                return true
+            }
+            while await group.next() == false {}
+            group.cancelAll()
+        }
+        self.close(with: nil)
+    }
+
+    /// Nil if the worker has gone.
+    func open(_ target: WorkerTarget) -> WorkerSlot? {
+        let slot = WorkerSlot(id: self.hub.nextNumber(), target: target, connection: self)
+        return self.state.withLock { state in
+            guard state.isOpen else { return nil }
+            state.slots[slot.id] = slot
+            return slot
+        }
+    }
+
+    func forget(_ slot: WorkerSlot) { self.state.withLock { $0.slots[slot.id] = nil } }
+
+    func change(_ body: (inout WorkerView) -> Void) {
+        self.hub.change { table in
+            guard var view = table.local[self.number] else { return }
+            body(&view)
+            table.local[self.number] = view
+        }
+    }
+
+    /// Sends a frame without waiting for room.
+    func post(_ frame: JSONValue) {
+        let bytes = JSON.encode(frame)
+        if (try? self.outgoing.offer(bytes)) == false { Task { try? await self.outgoing.send(bytes) } }
+    }
+
+    func reject(because reason: String) { self.close(with: Self.violation(reason)) }
+
+    /// This node is draining.
+    func sendAway() {
+        guard self.state.withLock({ !exchange(&$0.wasSentAway, with: true) }) else { return }
+        self.post(["type": "drain"])
+        self.drain()
+    }
+
+    private func drain() {
+        self.change { $0.draining = true }
+        self.hub.news.fire()
+        let frame = JSON.encode(["type": "drain"])
+        for slot in self.state.withLock({ Array($0.slots.values) }) { _ = try? slot.incoming.offer(frame) }
+    }
+
+    private func write() async throws {
+        while case let frames = try await self.outgoing.receive(), !frames.isEmpty {
+            var message: [UInt8] = []
+            for frame in frames {
+                message += message.isEmpty ? frame : [0x0A] + frame
+                if message.count >= Self.messageBytes { try await self.socket.send(exchange(&message, with: [])) }
+            }
+            if !message.isEmpty { try await self.socket.send(message) }
+        }
+    }
+
+    private func read(_ register: (WorkerHello) async throws -> Void) async throws {
+        var wasGreeted = false
+        while case let messages = try await self.socket.receive(), !messages.isEmpty {
+            for line in messages.flatMap({ $0.split(separator: 0x0A) }) {
+                let frame = Array(line)
+                guard let members = jsonMembers(of: frame), let range = members["type"] else {
+                    let start = String(decoding: frame.prefix(64), as: UTF8.self)
+                    throw Self.violation("a frame is not a JSON object with a 'type': \(start)")
+                }
+                let type = Self.word(frame[range])
+                if wasGreeted {
+                    try await self.route(frame, type: type, id: members["id"].flatMap { Int(Self.word(frame[$0])) })
+                    continue
+                }
+                guard type == "hello" else { throw Self.violation("the first frame is '\(type)' and not 'hello'") }
+                try await self.greet(frame, version: members["protocol"].map { Self.word(frame[$0]) }, register)
+                wasGreeted = true
+            }
+        }
+    }
+
+    private func route(_ frame: [UInt8], type: String, id: Int?) async throws {
+        switch (type, id) {
+        case ("drain", _): self.drain()
+        case ("inactive", _):
+            struct Inactive: Decodable { var agents: [String] }
+            guard let names = try? JSON.decode(Inactive.self, from: frame).agents else {
+                throw Self.violation("'inactive' needs a list of names in 'agents'")
+            }
+            self.change { $0.inactive = $0.agents.filter(names.contains) }
+            self.hub.news.fire()
+        case (_, let id?):
+            // Frames may still arrive for an execution that has ended.
+            guard let slot = self.state.withLock({ $0.slots[id] }) else { return }
+            try? await slot.incoming.send(frame)
+            if type == "finish" || type == "stopped" { slot.end() }
+        default: throw Self.violation("the frame '\(type)' is unknown, or lacks a numeric 'id'")
+        }
+    }
+
+    private func greet(_ frame: [UInt8], version: String?, _ register: (WorkerHello) async throws -> Void) async throws
+    {
+        guard version == String(Self.version) else {
+            throw MeshError(
+                .invalidArgument, "the worker speaks protocol \(version ?? "none"), and this node \(Self.version)",
+                hint: "upgrade the older of the SDK and the node")
+        }
+        guard let hello = try? JSON.decode(WorkerHello.self, from: frame), 1...128 ~= hello.instance.utf8.count,
+            1...1_000_000 ~= hello.slots ?? 1
+        else {
+            throw Self.violation(
+                "'hello' needs an 'instance' of up to 128 bytes, 'slots' from 1 to 1000000, and lists in 'agents' and 'actors'"
+            )
+        }
+        self.state.withLock { $0.instance = hello.instance }
+        guard !self.hub.mesh.isDraining else {
+            throw MeshError(.unavailable, "\(self.node) is draining", hint: "connect to another node")
+        }
+        try await register(hello)
+        let (agents, actors) = (Self.names(of: hello.agents), Self.names(of: hello.actors))
+        let view = WorkerView(
+            instance: hello.instance, worker: hello.worker.map { String($0.prefix(64)) }, node: self.node,
+            slots: hello.slots ?? 64, agents: agents, actors: actors,
+            inactive: agents.filter((hello.inactive ?? []).contains))
+        // Other nodes hear first, so that a call through any of them finds the worker once it was welcomed.
+        var announced = view
+        announced.busy = view.slots
+        announced.actors = []
+        self.state.withLock { $0.isOpen = true }
+        self.hub.state.withLock { $0.connections[self.number] = self }
+        self.hub.change { $0.local[self.number] = announced }
+        await self.hub.broadcast()
+        self.post(["type": "welcome", "protocol": .integer(Self.version), "node": .string(self.node)])
+        self.change { ($0.busy, $0.actors) = (0, actors) }
+        self.hub.news.fire()
+        self.hub.noteDeaths()
+        self.hub.logger.info(
+            "a worker attached", metadata: ["instance": "\(hello.instance)", "serves": "\(agents + actors)"])
+    }
+
+    private func close(with error: MeshError?) {
+        if let error {
+            let body = AgentError(error.code.rawValue, error.message, hint: error.hint)
+            let retries = [.unavailable, .overloaded, .deadlineExceeded].contains(error.code)
+            self.post([
+                "type": "error", "retry": .bool(retries),
+                "error": ["code": .string(body.code), "message": .string(body.message), "hint": .string(body.hint)],
+            ])
+            self.hub.logger.warning(
+                "a worker was disconnected", metadata: ["instance": "\(self.instance)", "reason": "\(error.message)"])
+        }
+        self.outgoing.finish()
+        self.closing.finish()
+        let slots = self.state.withLock { state in
+            state.isOpen = false
+            return Array(state.slots.values)
+        }
+        let view = self.hub.state.withLock { state in
+            state.connections[self.number] = nil
+            let view = state.table.local.removeValue(forKey: self.number)
+            state.table.departed = (state.table.departed + [view].compactMap(\.self)).suffix(4)
+            return view
+        }
+        for slot in slots { slot.end() }
+        guard let view else { return }
+        self.hub.news.fire()
+        self.hub.noteDeaths()
+        self.hub.logger.info("a worker detached", metadata: ["instance": "\(view.instance)"])
+    }
+
+    private static func names(of contracts: [JSONValue]?) -> [String] {
+        contracts?.compactMap { $0["name"]?.string } ?? []
+    }
+
+    /// A short JSON string or number, without quotes and spaces.
+    private static func word(_ json: ArraySlice<UInt8>) -> String {
+        String(decoding: json.prefix(64).filter { $0 > 0x20 && $0 != UInt8(ascii: "\"") }, as: UTF8.self)
+    }
+
+    private static func violation(_ reason: String) -> MeshError {
+        MeshError(.invalidArgument, reason, hint: "docs/reference/worker-protocol.md describes the frames")
+    }
+}

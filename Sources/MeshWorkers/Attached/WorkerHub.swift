@@ -1,0 +1,209 @@
+internal import DequeModule
+public import Logging
+public import MeshAPI
+public import MeshCore
+internal import Synchronization
+
+/// The workers of the whole mesh, as one node reaches them.
+///
+/// Nothing here is stored. Nodes report their attached workers to each other. An execution takes a slot on this node
+/// if it can, and otherwise reaches a worker through a pipe to that worker's node.
+public final class WorkerHub: Sendable {
+    /// The last worker of an agent has gone.
+    public struct Death: Sendable {
+        public var agent: String
+        public var instance: String
+        public var wasGraceful: Bool
+    }
+
+    /// Why an execution got no worker.
+    public enum Refusal: Error {
+        /// Too many executions wait already, or this node is going away.
+        case later
+        /// The caller's condition for waiting no longer holds.
+        case abandoned
+    }
+
+    struct State {
+        var table = WorkerTable()
+        var connections: [Int: WorkerConnection] = [:]
+        var lastNumber = 0
+        var sequence = 0
+        /// A worker of each agent that has one.
+        var served: [String: WorkerView] = [:]
+        var onDeath: (@Sendable (Death) -> Void)?
+        var pipes: PipeService?
+    }
+
+    let mesh: any MeshClient
+    let logger: Logger
+    let boot = UInt64.random(in: 0..<1 << 53)
+    let state = Mutex(State())
+    /// Fired when other nodes should hear of a change at once.
+    let news = Signal(period: .milliseconds(500))
+    private let waitersMax: Int
+
+    /// - Parameter waitersMax: executions of one agent that wait for a worker on this node.
+    public init(mesh: any MeshClient, waitersMax: Int = 2_500, logger: Logger) {
+        self.mesh = mesh
+        self.waitersMax = waitersMax
+        self.logger = logger
+        let pipes = PipeService(name: "worker-pipes", mesh: mesh) { [weak self] in await self?.relay($0, $1) }
+        self.state.withLock { $0.pipes = pipes }
+    }
+
+    /// What the node must install.
+    public var meshExtension: MeshExtension {
+        let actors = HandlerKind.Execution.hosted(WorkerActors(hub: self), activationsMax: 100_000) { _ in
+            ActorPlacement()
+        }
+        return MeshExtension(
+            handlers: [HandlerKind(name: WorkerActorSpec.kind, execution: actors)], services: [self, self.pipes])
+    }
+
+    /// Called on every node.
+    public var onDeath: (@Sendable (Death) -> Void)? {
+        get { self.state.withLock { $0.onDeath } }
+        set { self.state.withLock { $0.onDeath = newValue } }
+    }
+
+    public var workers: [WorkerView] {
+        self.state.withLock { $0.table.all }.sorted { ($0.node, $0.instance) < ($1.node, $1.instance) }
+    }
+
+    /// How many executions wait for a worker, in the whole mesh.
+    public var waiting: [WorkerTarget: Int] {
+        self.state.withLock { state in
+            state.table.remote.values.reduce(state.table.waiters.mapValues(\.count)) {
+                $0.merging($1.report.waiting, uniquingKeysWith: +)
+            }
+        }
+    }
+
+    /// Prefers a node whose worker has room, so that frames need not cross the network.
+    public func placement(of agent: String) -> ActorPlacement {
+        let target = WorkerTarget.agent(agent)
+        let name = self.state.withLock { state -> String? in
+            let table = state.table
+            guard !table.local.values.contains(where: { $0.hasRoom(for: target) }) else { return nil }
+            if let free = table.remoteWorkers(where: { $0.hasRoom(for: target) }).randomElement() {
+                return free.worker.node
+            }
+            return table.all.filter { $0.serves(target) }.randomElement()?.node
+        }
+        guard let name, let there = try? Requirement(parsing: "name == \(JSONValue.string(name).json)") else {
+            return ActorPlacement()
+        }
+        return ActorPlacement(prefers: [ActorPlacement.Preference(weight: 1_000, when: there)])
+    }
+
+    /// Waits for a worker that has room, and lends `body` a channel to it.
+    ///
+    /// - Parameter keepsWaiting: asked before each wait, with the time waited so far, and so at least every 10 s.
+    public func withChannel<Result>(
+        to target: WorkerTarget, keepsWaiting: (Duration) async throws -> Bool,
+        _ body: (WorkerChannel) async throws -> Result
+    ) async throws -> Result {
+        let (number, since) = (self.nextNumber(), ContinuousClock.now)
+        while true {
+            let grant = try await self.grant(target, number: number) { try await keepsWaiting(.now - since) }
+            switch grant {
+            case .local(let connection):
+                guard let slot = self.openSlot(on: connection, for: target) else { continue }
+                defer { slot.close() }
+                return try await body(slot.channel)
+            case .remote(let node, _):
+                let result = try await self.pipes.withPipe(to: node, request: JSON.encode(target)) { pipe -> Result? in
+                    guard let instance = try? await pipe.receive() else { return nil }
+                    defer { self.change { $0.release(grant, of: target) } }
+                    let channel = WorkerChannel(
+                        node: self.mesh.name(of: node), instance: String(decoding: instance, as: UTF8.self),
+                        incoming: pipe.incoming
+                    ) { try await pipe.send($0) }
+                    return .some(try await body(channel))
+                }
+                if let result { return result }
+                try Task.checkCancellation()
+                self.change { $0.markFull(node, for: target) }
+            }
+        }
+    }
+
+    var pipes: PipeService {
+        guard let pipes = self.state.withLock({ $0.pipes }) else { preconditionFailure("the hub has no pipes") }
+        return pipes
+    }
+
+    func nextNumber() -> Int {
+        self.state.withLock { state in
+            state.lastNumber += 1
+            return state.lastNumber
+        }
+    }
+
+    /// Changes the table, and hands out the slots that this has freed.
+    func change(_ body: (inout WorkerTable) -> Void) {
+        let (woken, isWanted) = self.state.withLock { state in
+            body(&state.table)
+            return (state.table.dispatch(), state.table.isWantedElsewhere)
+        }
+        for signal in woken { signal.fire() }
+        if isWanted { self.news.fire() }
+    }
+
+    private func grant(
+        _ target: WorkerTarget, number: Int, keepsWaiting: () async throws -> Bool
+    ) async throws -> WorkerTable.Grant {
+        // Nothing waits while a slot is free, so this overtakes nobody.
+        if let grant = self.state.withLock({ $0.table.take(target) }) { return grant }
+        let signal = Signal(period: .seconds(10))
+        var length = 0
+        self.change { table in
+            length = table.waiters[target]?.count ?? 0
+            guard length < self.waitersMax else { return }
+            // One that another node has refused returns to its place.
+            let isOlder = number < table.waiters[target]?.first?.number ?? 0
+            table.waiters[target, default: []].insert(.init(number: number, signal: signal), at: isOlder ? 0 : length)
+        }
+        guard length < self.waitersMax else { throw Refusal.later }
+        if length == 0 { self.news.fire() }
+        defer {
+            self.change { table in
+                table.remove(number, from: target)
+                if let unused = table.grants.removeValue(forKey: number) { table.release(unused, of: target) }
+            }
+        }
+        while true {
+            let version = signal.version
+            if let grant = self.state.withLock({ $0.table.grants.removeValue(forKey: number) }) { return grant }
+            guard !self.mesh.isDraining else { throw Refusal.later }
+            guard try await keepsWaiting() else { throw Refusal.abandoned }
+            try await signal.wait(after: version)
+        }
+    }
+
+    private func openSlot(on connection: Int, for target: WorkerTarget) -> WorkerSlot? {
+        self.state.withLock { $0.connections[connection] }?.open(target)
+    }
+
+    /// Connects an execution on another node to a worker of this one. A pipe that closes at once is a refusal.
+    private func relay(_ request: [UInt8], _ pipe: Pipe) async {
+        guard let target = try? JSON.decode(WorkerTarget.self, from: request),
+            let connection = self.state.withLock({ $0.table.takeLocal(target) }),
+            let slot = self.openSlot(on: connection, for: target)
+        else { return self.news.fire() }
+        defer { slot.close() }
+        let channel = slot.channel
+        await withThrowingTaskGroup(of: Void.self) { group in
+            group.addTask {
+                try await pipe.send(Array(channel.instance.utf8))
+                while case let frames = try await channel.incoming.receive(), !frames.isEmpty {
+                    for frame in frames { try await pipe.send(frame) }
+                }
+            }
+            group.addTask { while let frame = try await pipe.receive() { try await channel.send(frame) } }
+            _ = await group.nextResult()
+            group.cancelAll()
+        }
+    }
+}

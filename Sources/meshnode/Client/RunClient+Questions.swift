@@ -1,0 +1,41 @@
+internal import MeshAPI
+internal import MeshAgents
+internal import MeshCore
+
+extension RunClient {
+    /// Prints a run as it goes, and answers its questions with lines from `readAnswer`.
+    ///
+    /// Returns the run when it has ended, or when it needs input and there is no line.
+    func converse(in id: String, streams: Bool, prints: Bool, readAnswer: () -> String?) async throws -> RunView {
+        var (printer, cursor) = (AnswerPrinter(run: id, streams: streams), "")
+        while true {
+            let run = try await self.cancelingOnInterrupt(id) {
+                try await self.followUntilQuestion(id, from: &cursor) { if prints { printer.receive($0, $1) } }
+            }
+            guard let question = run.question else { return run }
+            while true {
+                guard let line = readAnswer() else { return run }
+                if try await self.answer(question, of: id, with: line) { break }
+            }
+        }
+    }
+
+    /// The run of a session that waits for an answer.
+    func waitingRun(of agent: String, session: String) async throws -> String? {
+        let path = "/v1/agents/\(percentEncoded(agent))/sessions/\(percentEncoded(session))?after=\(Int32.max)"
+        let view = try? await self.ask { try await $0.decoded(SessionView.self, path).value }
+        guard let id = view?.running, try await self.run(id).question != nil else { return nil }
+        return id
+    }
+
+    /// Returns false if the answer is invalid, and the question is still open.
+    private func answer(_ question: Question, of id: String, with line: String) async throws -> Bool {
+        do {
+            _ = try await self.resume(id, question.input(from: line), to: question.id)
+            return true
+        } catch let failure as CommandFailure where failure.code == .invalidArgument || failure.code == .conflict {
+            _ = Meshnode.report(failure)
+            return failure.code == .conflict
+        }
+    }
+}

@@ -1,0 +1,47 @@
+internal import ArgumentParser
+internal import FoundationEssentials
+internal import MeshAPI
+internal import MeshAgents
+
+struct RunsResumeCommand: FolderCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "resume", abstract: "Answer the question of a run, so that it continues.",
+        discussion: "'meshnode runs list --status input_required' lists the runs that wait for an answer.")
+
+    @OptionGroup var client: ClientOptions
+    @OptionGroup var folder: FolderOptions
+    @Argument(help: "The id of the run.") var id: String
+    @Argument(help: "The answer: text, yes or no, or JSON, as the question expects.") var text: String?
+    @Option(help: ArgumentHelp("The answer as JSON, instead of text.", valueName: "JSON")) var input: String?
+    @Flag(help: "Answer true.") var approve = false
+    @Flag(help: "Answer false.") var reject = false
+    @Option(help: ArgumentHelp("Which question, if several are open.", valueName: "ID")) var question: String?
+    @Option(help: ArgumentHelp("Who answers. Default $USER.", valueName: "NAME")) var by: String?
+    @Option(help: ArgumentHelp("Why.", valueName: "TEXT")) var comment: String?
+
+    func validate() throws {
+        guard [self.text != nil, self.input != nil, self.approve, self.reject].count(where: \.self) == 1 else {
+            throw ValidationError("give one answer: a text, --input, --approve or --reject")
+        }
+    }
+
+    func run() async throws {
+        let runs = RunClient(addresses: try self.addresses())
+        var input = JSONValue.bool(self.approve)
+        if let text = self.text {
+            let question = try await runs.run(self.id).questions.first { $0.id == self.question ?? $0.id }
+            input = question?.input(from: text) ?? .string(text)
+        } else if let json = self.input {
+            guard let value = try? JSON.decode(JSONValue.self, from: json.utf8) else {
+                throw CommandFailure(
+                    "--input is not JSON", hint: "give plain text as an argument instead", status: .usage)
+            }
+            input = value
+        }
+        let (run, bytes) = try await runs.resume(self.id, input, to: self.question, by: self.by, comment: self.comment)
+        try self.output.show(bytes) {
+            let next = run.question.map { "it still waits for question \($0.id): \($0.prompt)" }
+            printLine(printable("answered; " + (next ?? "'meshnode runs watch \(run.id)' follows the run")))
+        }
+    }
+}

@@ -1,0 +1,86 @@
+internal import ArgumentParser
+internal import FoundationEssentials
+internal import Glibc
+internal import MeshAPI
+internal import MeshWorkers
+
+struct WorkerCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "worker", abstract: "Run Python agents, actors or Asya handlers as a worker.",
+        discussion: """
+            The arguments go to 'python -m meshnode worker', which needs the Python SDK. Python is MESHNODE_PYTHON, or \
+            else that of the active virtual environment, of ./.venv, or python3.
+            """, helpNames: [])
+
+    @Argument(parsing: .captureForPassthrough, help: ArgumentHelp("FILE.py, or MODULE:NAME.", valueName: "TARGET"))
+    var arguments: [String] = []
+
+    func run() async throws {
+        let python = PythonWorker.interpreter(in: ".")
+        let words = [python] + PythonWorker.arguments(self.arguments, stopsWithInput: false)
+        // The C strings live until this process is replaced or exits.
+        let vector = unsafe words.map { unsafe strdup($0) } + [nil]
+        _ = unsafe execvp(python, vector)
+        throw CommandFailure("cannot run \(python)", hint: "install Python 3.10 or later, or set MESHNODE_PYTHON")
+    }
+}
+
+/// How the command line starts the Python SDK's worker.
+enum PythonWorker {
+    private static let start = """
+        import importlib.util, runpy, sys
+        found = importlib.util.find_spec("meshnode")
+        if not found or not found.origin:
+            sys.exit(f"error: {sys.executable} lacks the meshnode SDK; install it: pip install REPOSITORY/cluster/sdk/python")
+        runpy.run_module("meshnode", run_name="__main__", alter_sys=True)
+        """
+    /// The worker drains when its input closes, and is ended if that takes long.
+    private static let watchInput = """
+        import os, signal, threading, time
+        def watch(input):
+            os.read(input, 1)
+            os.kill(os.getpid(), signal.SIGTERM)
+            time.sleep(3)
+            os._exit(0)
+        threading.Thread(target=watch, args=(os.dup(0),), daemon=True).start()
+        os.dup2(os.open(os.devnull, os.O_RDONLY), 0)
+
+        """
+
+    static func interpreter(in directory: String) -> String {
+        let environment = ProcessInfo.processInfo.environment
+        let candidates = [environment["VIRTUAL_ENV"], directory + "/.venv"].compactMap { $0.map { $0 + "/bin/python" } }
+        return environment["MESHNODE_PYTHON"] ?? candidates.first(where: FileManager.default.isExecutableFile)
+            ?? "python3"
+    }
+
+    static func arguments(_ targets: [String], stopsWithInput: Bool) -> [String] {
+        ["-c", (stopsWithInput ? self.watchInput : "") + self.start, "worker"] + targets
+    }
+}
+
+struct WorkersCommand: FolderCommand {
+    static let configuration = CommandConfiguration(commandName: "workers", abstract: "List the attached workers.")
+
+    private struct List: Decodable, Sendable { var workers: [WorkerView] }
+
+    @OptionGroup var client: ClientOptions
+    @OptionGroup var folder: FolderOptions
+
+    func run() async throws {
+        let (list, bytes) = try await self.withNode { try await $0.decoded(List.self, "/v1/workers") }
+        try self.output.show(bytes) {
+            var table = Table([
+                .flexible("INSTANCE", min: 12), .left("NODE"), .right("SLOTS"), .flexible("SERVES", min: 16),
+            ])
+            for worker in list.workers {
+                let names = worker.agents.map { worker.inactive.contains($0) ? "\($0) (inactive)" : $0 } + worker.actors
+                table.add([
+                    worker.instance, worker.node, worker.draining ? "draining" : "\(worker.busy)/\(worker.slots)",
+                    Human.text(names.joined(separator: ", ")),
+                ])
+            }
+            printLine(table.text(width: Terminal.width, color: Terminal.hasColor))
+        }
+    }
+}

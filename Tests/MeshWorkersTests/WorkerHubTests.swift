@@ -1,0 +1,166 @@
+import Logging
+import MeshAPI
+import MeshCore
+import MeshWorkers
+import Synchronization
+import Testing
+
+/// Nodes in one process that reach each other's services.
+private final class Nodes: Sendable {
+    struct Node: MeshClient {
+        let localNode: NodeID
+        let nodes: Nodes
+        let isDraining = false
+
+        var members: [NodeID] { self.nodes.services.withLock { $0.keys.sorted() } }
+        func name(of node: NodeID) -> String { "n\(node.low)" }
+        func requireExtensions() {}
+        func call(_ message: OutgoingMessage) async throws -> MessageReply { throw CancellationError() }
+        func definition(named name: String) -> ActorDefinition? { nil }
+        func definitions(ofKind kind: String) -> [ActorDefinition] { [] }
+
+        func request(_ body: [UInt8], of service: String, on node: NodeID, timeout: Duration) async throws -> [UInt8] {
+            try Task.checkCancellation()
+            let found = self.nodes.services.withLock { $0[node]?.first { $0.name == service } }
+            return await found?.answer(body) ?? []
+        }
+    }
+
+    let services = Mutex<[NodeID: [any MeshService]]>([:])
+
+    static func with(_ body: (WorkerHub, WorkerHub) async throws -> Void) async rethrows {
+        let nodes = Nodes()
+        let hubs = [1, 2].map { number in
+            let node = Node(localNode: NodeID(high: 0, low: number), nodes: nodes)
+            let hub = WorkerHub(
+                mesh: node, waitersMax: 2, logger: Logger(label: "test") { _ in SwiftLogNoOpLogHandler() })
+            nodes.services.withLock { $0[node.localNode] = hub.meshExtension.services }
+            return hub
+        }
+        let tasks = hubs.map { hub in Task { await hub.run() } }
+        defer { for task in tasks { task.cancel() } }
+        try await body(hubs[0], hubs[1])
+    }
+}
+
+/// The worker's side of a connection.
+private final class FakeWorker: WorkerSocket {
+    private let pipe = Pipe()
+    private let frames = MessageQueue()
+
+    init(on hub: WorkerHub) {
+        Task {
+            await hub.serve(self) { _ in }
+            self.frames.finish()
+        }
+    }
+
+    static func attached(to hub: WorkerHub, slots: Int = 1) async throws -> FakeWorker {
+        let worker = FakeWorker(on: hub)
+        try await worker.say(#"{"type":"hello","protocol":1,"instance":"w","slots":\#(slots),"agents":[{"name":"a"}]}"#)
+        try #require(try await worker.next()?["type"] == "welcome")
+        return worker
+    }
+
+    func receive() async throws -> [[UInt8]] { try await self.pipe.incoming.receive() }
+    func send(_ message: [UInt8]) async throws {
+        for line in message.split(separator: 0x0A) { try await self.frames.send(Array(line)) }
+    }
+    func say(_ text: String) async throws { try await self.pipe.incoming.send(Array(text.utf8)) }
+    func disconnect() { self.pipe.incoming.finish() }
+    func next() async throws -> JSONValue? {
+        try await self.frames.receive(countMax: 1).first.map { try JSON.decode(from: $0) }
+    }
+}
+
+@Suite("Attached workers", .timeLimit(.minutes(5)))
+struct WorkerHubTests {
+    /// Sends a frame, and returns the worker's next frame.
+    static func exchange(through hub: WorkerHub, _ text: String, isWaiting: Bool = false) -> Task<JSONValue?, any Error>
+    {
+        Task {
+            let always: (Duration) -> Bool = { _ in true }
+            return try await hub.withChannel(to: .agent("a"), keepsWaiting: always) { channel -> JSONValue? in
+                try await channel.send(JSON.encode(["type": "run", "input": text]))
+                if isWaiting { try await channel.setWaiting(true) }
+                return try await channel.incoming.receive(countMax: 1).first.map { try JSON.decode(from: $0) }
+            }
+        }
+    }
+
+    static func eventually(_ condition: () -> Bool) async throws {
+        while !condition() { try await Task.sleep(for: .milliseconds(2)) }
+    }
+
+    @Test("another node reaches a worker, with frames larger than one request")
+    func relay() async throws {
+        try await Nodes.with { first, second async throws in
+            let (worker, text) = (try await FakeWorker.attached(to: first), String(repeating: "x", count: 600_000))
+            let answer = Self.exchange(through: second, text)
+            let run = try #require(try await worker.next())
+            #expect(run["input"]?.string == text)
+            try await worker.say(#"{"type":"finish","id":\#(run["id"]?.json ?? ""),"output":"\#(text)"}"#)
+            #expect(try await answer.value?["output"]?.string == text)
+            try await Self.eventually { first.workers.map(\.busy) == [0] }
+        }
+    }
+
+    @Test("executions wait for a slot in order, up to a limit, and one that only waits uses none")
+    func slots() async throws {
+        try await Nodes.with { hub, _ async throws in
+            let one = Self.exchange(through: hub, "one", isWaiting: true)
+            try await Self.eventually { hub.waiting[.agent("a")] == 1 }
+            let two = Self.exchange(through: hub, "two")
+            try await Self.eventually { hub.waiting[.agent("a")] == 2 }
+            await #expect(throws: WorkerHub.Refusal.later) { try await Self.exchange(through: hub, "refused").value }
+
+            let worker = try await FakeWorker.attached(to: hub)
+            #expect(try await worker.next()?["input"] == "one")
+            let second = try #require(try await worker.next())
+            #expect(second["input"] == "two")
+            let three = Self.exchange(through: hub, "three")
+            try await Self.eventually { hub.waiting[.agent("a")] == 1 }
+            // A canceled execution keeps its slot until the worker has stopped it.
+            two.cancel()
+            #expect(try await worker.next()?["type"] == "stop")
+            #expect(hub.waiting[.agent("a")] == 1)
+            try await worker.say(#"{"type":"stopped","id":\#(second["id"]?.json ?? "")}"#)
+            #expect(try await worker.next()?["input"] == "three")
+            worker.disconnect()
+            #expect(try await one.value == nil)
+            #expect(try await three.value == nil)
+        }
+    }
+
+    @Test("every node hears when the last worker of an agent has gone", arguments: [false, true])
+    func death(drains: Bool) async throws {
+        try await Nodes.with { first, second async throws in
+            let (deaths, continuation) = AsyncStream.makeStream(of: WorkerHub.Death.self)
+            second.onDeath = { continuation.yield($0) }
+            let worker = try await FakeWorker.attached(to: first)
+            if drains { try await worker.say(#"{"type":"drain"}"#) }
+            worker.disconnect()
+            let death = await deaths.first { _ in true }
+            #expect(death?.agent == "a" && death?.wasGraceful == drains && second.workers.isEmpty)
+        }
+    }
+
+    @Test(
+        "a worker that breaks the protocol is told why, and disconnected",
+        arguments: [
+            ("Traceback (most recent call last):", "not a JSON object"), (#"{"type":"finish"}"#, "not 'hello'"),
+            (#"{"type":"hello","protocol":2,"instance":"w"}"#, "protocol 2"),
+            (#"{"type":"hello","protocol":1,"instance":"w","slots":0}"#, "'slots'"),
+            (#"{"type":"hello","protocol":1,"instance":"w"}"# + "\n" + #"{"type":"dance"}"#, "'dance' is unknown"),
+        ])
+    func nonsense(text: String, reason: String) async throws {
+        try await Nodes.with { hub, _ async throws in
+            let worker = FakeWorker(on: hub)
+            try await worker.say(text)
+            var last: JSONValue?
+            while let frame = try await worker.next() { last = frame }
+            #expect(last?["error"]?["message"]?.text.contains(reason) == true && last?["retry"] == false)
+            #expect(hub.workers.isEmpty)
+        }
+    }
+}
