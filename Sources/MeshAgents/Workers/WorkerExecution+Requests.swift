@@ -48,16 +48,16 @@ extension WorkerExecution {
         guard attempt.recordedEnd(of: key) == nil else { return try await call() }
         attempt.change { $0.streams += 1 }
         defer { attempt.change { $0.streams -= 1 } }
-        let hasEnded = Mutex(false)
+        let ended = Signal(period: .seconds(1))
         let child = attempt.state.withLock { $0.history.record.child(at: key, of: attempt.id) }
         return try await withThrowingTaskGroup(of: JSONValue.self) { group in
             group.addTask {
-                defer { hasEnded.withLock { $0 = true } }
+                defer { ended.fire() }
                 return try await call()
             }
             // The child exists a moment after the step has begun, or never if the call is refused.
             var backoff = PollBackoff(for: .seconds(600))
-            while case let isLastTry = hasEnded.withLock({ $0 }) {
+            while case let isLastTry = ended.version > 0 {
                 if let events = try? await attempt.service.events(of: child) {
                     try await self.forward(events, of: child, key: key)
                     break
