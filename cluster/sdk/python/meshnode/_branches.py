@@ -17,8 +17,8 @@ if TYPE_CHECKING:
 Start = Awaitable[Any] | Callable[[], Awaitable[Any]]
 
 
-async def run_branches(execution: Execution, scope: Scope, key: str, starts: Sequence[Start], *, is_race: bool) -> Any:
-    """All results in order, or for a race the first success.
+async def run_branches(execution: Execution, scope: Scope, key: str, starts: Sequence[Start], kind: str) -> Any:
+    """All results in order for a `sequence` or `zip`, or the first success for a `race`.
 
     When one branch decides the outcome, by winning or by failing, the others are canceled and its number is recorded.
     A replay then executes only that branch.
@@ -35,18 +35,17 @@ async def run_branches(execution: Execution, scope: Scope, key: str, starts: Seq
         # If the code has changed, the digest stalls the run below.
         numbers = range(len(starts)) if decided is None else [decided] if decided < len(starts) else []
         tasks = {asyncio.create_task(branch(number)): number for number in numbers}
-        decisive = await _first_decisive(list(tasks), is_race)
+        decisive = await _first_decisive(list(tasks), kind == "race")
     finally:
         for start in starts:
             if inspect.iscoroutine(start) and inspect.getcoroutinestate(start) == inspect.CORO_CREATED:
                 start.close()
     if decisive is None and decided is None:
-        return [task.result() for task in tasks]
+        return (tuple if kind == "zip" else list)(task.result() for task in tasks)
 
     async def number() -> int | None:
         return tasks[decisive] if decisive else None
 
-    kind = "race" if is_race else "sequence"
     await run_step(execution, scope, key, {"kind": kind, "digest": _json.digest((len(starts),), {})}, number)
     if decisive is None:
         raise RuntimeError(f"branch {decided} of '{key}' failed in an earlier execution, but not in this one")

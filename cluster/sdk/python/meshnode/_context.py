@@ -80,6 +80,10 @@ class Context:
         return step.idempotency_key
 
     @overload
+    def step(
+        self, name: str, function: Callable[..., Any], /, *args: Any, returns: type[T], **kwargs: Any
+    ) -> Pending[T]: ...
+    @overload
     def step(self, name: str, function: Callable[..., Awaitable[T]], /, *args: Any, **kwargs: Any) -> Pending[T]: ...
     @overload
     def step(self, name: str, function: Callable[..., T], /, *args: Any, **kwargs: Any) -> Pending[T]: ...
@@ -171,11 +175,7 @@ class Context:
 
     def zip(self, *branches: Branch) -> Pending[tuple[Any, ...]]:
         """Like `sequence`, with a tuple: `a, b = await ctx.zip(("search", query), ("rank", query))`."""
-
-        async def as_tuple(results: Awaitable[list[Any]]) -> tuple[Any, ...]:
-            return tuple(await results)
-
-        return as_tuple(self.sequence(branches))
+        return self._branches("zip", list(branches))
 
     def race(self, branches: Iterable[Branch]) -> Pending[Any]:
         """The first success; the other branches are canceled. If all fail, it raises the first error."""
@@ -185,27 +185,11 @@ class Context:
 
     def ask_human(self, prompt: str, schema: Any = str, *, timeout: Seconds | None = None) -> Pending[Any]:
         """Waits for a person's answer. `schema` is a type or a JSON Schema. Raises `QuestionExpired` at the timeout."""
-
-        async def value(answer: Awaitable[Answer[Any]]) -> Any:
-            return (await answer).value
-
-        return value(self.ask(prompt, schema, timeout=timeout))
+        return self._ask(prompt, schema, timeout, lambda answer: answer.value)
 
     def ask(self, prompt: str, schema: Any = str, *, timeout: Seconds | None = None) -> Pending[Answer[Any]]:
         """Like `ask_human`, and also tells who answered and why."""
-        if not isinstance(prompt, str):
-            raise TypeError(f"a prompt is a string, not {type(prompt).__name__}")
-        adapter = None if isinstance(schema, dict) else _json.adapter_for(schema)
-        if not isinstance(schema, dict):
-            schema = adapter.json_schema() if adapter else {}
-        fields = {"prompt": prompt, "schema": schema, **_timeout(timeout)}
-        _json.encode_input(fields, "the question")
-
-        def answer(given: dict[str, Any]) -> Answer[Any]:
-            value = _json.convert(given.get("input"), adapter, "the answer", InvalidInput)
-            return Answer(value, given.get("by"), given.get("comment"))
-
-        return self._wait("ask", self._scope().key("ask"), fields, answer)
+        return self._ask(prompt, schema, timeout, lambda answer: answer)
 
     def history(self, count: int = 50) -> Pending[list[dict[str, Any]]]:
         """The messages of the session's last `count` exchanges, each with `role` and `content`."""
@@ -253,6 +237,21 @@ class Context:
 
         scope = self._scope()
         return run_step(self._execution, scope, scope.key(kind), {"kind": kind}, body, _json.adapter_for(returns))
+
+    def _ask(self, prompt: str, schema: Any, timeout: Seconds | None, pick: Callable[[Answer[Any]], T]) -> Pending[T]:
+        if not isinstance(prompt, str):
+            raise TypeError(f"a prompt is a string, not {type(prompt).__name__}")
+        adapter = None if isinstance(schema, dict) else _json.adapter_for(schema)
+        if not isinstance(schema, dict):
+            schema = adapter.json_schema() if adapter else {}
+        fields = {"prompt": prompt, "schema": schema, **_timeout(timeout)}
+        _json.encode_input(fields, "the question")
+
+        def answer(given: dict[str, Any]) -> T:
+            value = _json.convert(given.get("input"), adapter, "the answer", InvalidInput)
+            return pick(Answer(value, given.get("by"), given.get("comment")))
+
+        return self._wait("ask", self._scope().key("ask"), fields, answer)
 
     def _child(
         self,
@@ -303,7 +302,7 @@ class Context:
             if not callable(start) and not isinstance(start, Awaitable):
                 raise TypeError(f"a branch is (agent, input), an awaitable or an async function, not {start!r}")
         scope = self._scope()
-        return run_branches(self._execution, scope, scope.key(kind), starts, is_race=kind == "race")
+        return run_branches(self._execution, scope, scope.key(kind), starts, kind)
 
 
 def agent_name(agent: Target) -> str:
