@@ -32,7 +32,7 @@ def find_nodes(
     named_data = data or os.environ.get("MESHNODE_DATA")
     directory = Path(named_data or _default_directory())
     if not nodes:
-        directories = [directory] if named_data else _dev_nodes() or [directory]
+        directories = [directory, *_dev_siblings(directory)] if named_data else _dev_nodes() or [directory]
         return [Address(socket=str(each / "api.sock")) for each in directories]
     names = [name.strip() for name in (nodes.split(",") if isinstance(nodes, str) else nodes) if name.strip()]
     if not names:
@@ -94,6 +94,13 @@ def _dev_nodes() -> list[Path]:
         if nodes:
             return nodes
     return []
+
+
+def _dev_siblings(directory: Path) -> list[Path]:
+    """The other nodes of the dev mesh that a data directory belongs to."""
+    if directory.name not in _DEV_NODES or not (directory.parent / "lock").exists():
+        return []
+    return [node for name in _DEV_NODES if name != directory.name and (node := directory.parent / name).is_dir()]
 
 
 def _is_listening(directory: Path) -> bool:
