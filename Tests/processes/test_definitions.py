@@ -223,6 +223,25 @@ class Dev(DirectoryCase):
         self.stop(dev)
         self.assertIn("a created", self.start("project", "--nodes", "1", "--reset").text())
 
+    def test_python_files_run_as_workers_and_are_reloaded(self):
+        source = "from meshnode import AgentMesh\nmesh = AgentMesh()\n@mesh.agent\nasync def greet(name: str):\n"
+        sdk = pathlib.Path(__file__).resolve().parents[2] / "cluster/sdk/python"
+        self.environment |= {"MESHNODE_PYTHON": sys.executable, "PYTHONPATH": str(sdk)}
+        self.save("app.py", source + "    yield 'Hello, '\n    yield name\n")
+        self.save("client.py", "raise SystemExit('a script is no worker')\n")
+        dev = self.start("project", "--nodes", "1")
+        self.wait_text(dev, "serving greet")
+        self.assertEqual(self.succeed(self.command("run", "greet", "Ann")).stdout, "Hello, Ann\n")
+
+        self.save("app.py", source + "    yield (\n")
+        self.wait_text(dev, "app.py exited with")
+        waiting = self.succeed(self.command("run", "greet", "Bob", "--detach")).stdout.strip()
+        self.save("app.py", source + "    yield f'Hi, {name}'\n")
+        self.assertEqual(self.succeed(self.command("runs", "watch", waiting)).stdout, "Hi, Bob\n")
+        self.assertNotIn("a script is no worker", dev.text())
+        self.stop(dev)
+        self.assertEqual(self.mesh.processes(), [])
+
     def test_a_killed_node_is_replaced_in_commands_and_restarted(self):
         dev = self.start("project")
         self.assertIn("No definitions in project yet", dev.text())
