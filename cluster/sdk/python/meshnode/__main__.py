@@ -1,21 +1,21 @@
-"""`python -m meshnode worker TARGET...`: serves the agents and actors of files and modules."""
+"""`python -m meshnode worker TARGET...`: serves the agents and actors of files and modules.
+
+`python -m meshnode draw FILE`: prints the graph of a flow.
+"""
 
 from __future__ import annotations
 
 import argparse
-import importlib
-import importlib.util
 import os
 import sys
 from pathlib import Path
-from types import ModuleType
+from typing import Any
 
+from . import asya
 from ._errors import MeshError
+from ._loading import UsageError, import_module, load_file
 from ._mesh import AgentMesh
-
-
-class _UsageError(Exception):
-    pass
+from .asya._markers import markers_provided
 
 
 def main(arguments: list[str] | None = None) -> int:
@@ -29,20 +29,50 @@ def main(arguments: list[str] | None = None) -> int:
         help="FILE.py or MODULE[:ATTRIBUTE] that holds an AgentMesh, or MODULE:FUNCTION for an Asya handler",
     )
     worker.add_argument("--slots", type=int, help="how many runs to execute at once")
+    group = worker.add_argument_group("Asya handlers and flows")
+    group.add_argument("--name", help="the agent's name; by default that of the manifest or the function")
+    group.add_argument(
+        "--manifest", action="append", default=[], metavar="FILE", help="AsyncActor manifests, or a `resiliency` block"
+    )
+    group.add_argument("--concurrency", type=int, default=1, help="messages per handler at once (default: 1)")
+    group.add_argument("--flow-only", action="store_true", help="leave the actors of a flow to other workers")
+    draw = commands.add_parser("draw", help="print the graph of a @flow function, without executing its file")
+    draw.add_argument("target", metavar="FILE[:FLOW]", help="by default the last flow in the file")
+    draw.add_argument("--format", choices=["mermaid", "dot"], default="mermaid")
     options = parser.parse_args(arguments)
+    if options.command == "draw":
+        return _draw(options)
+    if options.name and len(options.targets) > 1:
+        parser.error("--name takes one target")
     if options.slots is not None and options.slots < 1:
         parser.error("--slots must be at least 1")
     try:
-        mesh = _combine(options.targets)
+        mesh = _combine(
+            options.targets,
+            name=options.name,
+            manifests=options.manifest,
+            concurrency=options.concurrency,
+            flow_only=options.flow_only,
+        )
         mesh.slots = options.slots or mesh.slots
         mesh.run()
-    except (_UsageError, MeshError) as error:
+    except (UsageError, MeshError) as error:
         print(f"meshnode worker: {error}", file=sys.stderr)
-        return 2 if isinstance(error, _UsageError) else 1
+        return 2 if isinstance(error, UsageError) else 1
     return 0
 
 
-def _combine(targets: list[str]) -> AgentMesh:
+def _draw(options: argparse.Namespace) -> int:
+    file, _, name = options.target.partition(":")
+    try:
+        print(asya.draw(file, name or None, options.format))
+    except UsageError as error:
+        print(f"meshnode draw: {error}", file=sys.stderr)
+        return 2
+    return 0
+
+
+def _combine(targets: list[str], **asya_options: Any) -> AgentMesh:
     """One mesh that serves everything in the targets."""
     sys.path.insert(0, os.getcwd())
     meshes: list[AgentMesh] = []
@@ -51,7 +81,8 @@ def _combine(targets: list[str]) -> AgentMesh:
     run, AgentMesh.run = AgentMesh.run, lambda self: None  # type: ignore[method-assign]
     try:
         for target in targets:
-            found = _meshes(target)
+            with markers_provided():
+                found = _meshes(target)
             meshes += [mesh for mesh in dict.fromkeys(found) if mesh not in meshes]
             if not found:
                 others.append(target)
@@ -64,51 +95,27 @@ def _combine(targets: list[str]) -> AgentMesh:
         for own, added in ((first._agents, mesh._agents), (first._actors, mesh._actors)):
             for name, definition in added.items():
                 if name in own:
-                    raise _UsageError(f"two targets define '{name}'; rename one of them")
+                    raise UsageError(f"two targets define '{name}'; rename one of them")
                 first._register(own, name, definition)
     for target in others:
-        importlib.import_module("meshnode.asya").serve(first, target)
+        asya.serve(first, target, **asya_options)
+    if not meshes:
+        # A run that would only wait for its handler's turn is better left to another worker.
+        first.slots = asya_options["concurrency"] * len(first._agents)
     if not first._agents and not first._actors:
-        raise _UsageError(f"{', '.join(targets)}: no agent or actor is registered; use @mesh.agent or @mesh.actor")
+        raise UsageError(f"{', '.join(targets)}: no agent or actor is registered; use @mesh.agent or @mesh.actor")
     return first
 
 
 def _meshes(target: str) -> list[AgentMesh]:
     location, _, attribute = target.partition(":")
-    module = _load_file(Path(location)) if location.endswith(".py") else _import(location, may_be_handler=not attribute)
+    module = (
+        load_file(Path(location)) if location.endswith(".py") else import_module(location, may_be_handler=not attribute)
+    )
     if module is None:
         return []
     values = [getattr(module, attribute, None)] if attribute else vars(module).values()
     return [value for value in values if isinstance(value, AgentMesh)]
-
-
-def _import(name: str, may_be_handler: bool) -> ModuleType | None:
-    if not all(part.isidentifier() for part in name.split(".")):
-        raise _UsageError(f"'{name}' is neither a FILE.py nor the name of a module")
-    try:
-        return importlib.import_module(name)
-    except ModuleNotFoundError as error:
-        if not f"{name}.".startswith(f"{error.name}."):
-            raise
-        if may_be_handler and "." in (error.name or ""):
-            return None  # Asya writes a handler as module.function.
-        raise _UsageError(f"there is no module '{error.name}' in {os.getcwd()} or on PYTHONPATH") from None
-
-
-def _load_file(path: Path) -> ModuleType:
-    if not path.is_file():
-        raise _UsageError(f"there is no file {path}")
-    path, name = path.resolve(), path.stem
-    sys.path.insert(0, str(path.parent))
-    while (loaded := sys.modules.get(name)) is not None:
-        if Path(getattr(loaded, "__file__", None) or "").resolve() == path:
-            return loaded
-        name += "_"
-    spec = importlib.util.spec_from_file_location(name, path)
-    assert spec is not None and spec.loader is not None
-    module = sys.modules[name] = importlib.util.module_from_spec(spec)
-    spec.loader.exec_module(module)
-    return module
 
 
 if __name__ == "__main__":

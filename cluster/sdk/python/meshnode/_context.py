@@ -8,6 +8,7 @@ import math
 import random
 import uuid
 from collections.abc import AsyncGenerator, Awaitable, Callable, Coroutine, Iterable
+from contextvars import ContextVar
 from dataclasses import dataclass
 from datetime import datetime, timedelta, timezone
 from typing import TYPE_CHECKING, Any, Generic, TypeVar, overload
@@ -303,6 +304,10 @@ class Context:
                 raise TypeError(f"a branch is (agent, input), an awaitable or an async function, not {start!r}")
         scope = self._scope()
         return run_branches(self._execution, scope, scope.key(kind), starts, kind)
+
+
+current_context: ContextVar[Context | None] = ContextVar("meshnode_context", default=None)
+"""For adapters, whose frameworks do not pass a context along."""
 
 
 def agent_name(agent: Target) -> str:

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any
 
 from . import _exceptions, _json
 from ._connection import Connection, Frame
-from ._context import Context
+from ._context import Context, current_context
 from ._errors import MeshError, from_wire
 from ._scope import Scope, current_scope
 from ._usage import Usage
@@ -112,6 +112,7 @@ class Execution:
         scope = Scope(handler.package)
         current_scope.set(scope)
         context = Context(self)
+        current_context.set(context)
         value = handler.parse_input(self.frame.get("input"))
         if not handler.streaming:
             output = await handler(value, context)

@@ -1,0 +1,191 @@
+"""Registers handlers and flows as agents."""
+
+from __future__ import annotations
+
+import functools
+import inspect
+import os
+from collections.abc import Awaitable, Callable, Sequence
+from pathlib import Path
+from types import ModuleType
+from typing import Any
+
+from pydantic import ValidationError
+
+from .. import _json
+from .._context import Context
+from .._contract import AgentSpec
+from .._errors import InvalidInput
+from .._handler import Handler
+from .._loading import UsageError, import_module, load_file
+from .._mesh import AgentMesh
+from ._actor import Actor
+from ._compiler import actor_name, compile_flow
+from ._envelope import Envelope
+from ._failures import raise_first_failure
+from ._flow import Flow
+from ._manifest import Manifest, read_manifests
+from ._markers import markers_provided
+from ._router import CONTEXT_KEY, FRAMES_KEY, CallOptions, Router, or_aborted
+from ._source import Source
+
+Process = Callable[[Router, Envelope, CallOptions], Awaitable[list[Envelope]]]
+
+
+def serve(
+    mesh: AgentMesh,
+    target: str | Callable[..., Any],
+    *,
+    name: str | None = None,
+    manifests: Sequence[str | os.PathLike[str]] = (),
+    concurrency: int = 1,
+    flow_only: bool = False,
+) -> None:
+    """Registers an Asya handler, a flow with the handlers that it calls, or every flow and `@actor` of a module.
+
+        serve(mesh, "scoring:Model.predict", name="scorer", manifests=["scorer.yaml"])
+        mesh.run()
+
+    `concurrency` is how many messages each handler processes at once. With `flow_only`, other workers serve the
+    actors of a flow.
+    """
+    if concurrency < 1:
+        raise UsageError(f"the concurrency must be at least 1, not {concurrency}")
+    known = [manifest for path in manifests for manifest in read_manifests(Path(path))]
+    registry = _Registry(mesh, known, concurrency, flow_only)
+    if not isinstance(target, str):
+        registry.add_target(name, target.__name__, target, None)
+        return
+    module, attribute = _locate(target)
+    if attribute:
+        if (found := _resolve(vars(module), attribute)) is None:
+            raise UsageError(f"{module.__name__} has no function or method {attribute}")
+        registry.add_target(name, actor_name(attribute), *found)
+    elif name is not None:
+        raise UsageError(f"a name is for one handler; write {target}:FUNCTION")
+    elif (module.__file__ or "").endswith(".py"):
+        source = Source(Path(module.__file__ or ""))
+        for function in source.marked("flow") + ([] if flow_only else source.marked("actor")):
+            registry.add(actor_name(function), getattr(module, function), None)
+
+
+class _Agent(Handler):
+    """The agent of one handler or flow."""
+
+    def __init__(self, name: str, origin: Callable[..., Any], process: Process) -> None:
+        self.origin, self._process = origin, process
+        try:
+            spec = AgentSpec(name=name, description=inspect.getdoc(origin) or "")
+        except ValidationError as error:
+            raise UsageError(f"'{name}' cannot name an agent: {error.errors()[0]['msg']}") from None
+        super().__init__(self._run, spec)
+
+    def _contract(self) -> dict[str, Any]:
+        # FLY events are objects, where the chunks of other agents are text.
+        return {**super()._contract(), "chunk_schema": {}}
+
+    async def _run(self, input: Any, ctx: Context) -> Any:
+        router = Router(ctx)
+        if hop := ctx.context.get(CONTEXT_KEY):
+            envelope = Envelope.model_validate({**hop["envelope"], "payload": input})
+            return {FRAMES_KEY: await self._process(router, envelope, CallOptions.model_validate(hop["options"]))}
+        envelope = self._first_message(input, ctx)
+        results = await router.finish(or_aborted(envelope, await self._process(router, envelope, CallOptions())))
+        raise_first_failure(results)
+        return next((result for result in results if result.id == envelope.id), results[0]).payload
+
+    def _first_message(self, input: Any, ctx: Context) -> Envelope:
+        envelope = Envelope(payload=input)
+        fields = set(input) if isinstance(input, dict) else set()
+        if "payload" in fields and fields & {"route", "headers"} and fields <= set(Envelope.model_fields):
+            envelope = _json.convert(input, _json.adapter_for(Envelope), "the envelope", InvalidInput)
+        if envelope.route.curr not in ("", self.name):
+            raise InvalidInput(f"/route/curr is '{envelope.route.curr}', but the message was sent to '{self.name}'")
+        return envelope.replace(
+            id=envelope.id or ctx.run_id, route=envelope.route.model_copy(update={"curr": self.name})
+        )
+
+
+class _Registry:
+    def __init__(self, mesh: AgentMesh, manifests: list[Manifest], concurrency: int, flow_only: bool) -> None:
+        self._mesh, self._manifests, self._concurrency, self._flow_only = mesh, manifests, concurrency, flow_only
+
+    def add_target(self, name: str | None, default: str, function: Callable[..., Any], owner: type | None) -> None:
+        """Adds what the user named. Its manifest may give it its name."""
+        if _flow_source(function):
+            self.add(name or default, function, owner)
+            return
+        manifest = self._manifest(name or default, default)
+        if manifest is None and self._manifests:
+            if len(self._manifests) > 1:
+                raise UsageError(f"no manifest has the handler or the name '{name or default}'")
+            manifest = self._manifests[0]
+        self.add(name or (manifest and manifest.name) or default, function, owner, manifest)
+
+    def add(
+        self, name: str, function: Callable[..., Any], owner: type | None, manifest: Manifest | None = None
+    ) -> None:
+        if existing := self._mesh._agents.get(name):
+            if function is (existing.origin if isinstance(existing, _Agent) else existing.function):
+                return
+            raise UsageError(f"two functions would be the agent '{name}'; rename one of them")
+        if source := _flow_source(function):
+            self._add_flow(name, function, source)
+            return
+        resiliency = (manifest or self._manifest(name) or Manifest()).resiliency
+        handler = function if owner is None else getattr(_instance(owner), function.__name__)
+        actor = Actor(name, handler, resiliency, self._concurrency)
+        self._mesh._register(self._mesh._agents, name, _Agent(name, function, actor))
+
+    def _add_flow(self, name: str, function: Callable[..., Any], source: Source) -> None:
+        graph, names = compile_flow(source, function.__name__), inspect.unwrap(function).__globals__
+        self._mesh._register(self._mesh._agents, name, _Agent(name, function, Flow(graph, names, str(source.path))))
+        for actor, handler in graph.handlers.items():
+            if found := None if self._flow_only else _resolve(names, handler):
+                self.add(actor, *found)
+
+    def _manifest(self, *actors: str) -> Manifest | None:
+        named = (each for actor in actors for each in self._manifests if each.describes(actor))
+        return next(named, None) or next((each for each in self._manifests if each.name is None), None)
+
+
+def _locate(target: str) -> tuple[ModuleType, str]:
+    """The module and the attribute in `module:attribute`, `file.py:attribute` or Asya's `module.attribute`."""
+    location, colon, attribute = target.partition(":")
+    with markers_provided():
+        if location.endswith(".py"):
+            return load_file(Path(location)), attribute
+        while (module := import_module(location, may_be_handler=not colon)) is None:
+            location, _, last = location.rpartition(".")
+            attribute = f"{last}.{attribute}" if attribute else last
+    return module, attribute
+
+
+def _resolve(names: dict[str, Any], path: str) -> tuple[Callable[..., Any], type | None] | None:
+    """The function at a dotted path, and its class if it is a method."""
+    first, *rest = path.split(".")
+    owner, value = None, names.get(first)
+    for part in rest:
+        owner, value = value, getattr(value, part, None)
+    if not callable(value) or inspect.isclass(value):
+        return None
+    return value, owner if inspect.isclass(owner) else None
+
+
+@functools.cache
+def _instance(owner: type) -> Any:
+    try:
+        inspect.signature(owner).bind()
+    except TypeError as error:
+        raise UsageError(f"every parameter of {owner.__name__}() needs a default: {error}") from None
+    return owner()
+
+
+def _flow_source(function: Callable[..., Any]) -> Source | None:
+    """The file of a function that is marked as a flow."""
+    original = inspect.unwrap(function)
+    if not inspect.isfunction(original) or not (path := Path(original.__code__.co_filename)).is_file():
+        return None
+    source = Source(path)
+    definition = source.functions.get(original.__qualname__)
+    return source if definition and source.marker(definition) == "flow" else None

@@ -1,0 +1,168 @@
+"""Makes a pydantic-ai agent durable. It needs the extra `meshnode[pydantic-ai]`."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterable, AsyncIterator, Awaitable, Callable, Mapping
+from typing import Any, ClassVar
+
+from pydantic_ai import AgentRunResult, DeferredToolRequests, DeferredToolResults, RunContext, ToolDenied
+from pydantic_ai.agent import EventStreamHandler
+from pydantic_ai.capabilities import WrapRunHandler
+from pydantic_ai.durable_exec import (
+    JSON_CODEC,
+    BaseDurabilityCapability,
+    DurabilityEngineSpec,
+    DurableOperationId,
+    EventStreamHandlerId,
+    JournalCallableOperationBackend,
+    ModelCompactMessagesId,
+    ModelRequestId,
+    RoleBasedOperationConfig,
+    record_durable_unit,
+    replay_scope,
+)
+from pydantic_ai.messages import AgentStreamEvent, PartDeltaEvent, PartStartEvent, TextPart, TextPartDelta
+from pydantic_ai.models import Model
+
+from ._context import Context, current_context
+from ._scope import current_scope
+
+__all__ = ["MeshDurability", "ask_for_approval"]
+
+
+class MeshDurability(BaseDurabilityCapability[Any]):
+    """Records the agent's model requests and tool calls as steps of the run that uses it.
+
+        assistant = Agent("openai:gpt-5", name="assistant", capabilities=[MeshDurability()])
+
+        @mesh.agent
+        async def support(question: str) -> str:
+            return (await assistant.run(question)).output
+
+    With `stream`, the model's text reaches the run's readers as it arrives. The other arguments are those of every
+    durability capability. Outside a run, the agent works as it does without this capability.
+    """
+
+    engine_spec: ClassVar[DurabilityEngineSpec] = DurabilityEngineSpec(
+        engine_name="meshnode", durable_unit_noun="step", durable_container_noun="run", codec=JSON_CODEC
+    )
+
+    def __init__(
+        self,
+        *,
+        stream: bool = True,
+        name: str | None = None,
+        models: Mapping[str, Model] | None = None,
+        event_stream_handler: EventStreamHandler[Any] | None = None,
+    ) -> None:
+        handler = _streaming(event_stream_handler) if stream else event_stream_handler
+        super().__init__(models=models, name=name, event_stream_handler=handler)
+        self._streams, self._has_listener = stream, event_stream_handler is not None
+
+    @property
+    def in_durable_context(self) -> bool:
+        return _context() is not None
+
+    @property
+    def has_wrap_run_event_stream(self) -> bool:
+        return self._has_listener or (self._streams and self.in_durable_context)
+
+    def get_durable_operation_backend(self) -> _Steps:
+        return _Steps(self.name, self.default_model_id, records_events=self._has_listener)
+
+    async def wrap_run(self, ctx: RunContext[Any], *, handler: WrapRunHandler) -> AgentRunResult[Any]:
+        if not self.in_durable_context:
+            return await handler()
+        with replay_scope():  # Keeps replayed steps out of the agent's traces.
+            return await super().wrap_run(ctx, handler=handler)
+
+    async def durable_sleep(self, seconds: float) -> None:
+        await _required_context().sleep(seconds)
+
+
+async def ask_for_approval(_: RunContext[Any], requests: DeferredToolRequests) -> DeferredToolResults:
+    """Asks a person about each call of a tool that has `requires_approval`. The model learns why one was rejected.
+
+    Agent(model, name="clerk", capabilities=[HandleDeferredToolCalls(ask_for_approval), MeshDurability()])
+    """
+    ctx = _required_context()
+    answers = await ctx.sequence(
+        ctx.ask(f"Allow {call.tool_name} with {call.args_as_json_str()}?", bool) for call in requests.approvals
+    )
+    return requests.build_results(
+        approvals={
+            call.tool_call_id: answer.value or ToolDenied(answer.comment or "A person rejected this call.")
+            for call, answer in zip(requests.approvals, answers, strict=True)
+        }
+    )
+
+
+class _Steps(JournalCallableOperationBackend[None]):
+    def __init__(self, agent: str, default_model_id: str | None, records_events: bool) -> None:
+        config = RoleBasedOperationConfig(model=None, event=None, capability=None, tool=None)
+        super().__init__(agent_name=agent, default_model_id=default_model_id, config=config)
+        self._records_events = records_events
+
+    def execution_attempt(self) -> int:
+        return ctx.attempt if (ctx := _context()) else 1
+
+    async def execute(
+        self,
+        *,
+        operation_id: DurableOperationId,
+        name: str,
+        body: Callable[[], Awaitable[object]],
+        cache_key: tuple[object, ...],
+        config: None,
+    ) -> object:
+        ctx = _context()
+        if ctx is None or (isinstance(operation_id, EventStreamHandlerId) and not self._records_events):
+            return await body()
+        has_executed = False
+
+        async def step() -> object:
+            nonlocal has_executed
+            has_executed = True
+            result = await body()
+            if isinstance(operation_id, ModelRequestId | ModelCompactMessagesId) and isinstance(result, dict):
+                usage = result.get("response", result).get("usage", {})
+                cost = float(usage.get("cost") or 0)
+                ctx.report_usage(usage.get("input_tokens", 0), usage.get("output_tokens", 0), cost)
+            return result
+
+        result = await ctx.step(name, step)
+        record_durable_unit(executed=has_executed)
+        return result
+
+
+def _streaming(listener: EventStreamHandler[Any] | None) -> EventStreamHandler[Any]:
+    """An event handler that sends the model's text as chunks, and passes all events on to the user's handler."""
+
+    async def forwarded(events: AsyncIterable[AgentStreamEvent]) -> AsyncIterator[AgentStreamEvent]:
+        async for event in events:
+            match event:
+                case (
+                    PartStartEvent(part=TextPart(content=text))
+                    | PartDeltaEvent(delta=TextPartDelta(content_delta=text))
+                ) if text and (ctx := _context()):
+                    await ctx.chunk(text)
+            yield event
+
+    async def handle(run: RunContext[Any], events: AsyncIterable[AgentStreamEvent]) -> None:
+        stream = forwarded(events)
+        if listener is not None:
+            await listener(run, stream)
+        async for _ in stream:
+            pass
+
+    return handle
+
+
+def _context() -> Context | None:
+    return current_context.get() if current_scope.get() else None
+
+
+def _required_context() -> Context:
+    if (ctx := _context()) is None:
+        raise RuntimeError("this works only inside a run; call the agent from a function with @mesh.agent")
+    return ctx
