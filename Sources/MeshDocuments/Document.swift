@@ -53,6 +53,8 @@ public struct DocumentError: Error, Hashable, Sendable, CustomStringConvertible 
     public var place: Document.Place?
     public var message: String
     public var hint: String
+    /// The document may be valid, but asks for something that this version lacks. See `Tolerated`.
+    public var isUnsupported = false
 
     public init(_ message: String, at place: Document.Place?, hint: String = "") {
         self.message = message

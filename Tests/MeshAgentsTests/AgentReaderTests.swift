@@ -10,7 +10,7 @@ import Testing
         spec: AgentSpec, compiled: [UInt8], placement: ActorPlacement
     ) {
         let text = """
-            apiVersion: astromesh/v1
+            apiVersion: meshnode/v1
             kind: Agent
             metadata: {name: \(name), version: 1.10, labels: {tier: 1}}
             spec:
@@ -64,7 +64,7 @@ import Testing
     @Test("the stored form stays as it is, and anything else is an error")
     func stored() throws {
         let stored =
-            #"{"apiVersion":"astromesh/v1","kind":"Agent","metadata":{"labels":{"tier":"1"},"name":"a","version":"1.10"},"#
+            #"{"apiVersion":"meshnode/v1","kind":"Agent","metadata":{"labels":{"tier":"1"},"name":"a","version":"1.10"},"#
             + #""spec":{"max_concurrency":2,"model":{"primary":{"provider":"ollama"}}}}"#
         #expect(try Self.read("max_concurrency: 2").compiled == Array(stored.utf8))
         #expect(try AgentSpec(compiled: Array(stored.utf8)).concurrencyMax == 2)

@@ -53,7 +53,7 @@ extension AgentSpec: Decodable {
     }
 
     private static func tools(in spec: FieldReader, of decoder: any Decoder) throws -> [ToolSpec] {
-        let tools: [ToolSpec] = try spec.optional("tools") ?? []
+        let tools = try spec.optional("tools", as: [Tolerated<ToolSpec>].self)?.compactMap(\.value) ?? []
         guard tools.count <= self.toolsMax else {
             throw spec.error("tools", "must list at most \(self.toolsMax) tools")
         }

@@ -2,38 +2,45 @@ public import MeshAPI
 internal import MeshCore
 
 extension Document {
-    /// Decodes a value. A field that the type does not ask for is an error.
+    /// Decodes a value. A field that the type does not ask for is an error, or in an Astromesh file a warning.
     public func decode<Value: Decodable>(_ type: Value.Type) throws(DocumentError) -> Value {
-        try DocumentDecoder(self, path: [], texts: .init()).decode(type)
+        try DocumentDecoder(self, path: [], findings: .init(of: self)).decode(type)
     }
 
     /// Decodes a value, and returns JSON from which `Document(json)` decodes the same value again.
     public func compile<Value: Decodable>(_ type: Value.Type) throws(DocumentError) -> (value: Value, json: JSONValue) {
-        let texts = DocumentDecoder.Texts()
-        let value = try DocumentDecoder(self, path: [], texts: texts).decode(type)
-        return (value, try self.json(path: [], texts: texts.paths))
+        let findings = DocumentDecoder.Findings(of: self)
+        let value = try DocumentDecoder(self, path: [], findings: findings).decode(type)
+        return (value, try self.json(path: [], texts: findings.texts))
     }
 }
 
 /// Decodes one node of a document, and gives every error a position.
 final class DocumentDecoder: Decoder {
-    /// The paths of the scalars that were read as strings, such as `version: 1.10`.
-    final class Texts {
-        var paths: Set<[String]> = []
+    /// What the decoders of one document share.
+    final class Findings {
+        let isLenient: Bool
+        /// The paths of the scalars that were read as strings, such as `version: 1.10`.
+        var texts: Set<[String]> = []
+        var warnings: [String] = []
+
+        init(of document: Document) {
+            self.isLenient = document.descendant(["apiVersion"]).typedScalar == "astromesh/v1"
+        }
     }
 
     let document: Document
     let path: [String]
-    private let texts: Texts
+    let findings: Findings
     /// The keys that the type has asked for, in order. Nil until it asks for a keyed container.
     var knownKeys: [String]?
     /// Decoders of nested containers, whose fields are checked together with this one's.
     var nested: [DocumentDecoder] = []
 
-    init(_ document: Document, path: [String], texts: Texts) {
+    init(_ document: Document, path: [String], findings: Findings) {
         self.document = document
         self.path = path
-        self.texts = texts
+        self.findings = findings
     }
 
     var codingPath: [any CodingKey] { self.path.map { FieldKey($0) } }
@@ -49,7 +56,7 @@ final class DocumentDecoder: Decoder {
     }
 
     func child(_ document: Document, key: String) -> DocumentDecoder {
-        DocumentDecoder(document, path: self.path + [key], texts: self.texts)
+        DocumentDecoder(document, path: self.path + [key], findings: self.findings)
     }
 
     func container<Key: CodingKey>(keyedBy type: Key.Type) throws -> KeyedDecodingContainer<Key> {
@@ -74,8 +81,11 @@ final class DocumentDecoder: Decoder {
         guard let keys = self.knownKeys, case .mapping(let fields) = self.document.content else { return }
         var known: Set<String> = []
         let names = keys.filter { known.insert($0).inserted }
-        guard let field = fields.first(where: { !known.contains($0.key) }) else { return }
-        throw self.unknown(field, among: names)
+        for field in fields where !known.contains(field.key) {
+            guard self.findings.isLenient, field.key != "api_key" else { throw self.unknown(field, among: names) }
+            let guess = nearest(to: field.key, among: names).map { "; did you mean '\($0)'?" } ?? ""
+            self.warn("is not supported, and is ignored" + guess, at: [field.key])
+        }
     }
 
     func unknown(_ field: Document.Field, among known: [String]) -> DocumentError {
@@ -89,7 +99,7 @@ final class DocumentDecoder: Decoder {
         if type == JSONValue.self { return try self.document.json(path: self.path, texts: []) }
         if type == String.self {
             guard case .scalar(let text) = self.document.content else { throw self.mismatch("a string") }
-            self.texts.paths.insert(self.path)
+            self.findings.texts.insert(self.path)
             return text
         }
         let scalar = self.document.typedScalar

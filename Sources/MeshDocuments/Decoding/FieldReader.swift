@@ -67,27 +67,50 @@ public struct FieldReader {
         let word = try self.required(key, as: String.self)
         if known.contains(word) { return word }
         guard unsupported.contains(word) else {
-            throw self.error(
+            throw self.unsupported(
                 key, "has the unknown value '\(word.prefix(64))'", hint: suggestion(for: word, among: known))
         }
-        throw self.error(
+        throw self.unsupported(
             key, "'\(word)' is not supported in this version", hint: "supported: \(known.joined(separator: ", "))")
     }
 
     /// Refuses fields whose behavior does not exist, unless they ask for nothing: they are empty or false.
     public func refuseUnsupported(_ keys: String...) throws {
+        if let error = try self.unsupportedFields(keys).first { throw error }
+    }
+
+    /// Like `refuseUnsupported`, for fields that a run can do without: in an Astromesh file they are only a warning.
+    public func ignoreUnsupported(_ keys: String...) throws {
+        for key in keys {
+            guard let error = try self.unsupportedFields([key]).first else { continue }
+            guard self.decoder.isLenient else { throw error }
+            self.warn(key, "is not supported, and is ignored")
+        }
+    }
+
+    private func unsupportedFields(_ keys: [String]) throws -> [DocumentError] {
         func isEmpty(_ value: JSONValue) -> Bool {
             value.object?.values.allSatisfy(isEmpty) ?? [.null, false, [], ""].contains(value)
         }
         // Absent fields are not asked for, so that they are not suggested.
         let present = Set(self.container.allKeys.map(\.stringValue))
-        for key in keys where try present.contains(key) && !isEmpty(self.required(key)) {
-            var error = self.error(key, "is not supported in this version", hint: "remove it")
+        return try keys.filter { try present.contains($0) && !isEmpty(self.required($0)) }.map { key in
+            var error = self.unsupported(key, "is not supported in this version", hint: "remove it")
             if case .mapping(let fields) = (self.decoder as? DocumentDecoder)?.document.content {
                 error.place = fields.first { $0.key == key }?.place.known
             }
-            throw error
+            return error
         }
+    }
+
+    /// Adds a warning for `meshnode apply`. Its text is the field's path followed by `predicate`.
+    public func warn(_ key: String, _ predicate: String) { self.decoder.warn(predicate, at: [key]) }
+
+    /// Like `error`, for something that this version lacks. See `Tolerated`.
+    public func unsupported(_ key: String, _ predicate: String, hint: String = "") -> DocumentError {
+        var error = self.error(key, predicate, hint: hint)
+        error.isUnsupported = true
+        return error
     }
 
     /// The position of a field's value, if the decoder knows positions.

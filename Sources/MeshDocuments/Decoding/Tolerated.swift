@@ -1,0 +1,66 @@
+public import MeshAPI
+
+/// A value that an Astromesh file may describe although this version does not support it.
+///
+/// Under `apiVersion: astromesh/v1` such a value becomes a warning, and an error only when it is needed. In other
+/// documents it is an error at once.
+public struct Tolerated<Value: Decodable & Sendable>: Decodable, Sendable {
+    private let result: Result<Value, AgentError>
+
+    /// Nil if the value is not supported.
+    public var value: Value? { try? self.result.get() }
+
+    public func get() throws(AgentError) -> Value { try self.result.get() }
+
+    public init(from decoder: any Decoder) throws {
+        do { self.result = .success(try Value(from: decoder)) } catch let error as DocumentError {
+            guard error.isUnsupported, let decoder = decoder as? DocumentDecoder, decoder.findings.isLenient else {
+                throw error
+            }
+            // The rest of the value is stored without being checked.
+            if let key = decoder.document.literalKey {
+                throw DocumentError(
+                    "api_key would be stored with the definition", at: key.place.known,
+                    hint: "use api_key_env or api_key_file")
+            }
+            (decoder.knownKeys, decoder.nested) = (nil, [])
+            let consequence = decoder.path.isEmpty ? "every run will fail" : "\(decoder.name) is left out"
+            decoder.findings.warnings.append("\(error.message), so \(consequence)")
+            self.result = .failure(AgentError(AgentError.unsupportedCode, error.message, hint: error.hint))
+        }
+    }
+}
+
+extension AgentError {
+    public static let unsupportedCode = "unsupported"
+}
+
+extension Document {
+    /// What `meshnode apply` says about a document that it accepts.
+    public func warnings<Value: Decodable>(decoding type: Value.Type) -> [String] {
+        let findings = DocumentDecoder.Findings(of: self)
+        _ = try? DocumentDecoder(self, path: [], findings: findings).decode(type)
+        var seen: Set<String> = []
+        return findings.warnings.filter { seen.insert($0).inserted }
+    }
+
+    fileprivate var literalKey: Field? {
+        switch self.content {
+        case .mapping(let fields):
+            fields.first { $0.key == "api_key" && $0.value.typedScalar ?? "" != "" }
+                ?? fields.lazy.compactMap(\.value.literalKey).first
+        case .sequence(let elements): elements.lazy.compactMap(\.literalKey).first
+        case .null, .scalar: nil
+        }
+    }
+}
+
+extension Decoder {
+    /// Whether the document has `apiVersion: astromesh/v1`.
+    public var isLenient: Bool { (self as? DocumentDecoder)?.findings.isLenient ?? false }
+
+    /// Adds a warning about this value or one below it. The text is the value's path followed by `predicate`.
+    public func warn(_ predicate: String, at path: [String] = []) {
+        (self as? DocumentDecoder)?.findings.warnings.append(self.error(predicate, at: path).message)
+    }
+}
