@@ -21,11 +21,13 @@ _KEYED_MODULES = frozenset({"meshnode._context", "meshnode._steps", "meshnode._b
 
 
 class Scope:
-    __slots__ = ("_counts", "_prefix", "package")
+    __slots__ = ("_counts", "_prefix", "created_by", "package")
 
     def __init__(self, package: str, prefix: str = "") -> None:
         self.package = package
         """The top-level package of the handler."""
+        self.created_by: tuple[str, Scope] | None = None
+        """For the scope of a task: the top-level package of its function, and its creator's scope."""
         self._prefix = prefix
         self._counts: dict[str, int] = {}
 
@@ -46,7 +48,9 @@ class Scope:
         # Counting them by function keeps them from shifting any other task's number.
         is_own = module.partition(".")[0] == self.package
         origin = "" if is_own else _shortened(getattr(coroutine, "__qualname__", "task"), _NAME_BYTES_MAX) + "."
-        return self.below(f"{self._prefix}{origin}{self._count('/' + origin)}")
+        scope = self.below(f"{self._prefix}{origin}{self._count('/' + origin)}")
+        scope.created_by = (module.partition(".")[0], self)
+        return scope
 
     def _count(self, name: str) -> int:
         count = self._counts.get(name, 0)

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterable, AsyncIterator, Awaitable, Callable, Mapping
+import contextlib
+from collections.abc import AsyncIterable, AsyncIterator, Awaitable, Callable, Iterator, Mapping
 from typing import Any, ClassVar
 
 from pydantic_ai import AgentRunResult, DeferredToolRequests, DeferredToolResults, RunContext, ToolDenied
@@ -21,7 +22,15 @@ from pydantic_ai.durable_exec import (
     record_durable_unit,
     replay_scope,
 )
-from pydantic_ai.messages import AgentStreamEvent, PartDeltaEvent, PartStartEvent, TextPart, TextPartDelta
+from pydantic_ai.messages import (
+    AgentStreamEvent,
+    ModelResponse,
+    PartDeltaEvent,
+    PartStartEvent,
+    TextPart,
+    TextPartDelta,
+    ToolCallPart,
+)
 from pydantic_ai.models import Model
 
 from ._context import Context, current_context
@@ -73,8 +82,18 @@ class MeshDurability(BaseDurabilityCapability[Any]):
     async def wrap_run(self, ctx: RunContext[Any], *, handler: WrapRunHandler) -> AgentRunResult[Any]:
         if not self.in_durable_context:
             return await handler()
-        with replay_scope():  # Keeps replayed steps out of the agent's traces.
+        # `replay_scope` keeps replayed steps out of the agent's traces.
+        with replay_scope(), _named_scope(self.name):
             return await super().wrap_run(ctx, handler=handler)
+
+    async def wrap_tool_execute(self, ctx: RunContext[Any], *, call: ToolCallPart, **arguments: Any) -> Any:
+        if not self.in_durable_context:
+            return await super().wrap_tool_execute(ctx, call=call, **arguments)
+        response = next((each for each in reversed(ctx.messages) if isinstance(each, ModelResponse)), None)
+        ids = [each.tool_call_id for each in response.tool_calls] if response else []
+        position = ids.index(call.tool_call_id) if call.tool_call_id in ids else call.tool_name
+        with _named_scope(f"tool.{ctx.run_step}.{position}"):
+            return await super().wrap_tool_execute(ctx, call=call, **arguments)
 
     async def durable_sleep(self, seconds: float) -> None:
         await _required_context().sleep(seconds)
@@ -101,7 +120,7 @@ class _Steps(JournalCallableOperationBackend[None]):
     def __init__(self, agent: str, default_model_id: str | None, records_events: bool) -> None:
         config = RoleBasedOperationConfig(model=None, event=None, capability=None, tool=None)
         super().__init__(agent_name=agent, default_model_id=default_model_id, config=config)
-        self._records_events = records_events
+        self._agent, self._records_events = agent, records_events
 
     def execution_attempt(self) -> int:
         return ctx.attempt if (ctx := _context()) else 1
@@ -125,14 +144,20 @@ class _Steps(JournalCallableOperationBackend[None]):
             has_executed = True
             result = await body()
             if isinstance(operation_id, ModelRequestId | ModelCompactMessagesId) and isinstance(result, dict):
-                usage = result.get("response", result).get("usage", {})
-                cost = float(usage.get("cost") or 0)
-                ctx.report_usage(usage.get("input_tokens", 0), usage.get("output_tokens", 0), cost)
+                _report_usage(ctx, JSON_CODEC.load(ModelResponse, result.get("response", result)))
             return result
 
-        result = await ctx.step(name, step)
+        result = await ctx.step(name.removeprefix(f"{self._agent}__"), step)
         record_durable_unit(executed=has_executed)
         return result
+
+
+def _report_usage(ctx: Context, response: ModelResponse) -> None:
+    cost = response.usage.cost
+    if cost is None:
+        with contextlib.suppress(LookupError, ValueError):  # The model has no known price.
+            cost = response.cost().total_price
+    ctx.report_usage(response.usage.input_tokens, response.usage.output_tokens, float(cost or 0))
 
 
 def _streaming(listener: EventStreamHandler[Any] | None) -> EventStreamHandler[Any]:
@@ -156,6 +181,19 @@ def _streaming(listener: EventStreamHandler[Any] | None) -> EventStreamHandler[A
             pass
 
     return handle
+
+
+@contextlib.contextmanager
+def _named_scope(name: str) -> Iterator[None]:
+    """Keeps the tasks of pydantic-ai out of step keys, so that an open run survives an upgrade that changes them."""
+    scope = _required_context()._scope()
+    while scope.created_by and scope.created_by[0] == "pydantic_ai":
+        scope = scope.created_by[1]
+    token = current_scope.set(scope.below(scope.key(name)))
+    try:
+        yield
+    finally:
+        current_scope.reset(token)
 
 
 def _context() -> Context | None:

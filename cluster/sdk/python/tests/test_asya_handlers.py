@@ -2,6 +2,7 @@
 
 import asyncio
 import dataclasses
+import itertools
 from collections.abc import AsyncIterator, Callable, Generator, Iterator
 from pathlib import Path
 from typing import Any
@@ -216,6 +217,15 @@ async def test_a_fan_in_merges_its_slices_once_whatever_crashes(mesh: AgentMesh)
     for trial in await crash_at_every_step(mesh, "scatter", routed({"items": [1, 2]}, "total")):
         assert trial.output == {"doubled": [2, 4]}, trial
         assert len(trial.repeated_steps) == bool(trial.crash and trial.crash.moment == "unrecorded"), trial
+
+
+async def test_a_wide_fan_out_stays_within_the_limit_of_open_steps(mesh: AgentMesh) -> None:
+    serve_all(mesh, scatter, double, concurrency=64)
+    async with FakeNode(mesh) as node:
+        output = await mesh.call("scatter", {"items": list(range(260))})
+    assert output["out"]["all"] == [{"n": 2 * n} for n in range(260)]
+    changes = [{"call": 1, "result": -1}.get(frame["type"], 0) for _, frame in node.frames]
+    assert 100 < max(itertools.accumulate(changes)) <= 250
 
 
 async def test_a_fan_in_that_cannot_complete_fails(mesh: AgentMesh) -> None:

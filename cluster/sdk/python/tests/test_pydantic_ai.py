@@ -55,6 +55,11 @@ async def test_a_crash_repeats_only_the_step_that_was_not_recorded(mesh: AgentMe
 
     assert sorted(first.effects) == ["Oslo", "Rome", "model 1", "model 3"]
     assert len(crashed) == 4 * 3
+    # Open runs are found by these keys, so an upgrade of pydantic-ai must keep them.
+    assert {trial.crash.key for trial in crashed if trial.crash} == {
+        *(f"guide#0/model.request_stream#{n}" for n in (0, 1)),
+        *(f"guide#0/tool.1.{n}#0/function_toolset__<agent>.call_tool:weather#0" for n in (0, 1)),
+    }
     for trial in crashed:
         assert trial.crash is not None
         assert trial.output == "Oslo is dry. Rome is dry. ", trial
@@ -91,9 +96,11 @@ async def test_text_reaches_the_readers_and_a_handler_of_events(mesh: AgentMesh)
 
 async def test_usage_is_counted_once_and_against_the_budget(mesh: AgentMesh) -> None:
     def answer(messages: list[ModelMessage], _: AgentInfo) -> ModelResponse:
-        return ModelResponse([TextPart("hello")], usage=RequestUsage(input_tokens=70, output_tokens=5))
+        usage = RequestUsage(input_tokens=70, output_tokens=5)
+        return ModelResponse([TextPart("hello")], usage=usage, provider_name="openai")
 
-    agent = Agent(FunctionModel(answer), name="greeter", capabilities=[MeshDurability(stream=False)])
+    model = FunctionModel(answer, model_name="gpt-4o")
+    agent = Agent(model, name="greeter", capabilities=[MeshDurability(stream=False)])
 
     @mesh.agent
     async def twice(ctx: Context) -> str:
@@ -105,6 +112,7 @@ async def test_usage_is_counted_once_and_against_the_budget(mesh: AgentMesh) -> 
         info = await (await mesh.start(twice)).wait()
         assert (info.output, info.usage.tokens_in, info.usage.tokens_out) == ("hellohello", 140, 10)
         assert info.attempts > 1
+        assert info.usage.cost == pytest.approx(2 * float((await agent.run("three")).usage.cost or -1))
         with pytest.raises(BudgetExceeded):
             await mesh.call(twice, budget=Budget(tokens=100))
 
