@@ -31,7 +31,7 @@ private final class Nodes: Sendable {
     static func with(_ body: (WorkerHub, WorkerHub) async throws -> Void) async rethrows {
         let nodes = Nodes()
         let hubs = [1, 2].map { number in
-            let node = Node(localNode: NodeID(high: 0, low: number), nodes: nodes)
+            let node = Node(localNode: NodeID(high: 0, low: UInt64(number)), nodes: nodes)
             let hub = WorkerHub(
                 mesh: node, waitersMax: 2, logger: Logger(label: "test") { _ in SwiftLogNoOpLogHandler() })
             nodes.services.withLock { $0[node.localNode] = hub.meshExtension.services }
