@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import io
 import random
 import time
 from collections.abc import AsyncGenerator, Callable, Mapping
@@ -184,8 +185,10 @@ class Transport:
             path = f"{path}?{urlencode(given, doseq=True, quote_via=quote)}"
         if body is not None:
             headers = {"Content-Type": "application/json", **(headers or {})}
+        # aiohttp writes a file in pieces, so that a large body does not hold up the loop.
+        data = io.BytesIO(body) if body is not None and len(body) > 1 << 20 else body
         response = await self._session(node).request(
-            method, URL(node.url + path, encoded=True), data=body, headers=headers, timeout=limits
+            method, URL(node.url + path, encoded=True), data=data, headers=headers, timeout=limits
         )
         self.has_connected = True
         if response.status < 400:

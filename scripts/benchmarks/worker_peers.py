@@ -1,0 +1,123 @@
+"""Measures one peer of scripts/bench-workers on a server of its own, and prints its two figures as JSON.
+
+usage: worker_peers.py dbos-threads|dbos-async|openagentmesh SECONDS
+"""
+
+import asyncio
+import contextlib
+import json
+import os
+import shutil
+import signal
+import socket
+import subprocess
+import sys
+import tempfile
+from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
+
+from meshlocal import wait_until
+from workloads import IN_FLIGHT, STEPS, add_one, count, measure_calls, measure_steps
+
+HOST = "127.0.0.1"
+
+
+def free_port() -> int:
+    with socket.create_server((HOST, 0)) as probe:
+        return int(probe.getsockname()[1])
+
+
+@contextlib.contextmanager
+def server(command: list[str], is_ready: Callable[[], bool], user: str | None = None) -> Iterator[None]:
+    with subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL, user=user, cwd="/") as process:
+        try:
+            wait_until(f"{command[0]} is ready", is_ready, 30)
+            yield
+        finally:
+            process.send_signal(signal.SIGINT)
+
+
+@contextlib.contextmanager
+def postgres() -> Iterator[str]:
+    """The URL of a new PostgreSQL with its default durability."""
+    programs = subprocess.check_output(["pg_config", "--bindir"], text=True).strip()
+    user = "postgres" if os.geteuid() == 0 else None  # PostgreSQL refuses to run as root
+    port = free_port()
+    url = f"postgresql://bench@{HOST}:{port}/postgres"
+    with tempfile.TemporaryDirectory(prefix="meshnode-peer-") as data:
+        if user:
+            shutil.chown(data, user)
+        initdb = [f"{programs}/initdb", data, "-U", "bench", "-A", "trust", "-E", "UTF8"]
+        subprocess.check_output(initdb, user=user, cwd="/")
+        command = [f"{programs}/postgres", "-D", data, "-h", HOST, "-p", str(port), "-k", ""]
+        with server(command, lambda: subprocess.call([f"{programs}/pg_isready", "-q", "-d", url]) == 0, user):
+            yield url
+
+
+def measure_dbos(uses_threads: bool, seconds: float) -> tuple[float, float]:
+    from dbos import DBOS
+
+    def increment(value: int) -> int:
+        return value + 1
+
+    async def increment_async(value: int) -> int:
+        return value + 1
+
+    step, async_step = DBOS.step()(increment), DBOS.step()(increment_async)
+
+    def chain() -> int:
+        value = 0
+        for _ in range(STEPS):
+            value = step(value)
+        return value
+
+    async def chain_async() -> int:
+        value = 0
+        for _ in range(STEPS):
+            value = await async_step(value)
+        return value
+
+    workflow, async_workflow = DBOS.workflow()(chain), DBOS.workflow()(chain_async)
+    with postgres() as url, ThreadPoolExecutor(IN_FLIGHT) as threads:
+        DBOS(config={"name": "bench", "system_database_url": url, "enable_otlp": False, "log_level": "ERROR"})
+        DBOS.launch()
+        try:
+            run = (lambda: asyncio.wrap_future(threads.submit(workflow))) if uses_threads else async_workflow
+            return asyncio.run(measure_steps(run, seconds))
+        finally:
+            DBOS.destroy()
+
+
+def measure_openagentmesh(seconds: float) -> tuple[float, float]:
+    from openagentmesh import AgentMesh, AgentSpec
+
+    port = free_port()
+
+    def is_listening() -> bool:
+        with socket.socket() as probe:
+            return probe.connect_ex((HOST, port)) == 0
+
+    async def measure() -> tuple[float, float]:
+        host, caller = (AgentMesh(f"nats://{HOST}:{port}") for _ in range(2))
+        for function in add_one, count:
+            host.agent(AgentSpec(name=function.__name__, description="A benchmark."))(function)
+        async with host, caller:
+            return await measure_calls(caller, seconds)
+
+    with tempfile.TemporaryDirectory(prefix="meshnode-peer-") as data:
+        command = ["nats-server", "--addr", HOST, "--port", str(port), "--jetstream", "--store_dir", data]
+        with server(command, is_listening):
+            return asyncio.run(measure())
+
+
+def main(peer: str, seconds: str) -> None:
+    # Ends the server too when the benchmark gives up on this process.
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
+    if peer == "openagentmesh":
+        print(json.dumps(measure_openagentmesh(float(seconds))))
+    else:
+        print(json.dumps(measure_dbos(peer == "dbos-threads", float(seconds))))
+
+
+if __name__ == "__main__":
+    main(*sys.argv[1:])
