@@ -5,6 +5,8 @@ public protocol NodeControl: Sendable {
     func status() async -> StatusView
     /// Cheap, for probes that come every second.
     func phase() -> NodePhase
+    /// Throws if the other members refuse this node. With `replicated`, also unless the mesh can spare any one node.
+    func checkReadiness(replicated: Bool) async throws
     /// Brings up to date what is measured and not counted, before metrics are read.
     func measure() async
     /// Examines the machine and the ways to all members; takes seconds.
@@ -64,6 +66,10 @@ public protocol NodeControl: Sendable {
     /// Gives away what is here, within a minute unless another time is given, leaves the mesh, and then ends the daemon.
     /// Forced, it goes at once.
     func leave(within patience: Duration?, isForced: Bool) async throws
+}
+
+extension NodeControl {
+    public func checkReadiness(replicated: Bool) async throws {}
 }
 
 /// Raw values are those of `NodeView.state`.

@@ -19,6 +19,8 @@ public final class Runtime: Sendable {
     let services: Services
     let gate: VersionGate
     let metrics = RuntimeMetrics()
+    let isRecovering = Atomic(false)
+    let readinessChecks = Atomic(0)
     /// Of other members; who asks too much gets no answer.
     let digestQuestions = AsyncStream.makeStream(of: DigestQuestion.self, bufferingPolicy: .bufferingOldest(8))
     private let link: Link
@@ -57,6 +59,7 @@ public final class Runtime: Sendable {
             notify: services.notify
         ) { number, answer in requests.answered(number, by: nil, answer) }
         self.partitions = node
+        self.installed.install(MeshExtension(services: [ReplicaService(node: node)]))
         self.definitionTable.observe { [weak node] changes in
             node?.definitionsChanged()
             for (name, change) in changes { journal.publish(.definition(name: name, change: change.rawValue)) }
@@ -66,6 +69,7 @@ public final class Runtime: Sendable {
     /// Reads from storage which definitions and which replicas there are.
     public func recover() async throws {
         try await self.gate.recover()
+        try await self.evictions.recover()
         try await self.definitionTable.recover()
         try await self.partitions.recover()
     }
@@ -81,6 +85,7 @@ public final class Runtime: Sendable {
             group.addTask { await self.answerDigestQuestions() }
             group.addTask { await self.services.run() }
             group.addTask { await self.followVersion() }
+            group.addTask { await self.maintainReplicas() }
             await self.partitions.run()
             group.cancelAll()
         }

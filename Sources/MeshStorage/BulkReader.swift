@@ -25,7 +25,8 @@ final class BulkReader {
     /// An open snapshot keeps RocksDB from dropping anything that is newer, so one that nobody asks for is closed. Raft
     /// resends after 200 ms; whoever comes back after this begins anew.
     private static let idleMax = Duration.seconds(30)
-    private static let openMax = 256
+    /// A backup opens one for every group.
+    private static let openMax = 1_024
 
     private let database: Database
     private var outgoing: [Receiver: Outgoing] = [:]

@@ -120,7 +120,9 @@ extension Database {
     func applied(of group: GroupID, as record: ReplicaRecord) throws(StorageError) -> ChainedPosition? {
         let found = try self.applied(of: group, try self.get(.groupState, GroupKeys.applied(group)))
         guard let found else { return nil }
-        guard found.incarnation == record.incarnation, found.id == record.id else {
+        // A forced recovery raises the incarnation through the journal, and the state follows with its next flush.
+        let isOwn = found.incarnation == record.incarnation || found.incarnation.counter < record.incarnation.counter
+        guard isOwn, found.id == record.id else {
             throw self.damage(in: group, "its state is that of replica \(found.id)")
         }
         guard found.generation == record.generation else {

@@ -259,6 +259,10 @@ struct GroupWriter: ~Copyable {
             self.put(.hardState, group) { $0.write(state) }
         }
         for entry in write.entries { self.append(entry, group, replica) }
+        if let incarnation = write.incarnation {
+            replica.record.incarnation = incarnation
+            self.put(.identity, group) { $0.write(identity: replica.record) }
+        }
         self.changed.insert(group)
         return Answer(needsSync: true, result: .stored(through: write.sequence))
     }

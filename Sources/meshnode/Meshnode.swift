@@ -29,6 +29,7 @@ struct Meshnode: AsyncParsableCommand {
                 subcommands: [
                     StartCommand.self, TokenCommand.self, InitCommand.self, MembersCommand.self, SettingsCommand.self,
                     DrainCommand.self, LeaveCommand.self, KeysCommand.self, EventCommand.self,
+                    EvictCommand.self, RecoverCommand.self, BackupCommand.self, RestoreCommand.self,
                 ]),
             CommandGroup(
                 name: "Diagnostic",

@@ -131,6 +131,7 @@ class Keys(MeshCase):
         gamma.start()
         gamma.wait_until("it says why it is alone", lambda: "rotated out" in gamma.log.read_text())
         gamma.wait_until("status says so", lambda: "SIGHUP" in " ".join(gamma.status()["node"]["warnings"]))
+        self.assertIn(b"shut this node out", gamma.request("GET", "/readyz").body)
         token = self.succeed(alpha.command("token")).stdout
         (gamma.data / "mesh.token").write_text(token)
         gamma.process.send_signal(signal.SIGHUP)

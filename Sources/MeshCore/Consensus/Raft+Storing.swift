@@ -15,13 +15,16 @@ extension Raft {
     }
 
     mutating func write(
-        state: HardState? = nil, truncateFrom: LogIndex? = nil, entries: [LogEntry] = [], into effects: inout Effects
+        state: HardState? = nil, truncateFrom: LogIndex? = nil, entries: [LogEntry] = [],
+        incarnation: GroupIncarnation? = nil, into effects: inout Effects
     ) {
         self.lastWrite += 1
         self.log.wrote(self.lastWrite)
         effects.list.append(
             .write(
-                LogWrite(sequence: self.lastWrite, state: state, truncateFrom: truncateFrom, entries: entries)))
+                LogWrite(
+                    sequence: self.lastWrite, state: state, truncateFrom: truncateFrom, entries: entries,
+                    incarnation: incarnation)))
     }
 
     mutating func stored(through sequence: UInt64, at now: Instant, into effects: inout Effects) {

@@ -99,7 +99,7 @@ public struct Raft: Sendable {
     }
 
     public let group: GroupID
-    public let incarnation: GroupIncarnation
+    public internal(set) var incarnation: GroupIncarnation
     public let id: ReplicaID
     /// The boot of this process.
     public let life: UInt64

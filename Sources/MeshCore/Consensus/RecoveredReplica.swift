@@ -81,8 +81,14 @@ public struct LogWrite: Hashable, Sendable {
     /// Remove entries from here on, before appending.
     public var truncateFrom: LogIndex?
     public var entries: [LogEntry]
+    /// The replica belongs to this incarnation from this write on.
+    public var incarnation: GroupIncarnation?
 
-    public init(sequence: UInt64, state: HardState?, truncateFrom: LogIndex?, entries: [LogEntry]) {
+    public init(
+        sequence: UInt64, state: HardState?, truncateFrom: LogIndex?, entries: [LogEntry],
+        incarnation: GroupIncarnation? = nil
+    ) {
+        self.incarnation = incarnation
         self.sequence = sequence
         self.state = state
         self.truncateFrom = truncateFrom

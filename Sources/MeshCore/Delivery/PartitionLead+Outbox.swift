@@ -269,7 +269,9 @@ extension PartitionLead {
             return self.answer(delivery, .expects(inbox.expects), to: route, over: state, into: &effects)
         }
         if letters.isEmpty {
-            return self.answer(delivery, .expects(inbox?.expects ?? 1), to: route, over: state, into: &effects)
+            // After a loss the inbox may be behind what the source has delivered.
+            let expects = max(inbox?.expects ?? 1, delivery.delivery.first)
+            return self.answer(delivery, .expects(expects), to: route, over: state, into: &effects)
         }
         guard self.hasRoom(for: LeadWork.delivery(delivery, route).byteCount) else {
             return self.later(delivery, to: route, into: &effects)

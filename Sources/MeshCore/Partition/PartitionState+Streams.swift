@@ -16,6 +16,10 @@ extension PartitionState {
     private mutating func append(_ outgoing: OutgoingLetter, incarnation: GroupIncarnation) -> OutboxNumber {
         let destination = outgoing.destination
         var stream = self.outboxes[destination] ?? OutboxStream(stream: incarnation.counter)
+        // After a loss the destination may have seen these numbers already, and would drop new messages as repeats.
+        if GroupIncarnation.losses(in: stream.stream) < GroupIncarnation.losses(in: incarnation.counter) {
+            stream.stream = incarnation.counter
+        }
         let number = stream.next
         let (record, bytesThrough) = OutboxRecord.encode(outgoing.letter, after: stream.bytesSent)
         (stream.next, stream.bytesSent) = (number + 1, bytesThrough)
@@ -52,6 +56,10 @@ extension PartitionState {
         guard delivery.stream >= stream.stream else { return .staleStream(current: stream.stream) }
         if delivery.stream > stream.stream {
             stream = InboxStream(stream: delivery.stream, restarts: stream.restarts + 1)
+        }
+        // The source has discarded everything before `first`, so waiting cannot fill a gap that a loss has left.
+        if GroupIncarnation.losses(in: max(delivery.stream, entry.incarnation.counter)) > 0 {
+            stream.expects = max(stream.expects, delivery.first)
         }
         guard delivery.first <= stream.expects else { return .gap(expects: stream.expects) }
         let repeats = self.rules.flaw == .repeatsTaken ? 0 : Int(clamping: stream.expects - delivery.first)

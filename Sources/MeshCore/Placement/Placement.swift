@@ -19,7 +19,7 @@ public struct Placement: Hashable, Sendable {
     public let partitions: Int
     private let key: (UInt64, UInt64)
 
-    /// The hash seed is the cluster id until a mesh can be restored under a new one.
+    /// The hash seed is the cluster id, which a restored mesh keeps.
     public init(cluster: ClusterID, partitions: Int = Partition.countDefault) {
         precondition(1...Int(UInt16.max) ~= partitions, "\(partitions) partitions")
         self.partitions = partitions

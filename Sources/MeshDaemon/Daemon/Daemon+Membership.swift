@@ -85,6 +85,7 @@ extension Daemon {
     func tellOfMembers() async {
         while !Task.isCancelled {
             let count = self.network.placeable.count
+            await self.withdrawIfRefused()
             self.runtime.membersChanged(await self.network.members().map { MeshMember($0, at: .now()) })
             for _ in 0..<4 where self.network.placeable.count <= count {
                 try? await Task.sleep(for: .milliseconds(250))

@@ -61,6 +61,7 @@ package struct Daemon: Sendable {
         let folder = try DataFolder(creating: configuration.data)
         // Held until the process ends, before any socket is touched.
         let lock = try folder.lock()
+        try folder.requireUsable()
         try folder.forgetAddresses()
         try await Self.checkPorts(of: configuration)
         let manager = ServiceManager(takingFrom: ProcessInfo.processInfo.environment)
@@ -135,8 +136,10 @@ package struct Daemon: Sendable {
         let reloads = await UnixSignalsSequence(trapping: .sighup)
         try await self.boots.recover()
         try await self.runtime.recover()
+        self.boots.refuse(self.runtime.evictions)
         self.runtime.attach(self.network)
         let addresses = try await self.network.start(handler: self.runtime)
+        try await self.refuseToRunAsCopy(at: addresses.advertised)
         let gateway = try self.gateway(agents, workers, metrics, addresses)
         let (bound, whenBound) = AsyncStream.makeStream(of: [HTTPGateway.Address].self)
 
@@ -235,7 +238,7 @@ package struct Daemon: Sendable {
             control: service, listeners: listeners, definitions: MeshDefinitions(runtime: self.runtime).read,
             routes: [
                 AgentRoutes(agents), RunRoutes(agents), WorkerRoutes(agents, workers),
-                OpenAIRoutes(agents, served: nil),
+                OpenAIRoutes(agents, served: nil), RecoveryRoutes(service),
             ], metrics: metrics,
             limits: limits, logger: Logger(label: "http"))
     }

@@ -14,6 +14,7 @@ internal import MeshTransport
 /// | `admin.token`    | bearer token of the HTTP API                                       | 0600 |
 /// | `members`        | who was in the mesh, for a restart without `--join`                | 0600 |
 /// | `founder`        | this node made its mesh, and its partitions are still to begin     | 0600 |
+/// | `unusable`       | why no daemon may start here: a copy, or an unfinished restore     | 0600 |
 /// | `addresses.json` | what was bound                                                     | 0644 |
 /// | `api.sock`       | HTTP for the local user                                            | 0600 |
 /// | `db/`            | RocksDB and its journal                                            | 0700 |

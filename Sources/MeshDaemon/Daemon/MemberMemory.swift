@@ -35,6 +35,12 @@ actor MemberMemory {
         }
     }
 
+    /// Where this directory's node was reached in its last boot.
+    nonisolated var ownLastAddress: Endpoint? {
+        guard let bytes = try? self.folder.rememberedMembers() else { return nil }
+        return (try? MembersFile.decode(bytes))?.first { $0.id == self.network.localID }?.endpoint
+    }
+
     /// Not more often than a large mesh makes reasonable.
     func keep(whenever changed: AsyncStream<Void>) async {
         for await _ in changed {
@@ -55,7 +61,7 @@ actor MemberMemory {
         // What was asked later and is written already is newer.
         guard !members.isEmpty, number > self.written else { return members.count }
         self.written = number
-        let known = members.filter { $0.state != .left }.map(\.description)
+        let known = members.filter { $0.state != .left || $0.description.id == self.network.localID }.map(\.description)
         let unmet = self.state.unmet(besides: members.map(\.description.id))
         do { try self.folder.remember(members: MembersFile.encode(known + unmet)) } catch {
             self.logger.warning("cannot save the list of known members", metadata: ["error": "\(error)"])

@@ -4,7 +4,7 @@ internal import MeshStorage
 internal import MeshTransport
 internal import Synchronization
 
-/// Lets in whoever holds the token, except a node that repeats a boot: it came back from an old copy of its disk, and has
+/// Lets in whoever holds the token, except an evicted node and one that repeats a boot: that came back from an old copy of its disk, and has
 /// forgotten what it voted.
 ///
 /// What was met is on the disk before long, not before the node is let in: what a crash takes of it is met again, unless
@@ -13,6 +13,7 @@ final class MetBoots: Admission {
     private static let prefix = Array("boots/".utf8)
 
     private let boots = Mutex(KnownBoots())
+    private let evictions = Mutex<Evictions?>(nil)
     private let storage: RocksStorage
 
     init(storage: RocksStorage) { self.storage = storage }
@@ -26,7 +27,12 @@ final class MetBoots: Admission {
         }
     }
 
+    func refuse(_ evictions: Evictions) { self.evictions.withLock { $0 = evictions } }
+
+    func isEvicted(_ node: NodeID) -> Bool { self.evictions.withLock { $0 }?.contains(node) ?? false }
+
     func admits(_ node: NodeID, boot: Boot) -> Bool {
+        guard !self.isEvicted(node) else { return false }
         let (isAdmitted, changed) = self.boots.withLock { boots -> (Bool, [UInt8]?) in
             let before = boots.encoded(of: node)
             let isAdmitted = boots.admit(boot, of: node)

@@ -72,7 +72,7 @@ extension NodeService {
 
     /// Everyone but those that left; live members are asked, and told this node's keys by it.
     private func holders() async -> [Holder] {
-        let members = await self.network.members().filter { $0.state != .left }
+        let members = await self.members().filter { $0.state != .left }
         let live = members.filter { $0.state == .alive || $0.state == .suspect }.map(\.description.id)
         var answers = await self.network.askKeys(
             of: live.filter { $0 != self.facts.id }, within: Self.roundMax)
@@ -89,7 +89,8 @@ extension NodeService {
                     name: member.description.name, presence: member.state == .dead ? .away : .alive, keys: keys),
                 source: answers[id] != nil ? .answer : keys != nil ? .gossip : .none)
         }
-        for unmet in self.state.unmet(besides: members.map(\.description.id)) where unmet.id != self.facts.id {
+        for unmet in self.state.unmet(besides: members.map(\.description.id))
+        where unmet.id != self.facts.id && !self.runtime.evictions.contains(unmet.id) {
             holders.append(
                 Holder(
                     id: unmet.id, state: "unmet",
@@ -116,20 +117,6 @@ extension NodeService {
                     primary: keys?.primary.description, keys: keys?.keys.map(\.description), source: holder.source)
             },
             is_agreed: live.allSatisfy { $0 == own }, key: key?.description)
-    }
-
-    /// Says where a node stands that was away too long.
-    func keyWarnings(of members: [Member]) -> [String] {
-        let lockedOut = self.network.lockedOutBy
-        guard !lockedOut.isEmpty else { return [] }
-        let met = members.map { ($0.description.id, $0.description.name) }
-        let unmet = self.state.unmet(besides: met.map(\.0)).map { ($0.id, $0.name) }
-        let names = Dictionary(met + unmet) { first, _ in first }
-        return [
-            "\(lockedOut.map { names[$0] ?? $0.description }.joined(separator: ", ")): none of this node's "
-                + "keys is known there, because they were rotated out while this node was offline; run 'meshnode "
-                + "token' there, put the token into \(self.facts.tokenPlace) and send SIGHUP"
-        ]
     }
 
     // MARK: refusals

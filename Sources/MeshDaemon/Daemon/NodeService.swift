@@ -34,13 +34,17 @@ struct NodeService: NodeControl {
 
     func status() async -> StatusView {
         let now = Instant.now()
-        let members = await self.network.members()
+        let members = await self.members()
         let phase = self.state.phase
         let load = self.runtime.load
         var counts = MeshView.Counts()
         for member in members { counts.add(member.state) }
+        // Nothing waits for a dead member whose name a new node has taken.
+        let present = Set(members.filter { $0.state == .alive }.map(\.description.name))
         let isDegraded =
-            counts.suspect + counts.dead > 0 || self.runtime.isWithoutQuorum || self.runtime.awaitsMembers
+            counts.suspect > 0 || members.contains { $0.state == .dead && !present.contains($0.description.name) }
+            || self.runtime.isWithoutQuorum || self.runtime.awaitsMembers || self.runtime.hasStoppedReplicas
+            || self.shutOut != nil
         let views = self.views(of: members, at: now)
         return StatusView(
             mesh: MeshView(
@@ -110,7 +114,9 @@ struct NodeService: NodeControl {
             + blocked.map {
                 "UDP to \($0.name) at \($0.endpoint) is blocked while its stream works; open UDP port "
                     + "\($0.endpoint.port) there and \(self.facts.address.port) here"
-            } + self.keyWarnings(of: members) + Self.nameWarnings(of: members)
+            } + self.refusalWarnings(of: members) + Self.nameWarnings(of: members)
+        // The partitions of a node that is shut out say nothing about the mesh, and their advice would do harm.
+        guard self.shutOut == nil else { return others }
         // Last: of a mesh that is still small there is always something to be said.
         return others + self.runtime.warnings.map(\.description)
     }
@@ -143,7 +149,7 @@ struct NodeService: NodeControl {
     /// A node that does not yet know the others would take messages that belong to them.
     func requireReady() throws {
         switch self.state.phase {
-        case .ready: return
+        case .ready: if self.state.isWithdrawn, let shutOut = self.shutOut { throw shutOut }
         case .joining:
             throw MeshError(
                 .unavailable, "this node has not joined its mesh yet", hint: "try again, or ask another member",

@@ -13,6 +13,7 @@ final class NodeState: Sendable {
         var http: String?
         var isAskedToLeave = false
         var isGoing = false
+        var isWithdrawn = false
         var warnings: [String] = []
         /// What of the machine cannot be read at present, and why.
         var hardwareFailures: [String: String] = [:]
@@ -38,6 +39,12 @@ final class NodeState: Sendable {
         get { self.contents.withLock { $0.isGoing } }
         set { self.contents.withLock { $0.isGoing = newValue } }
     }
+    /// A member has refused this node for good, so it has cut itself off.
+    var isWithdrawn: Bool {
+        get { self.contents.withLock { $0.isWithdrawn } }
+        set { self.contents.withLock { $0.isWithdrawn = newValue } }
+    }
+
     var http: String? { self.contents.withLock { $0.http } }
     var warnings: [String] {
         self.contents.withLock { contents in

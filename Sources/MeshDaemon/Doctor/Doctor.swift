@@ -21,7 +21,7 @@ package enum Doctor {
 
     /// Of a running daemon: its machine, and the ways to the other members.
     static func examine(_ node: NodeService) async -> DoctorView {
-        let members = await node.network.members()
+        let members = await node.members()
         let live = members.filter {
             $0.description.id != node.facts.id && ($0.state == .alive || $0.state == .suspect)
         }

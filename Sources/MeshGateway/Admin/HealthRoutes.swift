@@ -10,14 +10,16 @@ struct HealthRoutes: RouteGroup {
 
     func register(in routes: inout Routes) {
         routes.add(.get, "/healthz", label: "healthz") { _ in .text("ok\n") }
-        routes.add(.get, "/readyz", label: "readyz") { _ in self.ready() }
+        routes.add(.get, "/readyz", label: "readyz", query: ["replicated"]) {
+            try await self.ready(replicated: $0.flag("replicated"))
+        }
         routes.add(.get, "/metrics", label: "metrics") { _ in
             await self.control.measure()
             return .text(self.metrics.text(), type: PrometheusText.contentType)
         }
     }
 
-    private func ready() -> Response {
+    private func ready(replicated: Bool) async throws -> Response {
         let phase = self.control.phase()
         guard phase == .ready else {
             return HTTPFailure(
@@ -26,6 +28,7 @@ struct HealthRoutes: RouteGroup {
                     hint: phase == .joining ? "it waits for a seed to answer" : "")
             ).response
         }
+        try await self.control.checkReadiness(replicated: replicated)
         return .text("ready\n")
     }
 }

@@ -25,6 +25,8 @@ public struct MetaKeeper: Sendable {
     /// long enough for all other partitions to be asked meanwhile.
     private static let handoverTimeout = Duration.milliseconds(1_500)
     private static let handoverPause = Duration.seconds(60)
+    /// A wiped node can be back before gossip has declared its predecessor dead, but not much earlier.
+    private static let successionOverlap = Duration.seconds(60)
 
     private struct Report: Sendable {
         var group: GroupReport
@@ -40,6 +42,8 @@ public struct MetaKeeper: Sendable {
     /// Admitted members that gossip does not know, since when: a node that was just started has met nobody yet, and must not
     /// take that for their death.
     private var missing: [NodeID: Instant] = [:]
+    /// Members that are down, and whose name a new node has taken.
+    private var superseded: Set<NodeID> = []
     public private(set) var heirs: [Partition: ReplicaID] = [:]
     /// Partitions with fewer replicas than are asked for, for people.
     public private(set) var short: [Partition: Int] = [:]
@@ -85,6 +89,7 @@ public struct MetaKeeper: Sendable {
             return duties
         }
         self.noteMissing(state, members, at: now)
+        self.superseded = Set(state.members.filter { self.isSuperseded($0, members) }.map(\.id))
         duties.commands = self.admissions(state, members) + self.departures(state, members)
         if duties.commands.isEmpty { duties.commands = self.versionRaise(state, members, at: now) }
         duties.metaVoters = self.metaVoters(state, members, now: voters, at: now)
@@ -106,7 +111,7 @@ public struct MetaKeeper: Sendable {
         if duties.commands.isEmpty, !plan.changes.isEmpty {
             duties.commands = [.place(plan.changes, expects: state.version)]
         }
-        let grows = plan.changes.contains { $0.reason == .missing }
+        let grows = plan.changes.contains { $0.reason == .missing || $0.reason <= .dead }
         if grows { self.grewAt = now }
         self.isOnlyMoving = !grows && !plan.changes.isEmpty
         return duties
@@ -195,7 +200,7 @@ public struct MetaKeeper: Sendable {
         var commands: [MetaCommand] = []
         for var old in state.members where !old.isEvicted && old.supports < version {
             guard let since = self.deadSince(old.id, members),
-                old.isLeaving || now >= since + state.settings.replaceAfter,
+                old.isLeaving || self.superseded.contains(old.id) || now >= since + state.settings.replaceAfter,
                 !state.placement.contains(where: { $0.replicas.contains(old.id) })
             else { return [] }
             old.supports = version
@@ -207,6 +212,15 @@ public struct MetaKeeper: Sendable {
     private func deadSince(_ node: NodeID, _ members: [MeshMember]) -> Instant? {
         if case .dead(let since)? = members.first(where: { $0.id == node })?.health { return since }
         return self.missing[node]
+    }
+
+    /// The old member is not evicted: if two machines merely share a name, it can come back.
+    private func isSuperseded(_ old: AdmittedMember, _ members: [MeshMember]) -> Bool {
+        guard !old.isEvicted, let down = self.deadSince(old.id, members) else { return false }
+        return members.contains { new in
+            guard new.name == old.name, case .alive(let since) = new.health else { return false }
+            return down < since + Self.successionOverlap
+        }
     }
 
     /// Who goes says so by gossip for as long as it gives away what it has, and no longer says it when it is back.
@@ -223,7 +237,8 @@ public struct MetaKeeper: Sendable {
         _ state: MetaState, _ members: [MeshMember], now voters: [NodeID], at now: Instant
     ) -> [NodeID] {
         func mayStay(_ node: NodeID) -> Bool {
-            guard let known = state.member(node), !known.isEvicted, !known.isLeaving else { return false }
+            guard let known = state.member(node), !known.isEvicted, !known.isLeaving, !self.superseded.contains(node)
+            else { return false }
             return self.deadSince(node, members).map { now < $0 + state.settings.replaceAfter } ?? true
         }
         let staying = state.members.filter { mayStay($0.id) }
@@ -273,7 +288,7 @@ public struct MetaKeeper: Sendable {
 
     private func view(_ state: MetaState, _ members: [MeshMember], at now: Instant) -> PlacementView {
         let known = Dictionary(members.map { ($0.id, $0) }) { first, _ in first }
-        return state.placementView(at: now) { admitted in
+        var view = state.placementView(at: now) { admitted in
             let member = known[admitted.id]
             return (
                 member?.zone ?? "", PlacementView.Member.weightDefault,
@@ -288,5 +303,9 @@ public struct MetaKeeper: Sendable {
                 return group
             }
         }
+        for place in view.members.indices {
+            view.members[place].isSuperseded = self.superseded.contains(view.members[place].id)
+        }
+        return view
     }
 }

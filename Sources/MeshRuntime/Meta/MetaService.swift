@@ -29,6 +29,7 @@ final class MetaService: ShardService {
     let surroundings: PartitionSurroundings
     let storage: any Storage
     let definitions: any DefinitionRegistry
+    private let evictions: Evictions
     /// This node is to begin the groups of the mesh.
     let chosen: @Sendable () -> Void
     private let founders: Int?
@@ -40,7 +41,7 @@ final class MetaService: ShardService {
 
     init(
         _ configuration: PartitionNode.Configuration, storage: any Storage, network: any PeerNetwork,
-        definitions: any DefinitionRegistry, surroundings: PartitionSurroundings, logger: Logger,
+        definitions: any DefinitionRegistry, surroundings: PartitionSurroundings, evictions: Evictions, logger: Logger,
         chosen: @escaping @Sendable () -> Void,
         done: @escaping @Sendable (UInt64, GroupCommandResult) -> Void
     ) {
@@ -57,6 +58,7 @@ final class MetaService: ShardService {
         self.executor = configuration.executors[0]
         self.storage = storage
         self.definitions = definitions
+        self.evictions = evictions
         self.chosen = chosen
         self.network = network
         self.surroundings = surroundings
@@ -110,11 +112,13 @@ final class MetaService: ShardService {
     func mendOfShortness(wanted: Int) -> String {
         let members = self.state.withLock { $0.members }
         guard members.count(where: \.isAlive) >= wanted else {
-            return "run \(wanted) nodes or more, and restart those that are down"
+            return "run \(wanted) nodes or more: restart those that are down, or join new ones"
         }
-        let away = self.awaited
+        // A node that has taken a name is getting the replicas of its predecessor.
+        let away = self.awaited.filter { name in !members.contains { $0.isAlive && $0.name == name } }
         guard let first = away.first else { return "more are being created" }
-        return "start \(first)\(away.count > 1 ? " and \(away.count - 1) more" : "") again"
+        return "start \(first)\(away.count > 1 ? " and \(away.count - 1) more" : "") again, or run "
+            + "'meshnode evict \(first)' if it is gone for good"
     }
 
     /// Names of those who are away and keep their replicas, for they may come back; as far as this node has the state of the meta group.
@@ -164,15 +168,17 @@ final class MetaService: ShardService {
         var authority = self.authority
         if let meta = authority?.state, meta.isFounded {
             authority?.unlogged = self.definitions.compare(with: meta.definitions)
+            authority?.evicted = self.evictions.all
         }
         self.step(.look(reports, authority))
     }
 
     private func logNewDamage() {
-        let fresh = self.damages.filter { damage in
-            self.state.withLock { $0.toldDamaged.insert(damage.group).inserted }
-        }
-        if let warning = fresh.warning { self.logger.error("\(warning.text)", metadata: ["hint": "\(warning.mend)"]) }
+        let damages = self.damages
+        // A group that was rebuilt is forgotten, so that new damage is logged again.
+        let told = self.state.withLock { exchange(&$0.toldDamaged, with: Set(damages.map(\.group))) }
+        let fresh = damages.filter { !told.contains($0.group) }
+        for warning in fresh.warnings { self.logger.error("\(warning.text)", metadata: ["hint": "\(warning.mend)"]) }
     }
 
     private func step(_ input: PlacementController.Input) {

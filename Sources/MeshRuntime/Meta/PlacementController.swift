@@ -11,6 +11,8 @@ public struct PlacementController: Sendable {
         public var voters: [ReplicaID]
         /// Definitions that members know and the log does not.
         var unlogged: [AppliedDefinition] = []
+        /// Nodes that the members refuse, whether or not the log says so yet.
+        var evicted: [NodeID] = []
     }
 
     public enum Input: Sendable {
@@ -157,6 +159,8 @@ public struct PlacementController: Sendable {
         var duties = self.keeper.duties(
             meta, members: self.membersToPlanFor, voters: authority.voters.map(\.node), at: moment.now)
         if !authority.unlogged.isEmpty { duties.commands.append(.adopt(authority.unlogged)) }
+        duties.commands += authority.evicted.filter { meta.member($0)?.isEvicted == false }
+            .prefix(MetaEntry.commandsMax - duties.commands.count).map { .evict($0, reason: "by an operator") }
         if !duties.metaVoters.isEmpty {
             self.hasPlacedMeta = true
             effects.append(.submit(.place(FirstGroups.meta, duties.metaVoters)))

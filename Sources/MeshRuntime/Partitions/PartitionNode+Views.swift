@@ -26,7 +26,7 @@ extension PartitionNode {
     }
 
     /// What an operator should know.
-    var warnings: [Warning] { [self.meta.damages.warning].compactMap(\.self) + self.meshWarnings }
+    var warnings: [Warning] { self.meta.damages.warnings + self.meshWarnings }
 
     private var meshWarnings: [Warning] {
         if let obstacle = self.meta.obstacle {
@@ -40,7 +40,7 @@ extension PartitionNode {
             warnings.append(
                 Warning(
                     "the meta group has no leader, so definitions and placement cannot change",
-                    mend: "start the members that are down"))
+                    mend: "start the members that are down; if they are gone for good, run 'meshnode recover'"))
         }
         let health = self.surroundings.lanes.reduce(into: PartitionHealth()) { sum, lane in
             sum.add(lane.driver.inspect { $0.health(wanted: wanted, at: now) })
@@ -56,14 +56,16 @@ extension PartitionNode {
                 Warning(
                     "\(health.stranded) partitions have their only copy here, and this disk has lost fsynced writes",
                     mend:
-                        "no other node has the lost data: restore a copy of the whole data directory, "
-                        + "including db.watermark, or start with an empty one", isGrave: true))
+                        "no other node has the lost data: run 'meshnode recover' to continue without it, or restore a backup",
+                    isGrave: true))
         }
         if health.leaderless > 0 {
             warnings.append(
                 Warning(
                     "\(health.leaderless) partitions with a replica here have no leader",
-                    mend: "start more of the nodes that hold their replicas", isGrave: true))
+                    mend:
+                        "start the nodes that hold their replicas; if those are gone for good, run 'meshnode recover'",
+                    isGrave: true))
         }
         return warnings + self.drainWarnings
     }

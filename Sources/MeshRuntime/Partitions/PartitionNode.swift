@@ -60,6 +60,8 @@ public final class PartitionNode: Sendable {
     let results: CommandResults
     private let tally: PartitionTally
     let storage: any Storage & GroupStorage
+    let evictions: Evictions
+    private let marks: CommitMarkStore
     /// Yields when this node is to begin the groups of the mesh.
     let chosen: AsyncStream<Void>
     private let frames: GroupFrames
@@ -83,6 +85,10 @@ public final class PartitionNode: Sendable {
         let kinds = RegisteredKinds(definitions: definitions, installed: installed)
         var configuration = configuration
         configuration.executors = configuration.executors.map { HandoffExecutor($0) }
+        let marks = CommitMarkStore(storage: storage)
+        configuration.shard.onCommit = { marks.note($1, of: $0) }
+        self.marks = marks
+        self.evictions = Evictions(storage: storage)
         self.configuration = configuration
         self.tally = PartitionTally(metrics)
         self.storage = storage
@@ -104,8 +110,7 @@ public final class PartitionNode: Sendable {
         self.chosen = chosen
         self.meta = MetaService(
             configuration, storage: storage, network: network, definitions: definitions, surroundings: surroundings,
-            logger: logger,
-            chosen: { choose.yield() }, done: { results.done($0, $1) })
+            evictions: self.evictions, logger: logger, chosen: { choose.yield() }, done: { results.done($0, $1) })
         let metaDriver = Self.metaDriver(configuration, storage, network, self.meta, hub)
         self.metaDriver = metaDriver
         let count = lanes.count
@@ -206,9 +211,11 @@ public final class PartitionNode: Sendable {
             self.storage.recover { continuation.resume(with: $0) }
         }
         let count = self.surroundings.lanes.count
-        self.metaDriver.recover(found.filter { Self.shard(of: $0.group, count: count).number == 0 })
+        let marks = try await self.marks.recover()
+        self.metaDriver.recover(found.filter { Self.shard(of: $0.group, count: count).number == 0 }, marks: marks)
         for (index, lane) in self.surroundings.lanes.enumerated() {
-            lane.driver.recover(found.filter { Self.shard(of: $0.group, count: count).number == index + 1 })
+            lane.driver.recover(
+                found.filter { Self.shard(of: $0.group, count: count).number == index + 1 }, marks: marks)
         }
         self.meta.start(self.metaDriver, promise: try await Founding.promise(in: self.storage))
         let isBegun = try await Founding.isBegun(in: self.storage)
@@ -223,6 +230,7 @@ public final class PartitionNode: Sendable {
     public func run() async {
         await withDiscardingTaskGroup { group in
             group.addTask { await self.beginWhenChosen() }
+            group.addTask { await self.marks.run() }
             await self.hosted.run()
             group.cancelAll()
         }
@@ -231,6 +239,7 @@ public final class PartitionNode: Sendable {
     // MARK: The mesh
 
     public func membersChanged(_ members: [MeshMember]) {
+        let members = members.filter { !self.evictions.contains($0.id) }
         self.meta.members(members)
         self.hosting.members(members, obstacles: self.meta.metaState?.obstacles(of: members) ?? [:])
         let reachable = members.filter { if case .dead = $0.health { false } else { true } }.map(\.id)

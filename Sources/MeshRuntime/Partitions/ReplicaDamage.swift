@@ -1,25 +1,37 @@
 internal import MeshCore
 
-/// A replica whose data cannot be read, whether that was found at the start or later. It stays stopped, and keeps what it has.
+/// A replica that was stopped, at the start or later. It keeps its files until a leader has removed it from the group.
 struct ReplicaDamage: Sendable {
     var group: GroupID
     var error: StorageError
-
-    static let mend =
-        "if their other replicas are running: run 'meshnode leave --data' with this node's directory, move "
-        + "the directory away, and start with --join and the token; otherwise restore a copy of the directory"
+    /// Its data are readable, and hold commits that the group's leader lacks.
+    var isDiverged = false
 
     var name: String { FirstGroups.partition(of: self.group).map { "\($0)" } ?? "the meta group" }
 }
 
 extension [ReplicaDamage] {
-    var warning: Warning? {
+    var warnings: [Warning] {
+        [
+            self.filter(\.isDiverged).warning(
+                "stopped to keep acknowledged writes that the mesh has lost, probably because a node was restored from "
+                    + "an old copy of its disk",
+                mend: "stop this node and keep a copy of its data directory, then rejoin with an empty one"),
+            self.filter { !$0.isDiverged }.warning(
+                "damaged and stopped",
+                mend:
+                    "the node rebuilds them while their other replicas have a quorum; without one, run 'meshnode recover'"
+            ),
+        ].compactMap(\.self)
+    }
+
+    private func warning(_ condition: String, mend: String) -> Warning? {
         guard let first = self.first else { return nil }
-        let text =
+        let subject =
             self.count == 1
-            ? "the replica of \(first.name) here is damaged and stopped"
-            : "the replicas of \(first.name) and \(self.count - 1) more here are damaged and stopped"
-        return Warning("\(text) (\(first.error))", mend: ReplicaDamage.mend, isGrave: true)
+            ? "the replica of \(first.name) here is"
+            : "the replicas of \(first.name) and \(self.count - 1) more here are"
+        return Warning("\(subject) \(condition) (\(first.error))", mend: mend, isGrave: true)
     }
 }
 
@@ -28,7 +40,7 @@ extension Shard {
     var damages: [ReplicaDamage] {
         self.absent.compactMap { group, absent in
             guard case .damaged(let error) = absent else { return nil }
-            return ReplicaDamage(group: group, error: error)
+            return ReplicaDamage(group: group, error: error, isDiverged: self.diverged.contains(group))
         }
     }
 }

@@ -11,6 +11,7 @@ extension GroupReplica {
     private static var residentPageBytes: Int { 1 << 20 }
 
     func advanceApplying(at moment: Moment, into turn: inout Turn) {
+        guard self.environment.pausedFor == nil else { return }
         guard let last = self.handed.last, self.resident == nil, self.reads.isEmpty || !self.isFetching else { return }
         let missing = self.state.missing(for: self.handed)
         guard missing.isEmpty else {
@@ -22,6 +23,7 @@ extension GroupReplica {
         precondition(
             outcomes.count == entries.count, "\(self.group): \(outcomes.count) outcomes of \(entries.count) entries")
         self.unhanded = last.position
+        self.noteCommit(last.position)
         if self.writeAt == .distantFuture { self.writeAt = moment.now + self.environment.settings.writeDelay }
         if self.writeAt <= moment.now
             || self.batch.byteCount + self.values.unflushedBytes >= self.environment.settings.writeBytes
@@ -45,6 +47,14 @@ extension GroupReplica {
             self.owedApplied = last.index
         }
         self.drain(at: moment, into: &turn)
+    }
+
+    private func noteCommit(_ position: LogPosition) {
+        // A restart applies entries again that were marked before.
+        guard position.index > self.committed?.position.index ?? 0 else { return }
+        let mark = self.values.mark(at: position)
+        self.committed = mark
+        self.environment.settings.onCommit?(self.group, mark)
     }
 
     /// What was applied goes to the disk, before anything that builds on it there.

@@ -160,17 +160,18 @@ extension GroupReplica {
         guard self.isServing else { return }
         // One that was removed is followed for a while, and its silence says nothing of the node's next replica.
         let heard = self.raft.followers.filter { self.raft.replicas.contains($0.id) }
+        let isReachable = { (node: NodeID) in
+            heard.first { $0.id.node == node }.map { self.isHeard($0, at: moment.now) } ?? true
+        }
         let step = ReplicaPlan.next(
-            in: self.raft.replicas, ledBy: self.raft.id, wanted: self.wanted,
-            isReachable: { node in
-                guard let follower = heard.first(where: { $0.id.node == node }) else { return true }
-                return self.isHeard(follower, at: moment.now)
-            }, hasCaughtUp: { self.raft.hasCaughtUp($0) })
+            in: self.raft.replicas, ledBy: self.raft.id, wanted: self.wanted, isReachable: isReachable,
+            hasCaughtUp: { self.raft.hasCaughtUp($0) })
         switch step {
         case .change(let change):
             // A small group gets a missing replica in milliseconds. A change that is asked for again waits longer each
             // time. Moves keep the normal pace, which limits how many groups are awake at once.
-            if change != self.plannedChange, self.raft.replicas.voters.count < self.wanted.count {
+            let copies = self.raft.replicas.voters.count { isReachable($0.node) }
+            if change != self.plannedChange, copies < self.wanted.count {
                 (self.plannedChange, self.planDelay) = (change, interval / 16)
                 self.planAt = moment.now + self.planDelay
             }

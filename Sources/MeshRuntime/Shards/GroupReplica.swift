@@ -79,6 +79,7 @@ final class GroupReplica<Lead: GroupLead> {
     var owedApplied: LogIndex?
     var reads: [UInt64: ReadPurpose] = [:]
     var lastRead: UInt64 = 0
+    var committed: CommitMark?
 
     // Placement.
     /// Where the voters shall be; empty: wherever they are.
@@ -97,6 +98,8 @@ final class GroupReplica<Lead: GroupLead> {
     enum Ending {
         case removed
         case damaged(StorageError)
+        /// A leader lacks entries that were committed here.
+        case diverged(CommitMark)
     }
 
     init(
@@ -190,6 +193,17 @@ final class GroupReplica<Lead: GroupLead> {
         }
     }
 
+    /// Stops the replica instead of letting a leader overwrite what it knows to be committed.
+    func receive(_ message: RaftMessage, at moment: Moment, into turn: inout Turn) {
+        guard var mark = self.committed, self.values.isContradicted(mark, by: message) else {
+            return self.step(.received(message), at: moment, into: &turn)
+        }
+        self.observer?.performs(.refused(.contradictsCommitted), of: self.raft)
+        mark.isDiverged = true
+        self.environment.settings.onCommit?(self.group, mark)
+        self.ending = .diverged(mark)
+    }
+
     /// For what is not an input of `step` but has effects like one.
     func stepping(
         at moment: Moment, into turn: inout Turn, _ body: (inout Raft, inout Raft.Effects) -> Void
@@ -267,6 +281,8 @@ final class ReplicaEnvironment {
     let counters: ShardCounters
     /// The wall clocks of other nodes as their heartbeats told them, with the moment in which they did.
     var walls: [NodeID: (wall: UInt64, heardAt: Instant)] = [:]
+    /// The backup for which no replica applies entries at the moment.
+    var pausedFor: UInt64?
 
     init(node: NodeID, settings: ShardSettings) {
         self.node = node

@@ -18,6 +18,12 @@ struct ReplicaValues<Lead: GroupLead>: ~Copyable {
     var unflushedBytes: Int { self.state.unflushedBytes }
 
     func claim(on node: NodeID) -> (claim: LeaderClaim, isAsleep: Bool)? { self.raft.claim(on: node) }
+    func mark(at position: LogPosition) -> CommitMark { self.raft.mark(at: position) }
+
+    func isContradicted(_ mark: CommitMark, by message: RaftMessage) -> Bool {
+        self.raft.isContradicted(mark, by: message)
+    }
+
     func sleepingClaim(under node: NodeID) -> LeaderClaim? { self.raft.sleepingClaim(under: node) }
 
     func context(

@@ -9,13 +9,14 @@ extension Shard {
             self.counters.forged += 1
             return
         }
-        if self.replicas[message.group]?.raft.id != message.to {
+        let replica = self.replicas[message.group]
+        if replica?.raft.id != message.to || replica?.raft.incarnation != message.incarnation {
             guard self.beginReplica(for: message, at: moment) else {
                 self.counters.unhosted += 1
                 return
             }
         }
-        self.visit(message.group, at: moment) { $0.step(.received(message), at: moment, into: &$1) }
+        self.visit(message.group, at: moment) { $0.receive(message, at: moment, into: &$1) }
     }
 
     // MARK: Heartbeats

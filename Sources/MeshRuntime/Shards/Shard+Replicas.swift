@@ -3,10 +3,16 @@ public import MeshCore
 /// Replicas come and go: found on the disk, created here, begun by a leader's word, removed.
 extension Shard {
     /// What storage found, once, before anything else.
-    public func recover(_ found: [RecoveredGroup], at moment: Moment) {
+    public func recover(_ found: [RecoveredGroup], marks: [GroupID: CommitMark] = [:], at moment: Moment) {
         for group in found {
             switch group {
-            case .replica(let recovered): self.begin(recovered, at: moment)
+            case .replica(let recovered):
+                let mark = marks[recovered.group].flatMap { $0.incarnation == recovered.incarnation ? $0 : nil }
+                if let mark, mark.isDiverged {
+                    self.noteDiverged(recovered.group, at: mark)
+                } else {
+                    self.begin(recovered, committed: mark, at: moment)
+                }
             case .removed(let group, let incarnation, let addedAt, let term):
                 self.absent[group] = .removed(incarnation, addedAt: addedAt, term)
             case .damaged(let group, let error): self.absent[group] = .damaged(error)
@@ -16,7 +22,9 @@ extension Shard {
 
     func create(_ group: GroupID, _ incarnation: GroupIncarnation, for id: UInt64, at moment: Moment) {
         guard !self.isStopped else { return self.turn.results.append((id, .notHere)) }
-        guard self.replicas[group] == nil, self.absent[group] == nil else {
+        var isVacant = self.absent[group] == nil
+        if case .removed(let old, _, _) = self.absent[group] { isVacant = old.counter < incarnation.counter }
+        guard self.replicas[group] == nil, isVacant else {
             return self.turn.results.append((id, .exists))
         }
         let replica = ReplicaID(node: self.node, addedAt: 0)
@@ -34,7 +42,7 @@ extension Shard {
         self.begin(fresh, at: moment)
     }
 
-    private func begin(_ recovered: RecoveredReplica, at moment: Moment) {
+    private func begin(_ recovered: RecoveredReplica, committed: CommitMark? = nil, at moment: Moment) {
         let group = recovered.group
         precondition(self.replicas[group] == nil, "\(group) runs already")
         let raft = Raft(
@@ -43,6 +51,10 @@ extension Shard {
             raft, state: self.makers.state, lead: self.makers.lead(group, self.random.next()),
             environment: self.environment, observer: self.observer)
         replica.wanted = self.wanted[group] ?? []
+        replica.committed = committed
+        if recovered.applied > committed?.position.index ?? 0, let term = recovered.log.term(at: recovered.applied) {
+            replica.committed = replica.values.mark(at: LogPosition(index: recovered.applied, term: term))
+        }
         self.replicas[group] = replica
         self.absent[group] = nil
         self.groups.insert(group, at: self.groups.firstIndex { $0 > group } ?? self.groups.count)
@@ -66,9 +78,11 @@ extension Shard {
         default: return false
         }
         if let replica = self.replicas[message.group] {
-            guard replica.raft.incarnation == message.incarnation,
-                Self.isLater(message, than: replica.raft.id.addedAt, in: replica.raft.term)
-            else { return true }
+            let isReplaced =
+                replica.raft.incarnation == message.incarnation
+                ? Self.isLater(message, than: replica.raft.id.addedAt, in: replica.raft.term)
+                : replica.raft.incarnation.counter < message.incarnation.counter
+            guard isReplaced else { return true }
             // It was removed without knowing. The new one begins when the old one's data are gone.
             replica.ending = .removed
             self.end(message.group, at: moment)
@@ -101,14 +115,29 @@ extension Shard {
         self.neighbours.note([], of: group)
         self.sleepers.forgetClaims()
         replica.end(at: moment, into: &self.turn)
+        // A leader that commits its own removal never becomes a follower, and the node would go on believing that it leads.
+        if replica.ending != nil, replica.raft.role == .leader {
+            self.turn.roles.append(.init(group: group, role: .follower, term: replica.raft.term, leader: nil))
+        }
         if let id = self.creating.removeValue(forKey: group) { self.turn.results.append((id, .notHere)) }
         switch replica.ending {
         case .removed:
             self.absent[group] = .leaving(replica.raft.id, replica.raft.incarnation, replica.raft.term)
             self.turn.jobs.append(GroupJob(group, .remove(replica.raft.id)))
-        case .damaged(let error): self.absent[group] = .damaged(error)
+        case .damaged(let error):
+            self.absent[group] = .damaged(error)
+            self.damagedIDs[group] = replica.raft.id
+        case .diverged(let mark): self.noteDiverged(group, at: mark)
         case nil: break
         }
+    }
+
+    private func noteDiverged(_ group: GroupID, at mark: CommitMark) {
+        self.diverged.insert(group)
+        self.absent[group] = .damaged(
+            StorageError(
+                .failed, operation: "follow the leader of \(group)",
+                detail: "it lacks entry \(mark.position), which is committed"))
     }
 
     // MARK: The disk's answers

@@ -52,6 +52,10 @@ public final class Shard<Lead: GroupLead> {
     /// The keys of `replicas` in ascending order: no dictionary is walked in hash order.
     var groups: [GroupID] = []
     var absent: [GroupID: Absent] = [:]
+    /// Damaged groups that were stopped because they hold commits that their leader lacks. They are never rebuilt.
+    var diverged: Set<GroupID> = []
+    /// The replicas whose damage was found while they ran. Storage still knows them by these ids.
+    var damagedIDs: [GroupID: ReplicaID] = [:]
     /// Commands that wait for a `created`.
     var creating: [GroupID: UInt64] = [:]
     /// Where voters are wanted, also of groups that are not here yet.

@@ -72,8 +72,8 @@ public final class ShardDriver<Lead: GroupLead>: Sendable {
     }
 
     /// What storage found of this shard's groups; before anything else.
-    public func recover(_ found: [RecoveredGroup]) {
-        self.owned.withLock { $0.shard.recover(found, at: self.clock()) }
+    public func recover(_ found: [RecoveredGroup], marks: [GroupID: CommitMark] = [:]) {
+        self.owned.withLock { $0.shard.recover(found, marks: marks, at: self.clock()) }
         _ = self.submit(.wake)
     }
 
@@ -112,6 +112,13 @@ public final class ShardDriver<Lead: GroupLead>: Sendable {
     /// Looks at the shard between two turns.
     public func inspect<Result: Sendable>(_ body: (borrowing Shard<Lead>) -> Result) -> Result {
         self.owned.withLock { body($0.shard) }
+    }
+
+    /// Changes the shard between two turns. The next turn performs the effects.
+    func update<Result: Sendable>(_ body: @Sendable (Shard<Lead>, Moment) -> Result) -> Result {
+        let result = self.owned.withLock { body($0.shard, self.clock()) }
+        self.submit(.wake)
+        return result
     }
 
     /// Reads what lies on the disk of a group, with all that it has applied; beside the shard, whose own reads have numbers of

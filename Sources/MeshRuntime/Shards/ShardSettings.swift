@@ -16,6 +16,8 @@ public struct ShardSettings: Sendable {
     public var planInterval = Duration.milliseconds(250)
     /// A follower that was not heard for so long is passed over.
     public var reachableWithin = Duration.seconds(2)
+    /// Is told each replica's latest commit, to keep it for the next start. It must return at once.
+    var onCommit: (@Sendable (GroupID, CommitMark) -> Void)?
 
     public init() {
         self.raft = RaftSettings()

@@ -144,6 +144,9 @@ public struct ClusterCounters: Sendable {
     public var programs = 0
     public var begun = 0
     public var removed = 0
+    /// Nodes that joined with an empty disk in the place of another, and requests to evict one.
+    public var wipes = 0
+    public var evictions = 0
     public var shortReplicas = 0
     public var partitionMessages = 0
     public var partitionTurns = 0

@@ -185,6 +185,7 @@ extension ClusterSimulation {
     }
 
     private mutating func setUpAnew(_ host: Int) {
+        self.counters.wipes += 1
         self.places[self.hosts[host].disk.id] = nil
         self.hosts[host].disk = HostDisk(
             id: NodeID(high: self.random.next(), low: self.random.next()), groups: self.groups.count)

@@ -22,6 +22,9 @@ extension ClusterSimulation {
         guard let (leader, meta) = self.metaLeader else { return }
         for member in meta.members where !member.isEvicted {
             if !self.exists(member.id) {
+                // In half of the runs the node that joins under the same name has to take over by itself.
+                guard self.scenario.seed & 4 == 0 || self.now >= self.scenario.healAt else { continue }
+                self.counters.evictions += 1
                 self.wish(.evict(member.id, reason: "its disk is gone"), of: leader)
             } else if member.isDraining, self.now >= self.scenario.healAt || self.random.below(8) == 0 {
                 self.wish(.cancelDrain(member.id), of: leader)

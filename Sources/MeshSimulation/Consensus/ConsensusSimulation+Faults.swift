@@ -48,7 +48,9 @@ extension ConsensusSimulation {
     /// Each node beats for every other.
     private mutating func followAll(on host: Int) {
         guard let process = self.hosts[host].process else { return }
-        let others = self.places.keys.filter { $0 != process.id }.sorted()
+        // A daemon follows the nodes of its groups, so it also notices the silence of a leader that was wiped.
+        let leaders = process.groups.compactMap { $0?.leader?.node }
+        let others = Set(self.places.keys).union(leaders).filter { $0 != process.id }.sorted()
         process.heartbeats.follow(others, at: self.hosts[host].clock.reading(at: self.now))
         if process.pausedUntil == nil { self.arm(host, process) }
     }

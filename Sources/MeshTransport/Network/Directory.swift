@@ -46,6 +46,11 @@ final class Directory: Sendable {
         }
     }
 
+    /// The members, in any state, that were last seen there.
+    func members(at endpoint: Endpoint) -> [NodeID] {
+        self.state.withLock { $0.entries.filter { $0.value.endpoint == endpoint }.map(\.key) }
+    }
+
     /// Also of the dead: whether their process is gone is learned from their address.
     func endpoint(of node: NodeID) -> Endpoint? { self.state.withLock { $0.entries[node]?.endpoint } }
 

@@ -1,6 +1,7 @@
 internal import Logging
-internal import MeshCore
+public import MeshCore
 internal import NIOCore
+internal import Synchronization
 
 extension MeshNetwork {
     private static let retryMin = 0.5
@@ -106,12 +107,41 @@ extension MeshNetwork {
         for endpoint in endpoints {
             do { return .met(try await self.enter(through: endpoint)) } catch let failure as DialFailure {
                 failures.append("\(seed)\(endpoints.count > 1 ? " at \(endpoint.address)" : ""): \(failure.text)")
+                if case .refused(.unknownKey) = failure, self.noteStranger(at: endpoint) { continue }
                 if case .refused(let reason) = failure, reason.isFinal {
-                    refusal = refusal ?? TransportError(.refusedBySeed, "seed \(seed) \(failure.text)")
+                    // A node that has peers has the current keys, so it is the seed that does not belong.
+                    let isForeign = reason == .unknownKey && self.placeable.count > 1
+                    let text =
+                        isForeign
+                        ? "is in a second mesh, probably since it was started with an empty data directory and without --join"
+                        : failure.text
+                    refusal = refusal ?? TransportError(.refusedBySeed, "seed \(seed) \(text)")
                 }
             }
         }
         return .missed(failures, refusal: refusal)
+    }
+
+    /// Records that a node of another mesh answers in the place of a member. Such a seed is asked again, because it will
+    /// probably rejoin. Returns false if no member was ever seen there.
+    private func noteStranger(at endpoint: Endpoint) -> Bool {
+        let members = self.directory.members(at: endpoint)
+        self.lockedOut.withLock { out in
+            for id in members where out.count < Self.lockedOutMax { out[id] = .unknownKey }
+        }
+        return !members.isEmpty
+    }
+
+    /// Whether another process with this node's identity answers at the endpoint within a second.
+    public func findsOriginal(at endpoint: Endpoint) async -> Bool {
+        let promise = self.makePromise(of: Bool.self)
+        promise.futureResult.eventLoop.scheduleTask(in: .seconds(1)) { promise.succeed(false) }
+        self.onStreams { streams in
+            streams.connect(to: endpoint) { result in
+                if case .failure(.refused(.cloned)) = result { promise.succeed(true) } else { promise.succeed(false) }
+            }
+        }
+        return (try? await promise.futureResult.get()) ?? false
     }
 
     /// Who answered there, once each knows the other.
@@ -152,6 +182,8 @@ extension DialFailure {
             case .busy: "is busy"
             case .isSelf: "is this node itself"
             case .staleBoot: "has seen a later start of this node: the data directory is an outdated copy"
+            case .cloned: "knows a running node with this identity: the data directory is a copy"
+            case .unwelcome: "was evicted, or runs on an outdated copy of its data directory"
             case .duplicate: "is connecting to this node already"
             case .timedOut: "did not finish the handshake in time"
             default: "aborted the handshake (\(reason.rawValue))"

@@ -42,8 +42,8 @@ extension MeshNetwork {
     /// What members showed of their keys when this node last heard it from them.
     public func keysSeen() async -> [NodeID: KeySummary] { await self.keyExchange.seen }
 
-    /// Members that refused every key of this node when it last called on them.
-    public var lockedOutBy: [NodeID] { self.lockedOut.withLock { $0.sorted() } }
+    /// The members that refused this node when it last dialled them, and why.
+    public var refusedBy: [NodeID: StreamRefusal] { self.lockedOut.withLock { $0 } }
 
     // MARK: parts
 

@@ -66,9 +66,9 @@ extension MeshNetwork {
                 }
             },
             keyringFrame: { id, frame in self.keyFrameCame.yield((frame, id)) },
-            lockedOut: { id, isOut in
+            lockedOut: { id, reason in
                 self.lockedOut.withLock { out in
-                    if !isOut { out.remove(id) } else if out.count < Self.lockedOutMax { out.insert(id) }
+                    if reason == nil || out.count < Self.lockedOutMax { out[id] = reason }
                 }
             })
         let context = StreamContext(

@@ -78,7 +78,7 @@ public final class MeshNetwork: PeerNetwork, MemberDirectory {
     let keyFrames: AsyncStream<(PeerFrame, NodeID)>
     let keyFrameCame: AsyncStream<(PeerFrame, NodeID)>.Continuation
     static let lockedOutMax = 1024
-    let lockedOut = Mutex<Set<NodeID>>([])
+    let lockedOut = Mutex<[NodeID: StreamRefusal]>([:])
     /// Made by `init`, when there is a network that it can work with.
     private let exchange = Mutex<KeyExchange?>(nil)
 
@@ -227,7 +227,7 @@ public final class MeshNetwork: PeerNetwork, MemberDirectory {
         self.state.withLock { state in
             state.keys = keys
             // Who refused the old ones may know the new.
-            self.lockedOut.withLock { $0 = [] }
+            self.lockedOut.withLock { $0 = $0.filter { $0.value != .unknownKey } }
             if let running = state.running { self.hand(keys, to: running) }
         }
     }

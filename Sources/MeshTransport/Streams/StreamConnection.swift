@@ -9,6 +9,8 @@ protocol StreamOwner: AnyObject {
     var counters: StreamCounters { get }
     /// Somebody proved its key on a connection that it opened: nil lets it in.
     func judge(_ peer: SecuredPeer, on connection: StreamConnection) -> StreamRefusal?
+    /// The same for a peer that this node dialled.
+    func welcomes(_ peer: SecuredPeer) -> Bool
     func opened(_ connection: StreamConnection)
     func received(_ frames: [PeerFrame], on connection: StreamConnection)
     /// Exactly once per connection, opened or not.
@@ -192,9 +194,10 @@ final class StreamConnection: ChannelInboundHandler {
                 self.phase = .responding(handshake)
                 if let context = self.context { self.expect(within: Self.handshakeTimeout, on: context) }
             }
-        case .awaitingVerdict:
+        case .awaitingVerdict(let peer):
             guard case .verdict(let code) = try self.record(length) else { throw .unexpected }
             guard code == 0 else { throw StreamRefusal(code: code) }
+            guard self.owner.welcomes(peer) else { throw .unwelcome }
             self.opened()
         case .open: try self.takeRecord(length)
         case .ended: self.inbound.moveReaderIndex(forwardBy: length)

@@ -4,10 +4,14 @@ public import MeshCore
 public enum StreamRefusal: String, Error, Hashable, Sendable, CaseIterable {
     // What the other side is told, by the byte that says so.
     case unsupportedVersion, unknownKey, wrongMesh, busy, notAdmitted, duplicate, isSelf, staleBoot
+    /// Another process with the same identity is running.
+    case cloned
     // What it is not told.
     case malformed, tooLong, handshakeFailed, timedOut, silent, unauthentic, undecompressable, unexpected
     /// The other side's answer makes no sense.
     case badAnswer
+    /// This node dialled a peer that it does not admit.
+    case unwelcome
     /// The other side speaks HTTP: a client that took this port for the other one, or this node took theirs for it.
     case isHTTP
 
@@ -21,6 +25,7 @@ public enum StreamRefusal: String, Error, Hashable, Sendable, CaseIterable {
         case .duplicate: 6
         case .isSelf: 7
         case .staleBoot: 8
+        case .cloned: 9
         default: nil
         }
     }

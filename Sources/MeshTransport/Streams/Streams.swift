@@ -13,8 +13,8 @@ struct StreamEvents: Sendable {
     var gossipFrame: @Sendable (NodeID, PeerFrame, @escaping @Sendable () -> Void) -> Void
     /// Of a member; strangers are told no keys and asked for none.
     var keyringFrame: @Sendable (NodeID, PeerFrame) -> Void
-    /// A member refused every key of this node, or let it in.
-    var lockedOut: @Sendable (NodeID, Bool) -> Void
+    /// A member refused this node for a reason that persists; nil once that is over.
+    var lockedOut: @Sendable (NodeID, StreamRefusal?) -> Void
 }
 
 /// Why nobody could be reached.
@@ -172,26 +172,28 @@ final class Streams: StreamOwner {
         case .failure(.refused(.unknownKey)):
             self.lockedOut(by: node)
             self.redialLost(node)
+        case .failure(.refused(let reason)) where [.notAdmitted, .staleBoot, .cloned].contains(reason):
+            self.events.lockedOut(node, reason)
         // The other side has, or is about to have, a stream of its own making to us: the frames wait for it.
         case .failure(.refused(.duplicate)): return
         case .failure(.connectionRefused):
             if let lost = self.lost.removeValue(forKey: node) { self.events.closed(node, lost.boot, true) }
         case .failure: self.redialLost(node)
         case .success(let found):
+            self.events.lockedOut(node, nil)
             self.logger.info("another node answers there", metadata: ["expected": "\(node)", "found": "\(found)"])
         }
         if self.open[node] == nil { self.discard(node) }
     }
 
     private func lockedOut(by node: NodeID) {
-        self.events.lockedOut(node, true)
+        self.events.lockedOut(node, .unknownKey)
         guard self.lockedOutLog.admit(node, at: .now()) != nil else { return }
         self.logger.warning(
-            "a member knows none of this node's keys: they were rotated out while this node was offline",
+            "the node at a member's address knows none of this node's keys: it is in another mesh, or they were rotated out",
             metadata: [
                 "member": "\(self.directory.name(of: node) ?? node.description)",
-                "mend":
-                    "print a new token there with 'meshnode token', put it into the token file, send SIGHUP or restart",
+                "mend": "'meshnode status' shows which, and the fix",
             ])
     }
 
@@ -257,15 +259,14 @@ final class Streams: StreamOwner {
 
     func judge(_ peer: SecuredPeer, on connection: StreamConnection) -> StreamRefusal? {
         let own = self.context.identity.id
-        guard peer.id != own else { return .isSelf }
+        guard peer.id != own else { return peer.hello.boot == self.base.hello.boot ? .isSelf : .cloned }
         guard !self.isClosing else { return .busy }
+        if let refusal = self.conflict(with: peer) { return refusal }
         guard self.admission.admits(peer.id, boot: peer.hello.boot) else { return .notAdmitted }
         guard let existing = self.open[peer.id], let boot = existing.peer?.hello.boot else {
             // A dial that has not arrived may never arrive: only one that the other side knows of stands in the way.
             return own < peer.id && self.dialling[peer.id]?.isConnected == true ? .duplicate : nil
         }
-        // Nobody goes back to an earlier boot but by restoring a copy of its data.
-        if peer.hello.boot.epoch < boot.epoch { return .staleBoot }
         guard peer.hello.boot == boot else { return nil }
         if existing.isInitiator, own < peer.id {
             // Ours stays, unless it is dead without our knowing: writing to it finds out.
@@ -275,6 +276,18 @@ final class Streams: StreamOwner {
         return nil
     }
 
+    func welcomes(_ peer: SecuredPeer) -> Bool {
+        self.conflict(with: peer) == nil && self.admission.admits(peer.id, boot: peer.hello.boot)
+    }
+
+    /// Protects a connected node from a copy of its data directory. It comes before admission, which would record the
+    /// copy's boot and refuse the original from then on.
+    private func conflict(with peer: SecuredPeer) -> StreamRefusal? {
+        guard let known = self.open[peer.id]?.peer?.hello, known.boot != peer.hello.boot else { return nil }
+        if peer.hello.boot.epoch < known.boot.epoch { return .staleBoot }
+        return known.endpoint != peer.hello.endpoint && self.directory.reachable(peer.id) != nil ? .cloned : nil
+    }
+
     func opened(_ connection: StreamConnection) {
         guard let (id, hello) = connection.peer else { return }
         let previous = self.open.updateValue(connection, forKey: id)
@@ -282,7 +295,7 @@ final class Streams: StreamOwner {
         self.doorway.leave(connection)
         self.redials[id] = nil
         self.lost[id] = nil
-        self.events.lockedOut(id, false)
+        self.events.lockedOut(id, nil)
         previous?.closeOnPurpose()
         self.counters.opened.increment()
         self.events.opened(id, hello.boot, hello.endpoint)
@@ -374,7 +387,9 @@ final class Streams: StreamOwner {
         let now = Instant.now()
         for (id, connection) in self.open.sorted(by: { $0.key < $1.key }) {
             let isKept = self.kept.contains(id)
-            if connection.peer?.hello.protocols.overlaps(self.handler.protocols) == false {
+            if self.admission.isEvicted(id) {
+                connection.closeOnPurpose()
+            } else if connection.peer?.hello.protocols.overlaps(self.handler.protocols) == false {
                 self.refusals.count(.stream(.unsupportedVersion), at: now, connection.remoteAddress)
                 connection.closeOnPurpose()
             } else if connection.isWantedByPeer, now - connection.lastReceived >= Self.silentAfter {

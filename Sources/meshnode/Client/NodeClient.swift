@@ -14,6 +14,7 @@ struct NodeClient: Sendable {
     static let timeoutDefault = Duration.seconds(15)
     /// A node that has no events says so every 15 seconds: after so long it hangs, or the way to it is cut.
     static let streamSilenceMax = Duration.seconds(45)
+    static let downloadSilenceMax = Duration.seconds(120)
 
     static let mendOfSilence =
         "the node hangs or its machine is overloaded; check its log and 'top' there, then try again"
@@ -108,6 +109,22 @@ struct NodeClient: Sendable {
             }
         } catch {
             throw self.failure(error, Self.streamSilenceMax, Self.mendOfSilence, mayHaveActed: false)
+        }
+    }
+
+    /// Passes on a body of any size as it arrives. Throws if it ends early.
+    func download(_ method: String, _ path: String, _ write: ([UInt8]) throws -> Void) async throws {
+        do {
+            let response = try await self.client.execute(self.prepared(method, path, []), timeout: .hours(24))
+            guard response.status == .ok else {
+                throw self.failure(
+                    response.status, Array(buffer: try await response.body.collect(upTo: Self.answerBytesMax)))
+            }
+            for try await buffer in response.body { try write(Array(buffer: buffer)) }
+        } catch let error as MeshError {
+            throw error
+        } catch {
+            throw self.failure(error, Self.downloadSilenceMax, Self.mendOfSilence, mayHaveActed: false)
         }
     }
 

@@ -16,17 +16,20 @@ struct StatusCommand: FolderCommand {
     var why: String?
     @Flag(help: "Exit with 0 if the node has joined its mesh and is serving. For health checks.")
     var ready = false
+    @Flag(help: "Exit with 0 if, in addition, every partition has all its replicas, so that any one node can go.")
+    var replicated = false
 
     func validate() throws {
-        let asked = [self.watch, self.why != nil, self.ready].count { $0 }
+        let asked = [self.watch, self.why != nil, self.ready || self.replicated].count { $0 }
         guard asked <= 1 else { throw ValidationError("--watch, --why and --ready are mutually exclusive") }
     }
 
     func run() async throws {
         try await self.withNode { node in
-            if self.ready {
-                _ = try await node.request("GET", "/readyz")
-                return try self.output.show(["state": "ready"]) { printLine("ready") }
+            if self.ready || self.replicated {
+                _ = try await node.request("GET", self.replicated ? "/readyz?replicated=true" : "/readyz")
+                let state = self.replicated ? "replicated" : "ready"
+                return try self.output.show(["state": state]) { printLine(state) }
             }
             if let name = self.why {
                 let (view, bytes) = try await node.decoded(

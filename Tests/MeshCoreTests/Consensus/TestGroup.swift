@@ -52,6 +52,12 @@ struct TestGroup {
         self.perform(effects.list, of: place)
     }
 
+    mutating func recover(_ place: Int, as incarnation: GroupIncarnation) {
+        var effects = Raft.Effects()
+        self.rafts[place].recover(as: incarnation, at: self.now, into: &effects)
+        self.perform(effects.list, of: place)
+    }
+
     private mutating func perform(_ effects: [Raft.Effect], of place: Int) {
         self.log[place] += effects
         for effect in effects {

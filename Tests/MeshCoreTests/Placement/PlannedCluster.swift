@@ -67,10 +67,12 @@ struct PlannedCluster {
         self.now = self.now + .seconds(1)
         self.elect()
         self.catchUp()
-        let plan = self.planner.plan(self.view)
+        var plan = self.planner.plan(self.view)
         if self.chance(5) {
             #expect(plan == self.planner.plan(self.view), "\(self.note): a plan is a function of the view")
         }
+        self.checkTransfers(plan)
+        plan.steps += self.leadersSteps(besides: plan.steps)
         self.check(plan)
         for change in plan.changes where self.chance(percent) {
             self.groups[Int(change.partition.index)].desired = change.replicas
@@ -78,6 +80,18 @@ struct PlannedCluster {
         self.checkMoves(plan.changes)
         for step in plan.steps where self.chance(percent) { self.perform(step) }
         return plan
+    }
+
+    /// What the leaders do by themselves, unless they are handing over.
+    private func leadersSteps(besides transfers: [PlannedStep]) -> [PlannedStep] {
+        let busy = Set(transfers.map(\.partition))
+        return self.groups.compactMap { group in
+            guard let leader = group.leader, !busy.contains(group.partition) else { return nil }
+            let step = ReplicaPlan.next(
+                in: group.replicas, ledBy: leader, wanted: group.desired, isReachable: self.isAlive,
+                hasCaughtUp: group.caughtUp.contains)
+            return step.map { PlannedStep(group.partition, $0) }
+        }
     }
 
     /// Rounds until nothing is to be done any more.
@@ -138,15 +152,12 @@ struct PlannedCluster {
 
     private func check(_ plan: PlacementPlan) {
         #expect(Set(plan.steps.map(\.partition)).count == plan.steps.count, "\(self.note): two steps for one partition")
-        var transferred: [NodeID: Int] = [:]
         for step in plan.steps {
             let group = self.groups[Int(step.partition.index)]
             let wanted = group.wantedForTest
             switch step.action {
             case .transfer(let heir):
                 #expect(group.replicas.isVoter(heir) && self.isAlive(heir.node) && heir != group.leader, "\(self.note)")
-                transferred[heir.node, default: 0] += 1
-                if let leader = group.leader { transferred[leader.node, default: 0] += 1 }
             case .change(.addLearner(let node)): #expect(wanted.contains(node) && self.isAlive(node), "\(self.note)")
             case .change(.promote(let learner)): #expect(group.caughtUp.contains(learner), "\(self.note)")
             case .change(.remove(let replica)):
@@ -161,6 +172,15 @@ struct PlannedCluster {
                     #expect(isReplaced, "\(self.note): a live voter goes before its successor is one")
                 }
             }
+        }
+    }
+
+    private func checkTransfers(_ plan: PlacementPlan) {
+        var transferred: [NodeID: Int] = [:]
+        for step in plan.steps {
+            guard case .transfer(let heir) = step.action else { continue }
+            transferred[heir.node, default: 0] += 1
+            if let leader = self.groups[Int(step.partition.index)].leader { transferred[leader.node, default: 0] += 1 }
         }
         #expect(transferred.values.allSatisfy { $0 <= 8 }, "\(self.note): too many transfers at a time")
     }

@@ -117,6 +117,32 @@ private func cluster(
         #expect(cluster.held(by: cluster.nodes[1].member.id) == 0 && cluster.held(by: newcomer.id) > 0)
     }
 
+    @Test("a partition with a replica on a dead member keeps its live ones when a new member takes its share")
+    func deadFirst() {
+        var cluster = cluster(3)
+        _ = cluster.settle()
+        cluster.nodes[2].member.health = .dead(since: cluster.now)
+        let newcomer = PlannedCluster.member(4)
+        cluster.admit(newcomer)
+        _ = cluster.settle()
+        #expect(cluster.held(by: newcomer.id) > 0)
+        for group in cluster.groups where group.replicas.replica(on: newcomer.id) != nil {
+            #expect(group.replicas.voters.allSatisfy { cluster.isAlive($0.node) }, "\(group)")
+        }
+    }
+
+    @Test("a dead member whose name was taken over is replaced at once") func superseded() {
+        var cluster = cluster(3)
+        _ = cluster.settle()
+        cluster.nodes[2].member.health = .dead(since: cluster.now)
+        cluster.nodes[2].member.isSuperseded = true
+        var newcomer = PlannedCluster.member(4)
+        newcomer.health = .alive(since: cluster.now)
+        cluster.admit(newcomer)
+        #expect(cluster.settle() < 30)
+        #expect(cluster.held(by: newcomer.id) == 64 && cluster.held(by: cluster.nodes[2].member.id) == 0)
+    }
+
     @Test("with nobody to take their place, the replicas of a dead or draining member stay") func nobodyElse() {
         var cluster = cluster(3)
         _ = cluster.settle()

@@ -34,6 +34,16 @@ struct ShardTests {
         #expect(mesh.sum(11, on: 0) == 7)
     }
 
+    @Test("tells its node when a replica ends as the leader, or the node would never report to the next one")
+    func leaderEnds() {
+        let mesh = self.founded(1)
+        let error = StorageError(.corrupt, operation: "read", detail: "bad block")
+        mesh.nodes[0].shard.step(.answers([GroupAnswer(Self.group, .damaged(error))]), at: mesh.moment)
+        let roles = mesh.nodes[0].shard.finish(at: mesh.moment).roles
+        #expect(roles.map(\.role) == [.follower])
+        #expect(roles.first?.leader(seenFrom: ShardMesh.node(0)) == nil)
+    }
+
     @Test("wakes each group once, also one that wants to be woken again at once")
     func wakeEnds() {
         let shard = Shard<RestlessLead>(

@@ -64,6 +64,13 @@ struct ClusterSimulationTests {
         #expect(counters.contains { $0.retries > 0 })
     }
 
+    @Test("lose nothing when a node is wiped, joins again, and is evicted early or late")
+    func wipes() {
+        let reports = (UInt64(1)...8).map { self.run($0) { $0.faults = .only([.wipe, .crash]) } }
+        #expect(reports.allSatisfy { $0.violation == nil })
+        #expect(reports.contains { $0.counters.wipes > 0 && $0.counters.evictions > 0 })
+    }
+
     @Test("are asked as much while they cannot answer")
     func openLoop() {
         let counters = self.run(1) { $0.faults = .only(Set(ConsensusFault.allCases)) }.counters

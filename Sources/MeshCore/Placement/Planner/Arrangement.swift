@@ -139,7 +139,9 @@ struct Arrangement {
         for _ in 0..<self.size {
             let counts = self.zoneCounts(group)
             guard let most = counts.max(), let least = counts.min(), least + 1 < most else { return }
-            let crowded = self.holders[group].members.filter { counts[self.zones[$0]] == most && self.stays[$0] }
+            let crowded = self.holders[group].members.filter {
+                counts[self.zones[$0]] == most && self.stays[$0] && self.mayGive($0, in: group)
+            }
             guard let giver = self.worst(in: group, among: crowded),
                 let taker = self.best(
                     for: group, where: { self.relieves[$0] && counts[self.zones[$0]] + 1 < counts[self.zones[giver]] })
@@ -175,11 +177,18 @@ struct Arrangement {
         }
         return self.nearest[taker]?.first { group in
             let members = self.holders[group].members
-            guard !members.contains(taker), members.contains(giver) else { return false }
+            guard !members.contains(taker), members.contains(giver), self.mayGive(giver, in: group) else {
+                return false
+            }
             if self.zones[giver] == self.zones[taker] { return true }
             let counts = self.zoneCounts(group)
             return counts[self.zones[taker]] < counts[self.zones[giver]]
         }
+    }
+
+    /// A partition keeps its live replicas while it has one on a member that is down.
+    private func mayGive(_ giver: Int, in group: Int) -> Bool {
+        !self.members[giver].isAlive || self.holders[group].members.allSatisfy { self.members[$0].isAlive }
     }
 
     /// Who should get a replica of a partition: in the emptiest zone, with room, first in the ring.

@@ -1,4 +1,4 @@
-/// Which replicas shall be where, and the next step towards it.
+/// Which replicas shall be where, and which leaders hand over. Each leader moves its own replicas, by `ReplicaPlan`.
 ///
 /// The leader of the meta group plans over and over. Its changes go through the log of the meta group and are stored there
 /// as they are; the steps go to the leaders of the partitions. Both follow from the view alone, so whoever takes over goes
@@ -26,15 +26,27 @@ public struct PlacementPlanner: Sendable {
         self.change(view, into: &plan)
         var transfers = TransferLimit(view)
         for group in view.groups {
-            guard let action = ReplicaStep(group, in: view, leads: transfers.leads).next else { continue }
-            if case .transfer(let heir) = action {
-                let isUrgent = group.leader.flatMap { view.member($0.node) }?.shallNotLead == true
-                guard isUrgent || !group.isBusy, transfers.allow(from: group.leader, to: heir) else { continue }
-            }
-            plan.steps.append(PlannedStep(group.partition, action))
+            guard let heir = Self.heir(of: group, in: view, leads: transfers.leads) else { continue }
+            let isUrgent = group.leader.flatMap { view.member($0.node) }?.shallNotLead == true
+            guard isUrgent || !group.isBusy, transfers.allow(from: group.leader, to: heir) else { continue }
+            plan.steps.append(PlannedStep(group.partition, .transfer(to: heir)))
         }
         LeaderBalance(view).even(within: &transfers, into: &plan.steps)
         return plan
+    }
+
+    /// The voter that takes over from a leader that is losing its replica, is draining or has a full disk. Handing over
+    /// first moves the partition's actors only once.
+    private static func heir(of group: PlacementView.Group, in view: PlacementView, leads: [NodeID: Int]) -> ReplicaID?
+    {
+        guard let leader = group.leader, view.canChange(group) else { return nil }
+        let wanted = group.wanted
+        guard !wanted.contains(leader.node) || view.member(leader.node)?.shallNotLead == true else { return nil }
+        let heirs = group.replicas.voters.filter { voter in
+            guard let member = view.member(voter.node) else { return false }
+            return voter != leader && wanted.contains(voter.node) && member.isAlive && !member.shallNotLead
+        }
+        return heirs.min { leads[$0.node, default: 0] < leads[$1.node, default: 0] }
     }
 
     private func change(_ view: PlacementView, into plan: inout PlacementPlan) {

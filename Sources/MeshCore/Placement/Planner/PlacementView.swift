@@ -21,6 +21,8 @@ public struct PlacementView: Sendable {
         public var isLeaving: Bool
         /// Its disk takes no more messages: it keeps the replicas that it has, and leads nothing if another can.
         public var isFull: Bool
+        /// A new node has taken its name, so nothing waits for it to come back.
+        public var isSuperseded = false
 
         public init(
             id: NodeID, zone: String = "", weight: Int = Self.weightDefault, health: Health, isDraining: Bool = false,
@@ -107,7 +109,7 @@ public struct PlacementView: Sendable {
     /// Dead for so long that nobody waits for it.
     func isLost(_ member: Member) -> Bool {
         guard case .dead(let since) = member.health else { return false }
-        return self.now >= since + self.replaceAfter
+        return member.isSuperseded || self.now >= since + self.replaceAfter
     }
 
     /// Without a break, and for so long at least.
@@ -139,7 +141,7 @@ public struct PlacementView: Sendable {
 public struct PlacementPlan: Hashable, Sendable {
     /// For the meta group to want.
     public var changes: [PlacementChange] = []
-    /// For the leaders of the partitions, at most one each.
+    /// Leadership transfers, at most one for each partition.
     public var steps: [PlannedStep] = []
     /// Partitions that cannot have their replicas with these members, with how many are missing.
     public var short: [Partition: Int] = [:]
@@ -178,10 +180,7 @@ public struct PlacementChange: Hashable, Sendable {
 }
 
 public struct PlannedStep: Hashable, Sendable {
-    public enum Action: Hashable, Sendable {
-        case change(ReplicaChange)
-        case transfer(to: ReplicaID)
-    }
+    public typealias Action = ReplicaPlan.Step
 
     public var partition: Partition
     public var action: Action

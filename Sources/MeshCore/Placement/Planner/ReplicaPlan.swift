@@ -1,5 +1,3 @@
-public import MeshCore
-
 /// What a leader does next so that its group has replicas where they are wanted (protocol: learner, catch up, promote; a
 /// dead voter goes before the learner takes its place).
 public enum ReplicaPlan {
@@ -43,7 +41,10 @@ public enum ReplicaPlan {
             let others = replicas.voters.filter { $0 != voter }
             return others.count { $0 == leader || isReachable($0.node) } > others.count / 2
         }
-        if let leaving = unwanted.first(where: { $0 != leader && canLose($0) }) { return .change(.remove(leaving)) }
+        let removable = unwanted.filter { $0 != leader && canLose($0) }
+        if let leaving = removable.first(where: { !isReachable($0.node) }) ?? removable.first {
+            return .change(.remove(leaving))
+        }
         guard unwanted.contains(leader) else { return nil }
         return replicas.voters.first { wanted.contains($0.node) && isReachable($0.node) }.map { .transfer(to: $0) }
     }

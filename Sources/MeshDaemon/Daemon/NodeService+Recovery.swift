@@ -1,0 +1,97 @@
+internal import MeshAPI
+internal import MeshCore
+internal import MeshRuntime
+internal import MeshTransport
+
+extension NodeService: RecoveryControl {
+    func evict(_ node: String) async throws -> RecoveryView {
+        try self.requireReady()
+        return try await self.runtime.evict(node, known: await self.knownNames())
+    }
+
+    func recover(acceptingLoss: Bool) async throws -> RecoveryView {
+        try self.requireReady()
+        return try await self.runtime.recover(acceptingLoss: acceptingLoss, known: await self.knownNames())
+    }
+
+    func backup() async throws -> any BackupSource {
+        try self.requireReady()
+        return try await self.runtime.backup(of: self.facts.cluster)
+    }
+
+    private func knownNames() async -> [NodeID: String] {
+        let met = await self.network.members().map(\.description)
+        let all = met + self.state.unmet(besides: met.map(\.id))
+        return Dictionary(all.map { ($0.id, $0.name) }) { first, _ in first }
+    }
+}
+
+// What a node says when other nodes refuse it.
+extension NodeService {
+    private static let rejoin = "stop it, empty its data directory, and start it with --join and a token"
+
+    func checkReadiness(replicated: Bool) async throws {
+        if let shutOut = self.shutOut { throw shutOut }
+        if replicated { try await self.runtime.requireReplicated() }
+    }
+
+    /// The members that gossip knows, without the evicted ones.
+    func members() async -> [Member] {
+        await self.network.members().filter { !self.runtime.evictions.contains($0.description.id) }
+    }
+
+    /// Why this node is outside its mesh; nil if it is not. It names no member, because `/readyz` needs no token.
+    var shutOut: MeshError? {
+        func refusal(_ reason: String, _ hint: String) -> MeshError {
+            MeshError(.unavailable, "the other members have shut this node out: \(reason)", hint: hint)
+        }
+        if self.state.isWithdrawn {
+            return refusal("it was evicted, or its data directory is an outdated copy", Self.rejoin)
+        }
+        let refusedBy = self.network.refusedBy.filter { !self.runtime.evictions.contains($0.key) }
+        guard !refusedBy.isEmpty, self.network.placeable.count <= 1 else { return nil }
+        if refusedBy.values.contains(where: { $0 != .unknownKey }) {
+            return refusal(
+                "they are connected to another process with its identity",
+                "wait if that process has just died; if this node runs on a copy, \(Self.rejoin)")
+        }
+        return self.areForeign(refusedBy.keys.sorted())
+            ? nil : refusal("they know none of its keys", "'meshnode status' shows the fix")
+    }
+
+    func refusalWarnings(of members: [Member]) -> [String] {
+        let met = members.map(\.description)
+        let unmet = self.state.unmet(besides: met.map(\.id)).filter { !self.runtime.evictions.contains($0.id) }
+        let live = members.filter { $0.state == .alive || $0.state == .suspect }.map(\.description)
+        let refusedBy = self.network.refusedBy
+        // A node that has rejoined properly answers at its predecessor's address.
+        let strangers = (met + unmet).filter { member in
+            refusedBy[member.id] == .unknownKey
+                && !live.contains { $0.id != member.id && $0.endpoint == member.endpoint }
+        }
+        if !strangers.isEmpty {
+            let names = Set(strangers.map { "\($0.name) at \($0.endpoint)" }).sorted().joined(separator: ", ")
+            return [
+                self.areForeign(strangers.map(\.id))
+                    ? "the node in the place of \(names) is in a second mesh, probably since it was started with an "
+                        + "empty data directory and without --join: \(Self.rejoin)"
+                    : "\(names): none of this node's keys is known there, because they were rotated out while this "
+                        + "node was offline; run 'meshnode token' there, put the token into \(self.facts.tokenPlace) "
+                        + "and send SIGHUP"
+            ]
+        }
+        if let shutOut = self.shutOut { return [shutOut.description] }
+        // Only members send datagrams; a node that tries to join with the wrong token does not.
+        guard met.count == 1, unmet.isEmpty, self.network.refused["datagram.unknownKey"] != nil else { return [] }
+        return [
+            "members of another mesh are calling this address; if this node belongs with them, it has created a "
+                + "second mesh by mistake: \(Self.rejoin)"
+        ]
+    }
+
+    /// Whether the nodes that know none of this node's keys are in another mesh. A key rotation shuts a node out at
+    /// all members, and happens while it is away.
+    private func areForeign(_ nodes: [NodeID]) -> Bool {
+        self.network.placeable.count > nodes.count || (nodes.count == 1 && self.network.name(of: nodes[0]) != nil)
+    }
+}

@@ -1,0 +1,125 @@
+public import MeshCore
+
+/// The start of a backup file. docs/internals/storage.md has the format.
+struct BackupHeader: Sendable {
+    fileprivate static let magic = Array("meshback".utf8)
+    fileprivate static let version: UInt32 = 1
+
+    var cluster: ClusterID
+    var takenAt: WallMilliseconds
+
+    /// Every node of the original mesh.
+    var members: [NodeID]
+    var snapshots: [SnapshotName]
+    /// One for each snapshot.
+    var incarnations: [GroupIncarnation]
+
+    var sealed: [UInt8] {
+        let body = self.bytes
+        var writer = WireWriter(Self.magic)
+        writer.write(Self.version)
+        writer.write(bytes: body)
+        writer.write(sipHash24(body, key: (0, 0)))
+        return writer.bytes
+    }
+}
+
+extension BackupHeader: ReplicaCodable {
+    func write(to writer: inout WireWriter) {
+        writer.write(self.cluster)
+        writer.write(self.takenAt)
+
+        self.members.write(to: &writer)
+        self.snapshots.write(to: &writer)
+        self.incarnations.write(to: &writer)
+    }
+
+    init(from reader: inout WireReader) throws(WireError) {
+        self.init(
+            cluster: try reader.clusterID(), takenAt: try reader.read(), members: try reader.value(),
+            snapshots: try reader.value(), incarnations: try reader.value())
+    }
+}
+
+/// Reads a backup file, and installs it in the empty storage of a new node.
+public struct BackupFile {
+    private static let blockBytesMax = 16 << 20
+
+    private let source: Source
+    private let header: BackupHeader
+
+    public var cluster: ClusterID { self.header.cluster }
+    public var takenAt: WallMilliseconds { self.header.takenAt }
+
+    /// - Parameter read: returns the next bytes of the file, and fewer than it is asked for only at the end.
+    public init(name: String, read: @escaping (Int) throws -> [UInt8]) throws {
+        let source = Source(name: name, read: read)
+        guard try read(BackupHeader.magic.count) == BackupHeader.magic else {
+            throw MeshError(.invalidArgument, "\(name) is not a backup", hint: "'meshnode backup FILE' writes one")
+        }
+        guard try source.number(bytes: 4) == BackupHeader.version else {
+            throw MeshError(.invalidArgument, "\(name) has an unknown format", hint: "restore it with a newer meshnode")
+        }
+        let body = try source.block()
+        guard try source.number(bytes: 8) == sipHash24(body, key: (0, 0)), let header = try? BackupHeader(bytes: body)
+        else { throw source.damage("its header is corrupt") }
+        self.source = source
+        self.header = header
+    }
+
+    /// Makes `node` the only voter of every group, and evicts the nodes of the original mesh.
+    public func install(on node: NodeID, in storage: some Storage & GroupStorage) async throws {
+        _ = try await withCheckedThrowingContinuation { continuation in
+            storage.recover { continuation.resume(with: $0) }
+        }
+        let id = ReplicaID(node: node, addedAt: 0)
+        let replicas = ReplicaSet(voters: [id])
+        for (snapshot, previous) in zip(self.header.snapshots, self.header.incarnations) {
+            let incarnation = GroupIncarnation(
+                counter: GroupIncarnation.counter(after: previous.counter, withLoss: false),
+                id: UInt64.random(in: 1 ... .max))
+            let (group, position) = (snapshot.group, snapshot.position)
+            var fresh = RecoveredReplica.fresh(
+                group: group, incarnation: incarnation, id: id, replicas: replicas, settings: RaftSettings())
+            fresh.state = HardState(term: position.term)
+            storage.perform([GroupJob(group, .create(fresh)), GroupJob(group, .snapshot(.begin(position)))]) { _ in }
+            var offset: UInt64 = 0
+            while case let chunk = try self.source.block(), !chunk.isEmpty {
+                // Waiting for the previous chunk bounds the memory.
+                if offset > 0 { await storage.commit(StorageBatch()) }
+                storage.perform([GroupJob(group, .snapshot(.chunk(position, offset: offset, bytes: chunk)))]) { _ in }
+                offset += UInt64(chunk.count)
+            }
+            let finish = SnapshotEffect.finish(position, ReplicaHistory.Version(index: 0, replicas: replicas))
+            guard
+                case .snapshot(.installed)? = await storage.answers(to: [GroupJob(group, .snapshot(finish))]).first?
+                    .result
+            else { throw self.source.damage("the checksum of \(group) is wrong") }
+        }
+        await Evictions(storage: storage).add(self.header.members)
+    }
+
+    private struct Source {
+        let name: String
+        let read: (Int) throws -> [UInt8]
+
+        func damage(_ what: String) -> MeshError {
+            MeshError(.invalidArgument, "\(self.name) is damaged: \(what)", hint: "use another backup")
+        }
+
+        func number(bytes count: Int) throws -> UInt64 { try self.bytes(count).reduce(0) { $0 << 8 | UInt64($1) } }
+
+        /// Bytes behind a 32-bit length.
+        func block() throws -> [UInt8] {
+            let count = try self.number(bytes: 4)
+            guard count <= BackupFile.blockBytesMax else { throw self.damage("a length is corrupt") }
+            return try self.bytes(Int(count))
+        }
+
+        private func bytes(_ count: Int) throws -> [UInt8] {
+            let bytes = try self.read(count)
+            guard bytes.count == count else { throw self.damage("it is truncated") }
+            return bytes
+        }
+    }
+}

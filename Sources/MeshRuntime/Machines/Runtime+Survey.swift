@@ -1,0 +1,139 @@
+internal import MeshCore
+internal import Synchronization
+
+// Asking the members about their replicas, and the background work that builds on it.
+extension Runtime {
+    private static let requestTimeout = Duration.seconds(10)
+    private static let upkeepInterval = Duration.seconds(2)
+    private static let rebuildInterval = Duration.milliseconds(200)
+    /// `/readyz` needs no token, so it must not let anybody flood the mesh with surveys.
+    private static let readinessChecksMax = 4
+
+    public var evictions: Evictions { self.partitions.evictions }
+
+    /// Whether a replica on this node is damaged or has diverged.
+    public var hasStoppedReplicas: Bool { !self.partitions.meta.damages.isEmpty }
+
+    /// Throws `unavailable` unless every group has all its replicas up, so that any one node can be taken away.
+    public func requireReplicated() async throws {
+        defer { self.readinessChecks.subtract(1, ordering: .relaxed) }
+        guard self.readinessChecks.add(1, ordering: .relaxed).newValue <= Self.readinessChecksMax else {
+            throw MeshError(.unavailable, "too many checks of replication are in progress")
+        }
+        let wanted = self.partitions.meta.replicasWanted
+        var lacking: [GroupID]
+        if self.outdatedMembers.isEmpty {
+            let survey = try await self.survey()
+            // The meta group has five voters only in a mesh of five or more, whatever the setting.
+            lacking = self.partitions.allGroups.filter {
+                !survey.isReplicated($0, count: $0 == FirstGroups.meta ? min(wanted, 3) : wanted)
+            }
+        } else {
+            // During a rolling upgrade, the older members report only what they lead.
+            let (statuses, missing) = await self.partitionStatuses()
+            let up = Set(self.liveMembers)
+            lacking = statuses.filter { status in
+                !missing.isEmpty || status.leader == nil
+                    || status.replicas.count { $0.isVoter && !$0.isSilent && up.contains($0.node) } < wanted
+            }.map { FirstGroups.group(of: $0.partition) }
+        }
+        guard let first = lacking.first else { return }
+        if first == FirstGroups.meta { lacking.removeFirst() }
+        let subject =
+            lacking.isEmpty
+            ? "the meta group has" : lacking.count == 1 ? "1 partition has" : "\(lacking.count) partitions have"
+        throw MeshError(
+            .unavailable, "\(subject) a replica that is missing, down or behind, with \(wanted) wanted",
+            hint: "wait before you stop another node; 'meshnode status' shows what is missing")
+    }
+
+    // MARK: Asking
+
+    var liveMembers: [NodeID] {
+        Set(self.directory.placeable + [self.directory.localID]).filter { !self.evictions.contains($0) }.sorted()
+    }
+
+    /// Members that are up and cannot answer a `ReplicaRequest`.
+    private var outdatedMembers: [MeshMember] {
+        self.partitions.meta.state.withLock { $0.members }.filter { !$0.isDead && $0.supports < MeshVersion.extensions }
+    }
+
+    /// Unlike the version gate, this ignores members that are down: evicting them is how an operator opens the gate.
+    func requireUpgradedMembers() throws(MeshError) {
+        let names = self.outdatedMembers.map(\.name).sorted()
+        guard !names.isEmpty else { return }
+        throw MeshError(
+            .unavailable,
+            "this needs a newer meshnode on every running member; not upgraded yet: \(names.joined(separator: ", "))",
+            hint: "upgrade and restart them one at a time")
+    }
+
+    func ask(_ node: NodeID, _ request: ReplicaRequest, timeout: Duration = Runtime.requestTimeout) async throws
+        -> [UInt8]
+    {
+        let answer = try await self.services.request(request.bytes, of: ReplicaService.name, on: node, timeout: timeout)
+        return try ServiceAnswer(decoding: answer).result.get()
+    }
+
+    /// Throws unless all of them answer.
+    @discardableResult
+    func ask(all nodes: [NodeID], _ request: ReplicaRequest) async throws -> [NodeID: [UInt8]] {
+        try await withThrowingTaskGroup(of: (NodeID, [UInt8]).self) { group in
+            for node in nodes { group.addTask { (node, try await self.ask(node, request)) } }
+            var answers: [NodeID: [UInt8]] = [:]
+            for try await (node, answer) in group { answers[node] = answer }
+            return answers
+        }
+    }
+
+    func survey(of nodes: [NodeID]? = nil, with request: ReplicaRequest = .report) async throws -> Survey {
+        Survey(try await self.ask(all: nodes ?? self.liveMembers, request).mapValues { try NodeReport(bytes: $0) })
+    }
+
+    // MARK: Upkeep
+
+    /// Follows evictions and rebuilds damaged replicas, until the task is cancelled.
+    func maintainReplicas() async {
+        var fences: [GroupID: LogIndex] = [:]
+        var round = 0
+        while !Task.isCancelled {
+            await self.learnEvictions(mayAsk: round.isMultiple(of: 5))
+            let isRebuilding = await self.rebuildDamaged(&fences)
+            round += 1
+            try? await Task.sleep(for: isRebuilding ? Self.rebuildInterval : Self.upkeepInterval)
+        }
+    }
+
+    /// For a node that was down when the eviction was announced.
+    private func learnEvictions(mayAsk: Bool) async {
+        if let meta = self.partitions.meta.metaState {
+            await self.evictions.add(meta.members.filter(\.isEvicted).map(\.id))
+        } else if mayAsk, self.gate.isOpen, let leader = self.partitions.meta.leader,
+            let nodes = try? [NodeID](bytes: await self.ask(leader, .evict([])))
+        {
+            await self.evictions.add(nodes)
+        }
+    }
+
+    /// One round of asking the leaders to replace the damaged replicas here. Returns whether any leader answered.
+    private func rebuildDamaged(_ fences: inout [GroupID: LogIndex]) async -> Bool {
+        let requests = self.partitions.meta.damages.filter { !$0.isDiverged }.map {
+            RebuildRequest(group: $0.group, fence: fences[$0.group] ?? 0)
+        }
+        guard !requests.isEmpty else { return false }
+        let local = self.directory.localID
+        let peers = self.partitions.meta.state.withLock { $0.members }.filter {
+            $0.isAlive && $0.id != local && $0.supports >= MeshVersion.extensions
+        }
+        var isAnswered = false
+        for peer in peers {
+            let body = try? await self.ask(peer.id, .rebuild(requests, on: local), timeout: Self.upkeepInterval)
+            for answer in body.flatMap({ try? [RebuildAnswer](bytes: $0) }) ?? [] {
+                isAnswered = true
+                fences[answer.group] = answer.isRemoved ? nil : answer.fence
+                self.partitions.updateShard(of: answer.group) { shard, _ in shard.discard(damaged: answer) }
+            }
+        }
+        return isAnswered
+    }
+}

@@ -1,0 +1,132 @@
+internal import ArgumentParser
+internal import FoundationEssentials
+internal import MeshAPI
+internal import MeshDaemon
+
+/// Longer than the node's own limit for a recovery.
+private let recoveryTimeout = Duration.seconds(120)
+
+struct EvictCommand: FolderCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "evict", abstract: "Remove a member that is gone for good, and keep it out.",
+        discussion: """
+            Its replicas are replaced at once. The command refuses a running member, and refuses if acknowledged data \
+            could be lost. In a mesh of two, the survivor continues alone.
+            """)
+
+    @OptionGroup var client: ClientOptions
+    @OptionGroup var folder: FolderOptions
+    @Argument(help: "Name, id or id prefix of a member.") var member: String
+
+    func run() async throws {
+        try await self.withNode { node in
+            let (view, bytes) = try await node.decoded(
+                RecoveryView.self, "/v1/members/\(percentEncoded(self.member))/evict", method: "POST",
+                timeout: recoveryTimeout)
+            try self.output.show(bytes) { printLine(view.text) }
+        }
+    }
+}
+
+struct RecoverCommand: FolderCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "recover", abstract: "Continue from the running members after a quorum is lost for good.",
+        discussion: """
+            Start every member that still has its data first: all members that are down are evicted. Each partition \
+            without a quorum continues from its most recent surviving replica. Without --accept-loss, the command \
+            only shows what may be missing, and exits with 1 if a recovery is needed.
+            """)
+
+    @OptionGroup var client: ClientOptions
+    @OptionGroup var folder: FolderOptions
+    @Flag(help: "Recover, although acknowledged writes may be lost.") var acceptLoss = false
+
+    func run() async throws {
+        try await self.withNode { node in
+            let (view, bytes) = try await node.decoded(
+                RecoveryView.self, "/v1/recover?accept_loss=\(self.acceptLoss)", method: "POST",
+                timeout: recoveryTimeout)
+            try self.output.show(bytes) { printLine(view.text) }
+            guard view.applied || view.text == RecoveryView.nothingToDo else {
+                throw CommandFailure("nothing was changed", hint: "to go ahead, run 'meshnode recover --accept-loss'")
+            }
+        }
+    }
+}
+
+struct BackupCommand: FolderCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "backup", abstract: "Write a consistent backup of the whole mesh to a file.",
+        discussion: "Writes pause for a moment. The file holds all messages, states and definitions, unencrypted.")
+
+    private struct Result: Encodable {
+        var file: String
+        var bytes: Int
+    }
+
+    @OptionGroup var client: ClientOptions
+    @OptionGroup var folder: FolderOptions
+    @Argument(help: "The file to write. An existing one is replaced once the backup is complete.", completion: .file())
+    var file: String
+
+    func run() async throws {
+        var result = Result(file: self.file, bytes: 0)
+        try await self.withNode(silenceMax: NodeClient.downloadSilenceMax) { node in
+            try await FileIO.create(self.file) { write in
+                try await node.download("POST", "/v1/backup") { bytes in
+                    try write(bytes)
+                    result.bytes += bytes.count
+                }
+            }
+        }
+        try self.output.show(result) { printLine("wrote \(Human.bytes(result.bytes)) to \(self.file)") }
+    }
+}
+
+struct RestoreCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "restore", abstract: "Make an empty data directory the first node of a mesh from a backup.",
+        discussion: "Then start that node, and join the others with its new token. The original nodes cannot join.")
+
+    @Argument(help: "A file from 'meshnode backup'.", completion: .file()) var file: String
+    @Option(help: ArgumentHelp("The data directory to fill (or MESHNODE_DATA).", valueName: "DIR")) var data: String?
+    @OptionGroup var output: OutputOptions
+
+    func run() async throws {
+        let environment = ProcessInfo.processInfo.environment
+        let path = self.data ?? environment["MESHNODE_DATA"] ?? defaultDataFolder(home: environment["HOME"])
+        let takenAt = try await DataFolder(creating: path).restore(from: self.file)
+        try self.output.show(["data": path, "taken_at": takenAt]) {
+            printLine("restored the backup of \(takenAt); 'meshnode start --data \(path)' starts the mesh")
+        }
+    }
+}
+
+extension RecoveryView {
+    fileprivate static let nothingToDo = "every partition has a quorum; there is nothing to recover"
+
+    fileprivate var text: String {
+        func line(_ partitions: [Int], _ outcome: String) -> String? {
+            guard !partitions.isEmpty else { return nil }
+            let shown = partitions.prefix(12).map(String.init).joined(separator: ", ")
+            return
+                "\(outcome): \(counted(partitions.count, "partition")) (\(shown)\(partitions.count > 12 ? ", ..." : ""))"
+        }
+        let meta =
+            switch self.meta_group {
+            case "possibly_stale": "the latest changes of definitions and settings may be missing"
+            case "lost": "the mesh's settings go back to their defaults"
+            default: String?.none
+            }
+        let lines = [
+            self.evicted.isEmpty
+                ? nil
+                : "\(self.applied ? "evicted" : "would evict") \(printable(self.evicted.joined(separator: ", ")))",
+            line(self.intact, "nothing is missing"),
+            line(self.possibly_stale, "the latest acknowledged writes may be missing"),
+            line(self.lost, "all actors, messages and timers are lost"),
+            meta ?? self.meta_group.map { _ in "definitions and settings are intact" },
+        ].compactMap(\.self)
+        return lines.isEmpty ? Self.nothingToDo : lines.joined(separator: "\n")
+    }
+}
