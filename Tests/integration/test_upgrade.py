@@ -105,6 +105,8 @@ class Upgrade(MeshCase):
         node.start("--bind", address)
         self.mesh.wait_members(3)
         self.mesh.wait_replicas()
+        if binary == self.new:
+            node.wait_until("the next node can go", lambda: node.command("status", "--replicated").returncode == 0)
         self.wait_for_progress()
 
     def assert_waits_for(self, node, names):

@@ -1,5 +1,7 @@
 """Faults of a chaos run: what, to whom, and for how long is drawn from the seed. Several may be on at a time."""
+import http.client
 import random
+import shutil
 import signal
 import subprocess
 import sys
@@ -56,6 +58,8 @@ class Faults:
                 nodes = [node for node in nodes if node.host.disk]
             if kind == "clock":
                 nodes = [node for node in nodes if node is self.chaos.astray]
+            if kind in ("wipe", "evict") and not (nodes and self.can_lose_a_disk(nodes[0])):
+                return
             if len(harmed) >= (len(self.chaos.mesh.nodes) - 1) // 2 or not nodes:
                 return
             node = self.random.choice(nodes)
@@ -125,6 +129,46 @@ class Faults:
     def start(self, node):
         node.start("--bind", node.bound, wait=False)
         self.down.discard(node.name)
+
+    # Machines
+
+    def can_lose_a_disk(self, witness):
+        """The mesh itself says so, and no earlier loss is still waiting for its end."""
+        if any(line["kind"] in ("wipe", "evict") for _, _, _, line in self.on):
+            return False
+        try:
+            return witness.request("GET", "/readyz?replicated=true", timeout=2).status == 200
+        except (OSError, http.client.HTTPException):
+            return False
+
+    def wipe(self, node):
+        self.down.add(node.name)
+        node.kill()
+        yield
+        self.join_anew(node)
+
+    def evict(self, node):
+        """The mesh may refuse, while it has not noticed the death or other faults cost it a quorum. Then this is a wipe."""
+        self.down.add(node.name)
+        node.kill()
+        yield
+        harmed = {name for _, names, _, _ in self.on for name in names}
+        witness = next(other for other in self.others(node) if other.name not in harmed)
+        for _ in range(10):
+            if witness.command("evict", node.name).returncode == 0:
+                self.count["evicted"] = self.count.get("evicted", 0) + 1
+                break
+            time.sleep(0.5)
+        self.join_anew(node)
+
+    def join_anew(self, node):
+        for entry in node.data.iterdir():
+            shutil.rmtree(entry) if entry.is_dir() else entry.unlink()
+        # Also for later starts: another fault may end the node before it has joined.
+        if "--join" not in node.flags:
+            seeds = ",".join(other.bound for other in self.others(node))
+            node.flags += ["--join", seeds, "--token-file", str(self.chaos.mesh.token_file)]
+        self.start(node)
 
     # Networks
 
