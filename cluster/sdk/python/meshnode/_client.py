@@ -14,7 +14,7 @@ from ._address import find_nodes
 from ._context import Seconds, Target, agent_name, milliseconds
 from ._contract import AgentContract, CatalogEntry
 from ._errors import InvalidOutput, InvocationMismatch, MeshError
-from ._http import Transport, segment
+from ._http import GaveUp, Transport, segment
 from ._runs import Run, RunInfo, chunks_of, outcome
 from ._usage import Budget, run_options
 
@@ -63,7 +63,7 @@ class Client:
                 "POST", path, body, headers=headers, timeout=timeout, repeatable=delivery == "durable"
             )
         except MeshError as error:
-            error.agent = agent_name(name)
+            _attribute(error, agent_name(name), headers)
             raise
         output = outcome(response.json())
         if returns is None:
@@ -91,10 +91,11 @@ class Client:
         """
         path, body = await self._prepare(name, "stream", payload, run_options(session, context, budget))
         root: list[str] = []
+        headers = _headers(delivery, idempotency_key)
         events = self._transport.events(
             path,
             body,
-            headers=_headers(delivery, idempotency_key),
+            headers=headers,
             timeout=timeout,
             repeatable=delivery == "durable",
             resume_at=lambda: f"/v1/runs/{root[0]}/events",
@@ -104,7 +105,8 @@ class Client:
                 async for chunk in chunks:
                     yield chunk
         except MeshError as error:
-            error.agent, error.request_id = agent_name(name), root[0] if root else ""
+            error.request_id = root[0] if root else ""
+            _attribute(error, agent_name(name), headers)
             raise
 
     async def start(
@@ -264,6 +266,16 @@ def _headers(delivery: Delivery, idempotency_key: str | None) -> dict[str, str]:
     if delivery != "ephemeral" or idempotency_key is not None:
         raise ValueError("delivery is 'durable', or 'ephemeral' without an idempotency key")
     return {"Meshnode-Delivery": "ephemeral"}
+
+
+def _attribute(error: MeshError, agent: str, headers: dict[str, str]) -> None:
+    error.agent = agent
+    if isinstance(error, GaveUp) and (key := headers.get("Idempotency-Key")):
+        error.details["idempotency_key"] = key
+        error.hint = (
+            f"the run goes on, and waits if no worker serves '{agent}'; "
+            f"repeat the request with idempotency_key='{key}' to attach to it"
+        )
 
 
 def _contract(fields: dict[str, Any]) -> AgentContract:

@@ -47,6 +47,10 @@ class ServerEvent(NamedTuple):
     data: Any
 
 
+class GaveUp(MeshTimeout):
+    """The client stopped waiting, as opposed to a run that exceeded its own timeout."""
+
+
 class Deadline:
     def __init__(self, seconds: float | None, what: str) -> None:
         self._seconds, self._what = seconds, what
@@ -61,7 +65,7 @@ class Deadline:
         if (left := self._end - time.monotonic()) > 0:
             return left
         cause = f"; last error: {self.cause}" if self.cause else ""
-        raise MeshTimeout(f"{self._what} did not finish within {self._seconds:g} s{cause}") from None
+        raise GaveUp(f"{self._what} did not finish within {self._seconds:g} s{cause}") from None
 
 
 class Transport:

@@ -285,8 +285,7 @@ class AgentMesh(Client):
                     break
                 if worker.task.done():
                     worker.task.result()
-                if worker.last_error is not None and not self._transport.has_connected:
-                    # Every node was tried at once, and none is there.
+                if worker.last_error and worker.has_tried_all_nodes and not self._transport.has_connected:
                     raise worker.last_error
             else:
                 raise worker.last_error or ConnectionFailed(f"no node accepted the worker in {_ATTACH_SECONDS} s")

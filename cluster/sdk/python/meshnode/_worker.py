@@ -43,6 +43,7 @@ class Worker:
         self.attached = asyncio.Event()
         """Set by the first welcome."""
         self.last_error: MeshError | None = None
+        self.has_tried_all_nodes = False
         self._transport, self._instance, self._slots = transport, instance, slots
         self._inactive = {name for name, each in agents.items() if each.active_when and not each.active_when.initial}
         self._attachments: set[_Attachment] = set()
@@ -78,12 +79,15 @@ class Worker:
             error = await self._attach(node)
             if time.monotonic() - began > 5:
                 failures = 0
-            if self.last_error is None or error.message != self.last_error.message or failures == 0:
-                log.log(logging.INFO if failures >= 10 else logging.WARNING, "%s; trying again", error)
+            is_news = failures <= len(self._transport.nodes) and error.message != getattr(
+                self.last_error, "message", ""
+            )
+            log.log(logging.WARNING if is_news or failures == 0 else logging.DEBUG, "%s; trying again", error)
             self.last_error = error
             self._transport.avoid(node)
             failures += 1
             if rounds := failures // len(self._transport.nodes):
+                self.has_tried_all_nodes = True
                 await asyncio.sleep(backoff(rounds))
 
     async def _attach(self, node: Address) -> MeshError:

@@ -211,7 +211,7 @@ async def test_a_call_reports_a_question_or_a_timeout_and_the_run_goes_on(mesh: 
         return await ctx.ask_human("Go?")
 
     async with FakeNode(mesh):
-        with pytest.raises(MeshTimeout):
+        with pytest.raises(MeshTimeout, match="idempotency_key='one'"):
             await mesh.call(approve, timeout=0.05, idempotency_key="one")
         gate.set()
         with pytest.raises(InputRequired, match="Go") as asked:
