@@ -55,12 +55,12 @@ let lifecycle: Target.Dependency = .product(name: "ServiceLifecycle", package: "
 let arguments: Target.Dependency = .product(name: "ArgumentParser", package: "swift-argument-parser")
 
 /// The tests of these use `@testable`, which release builds must be told to allow.
-let testable: Set = ["MeshAgents", "MeshDaemon", "MeshDocuments", "MeshGateway"]
+let testable: Set = ["MeshAgents", "MeshDaemon", "MeshDocuments", "MeshGateway", "MeshServing"]
 
-func module(_ name: String, _ dependencies: [Target.Dependency] = []) -> Target {
+func module(_ name: String, _ dependencies: [Target.Dependency] = [], resources: [Resource]? = nil) -> Target {
     let flags = ["-cross-module-optimization"] + (testable.contains(name) ? ["-enable-testing"] : [])
     return .target(
-        name: name, dependencies: dependencies,
+        name: name, dependencies: dependencies, resources: resources,
         swiftSettings: settings + [.unsafeFlags(flags, .when(configuration: .release))])
 }
 func program(_ name: String, _ dependencies: [Target.Dependency], linking: [LinkerSetting] = []) -> Target {
@@ -81,13 +81,14 @@ let programs: [Target] = [
         "MeshDaemon",
         [
             "MeshCore", "MeshAPI", "MeshDocuments", "MeshTransport", "MeshStorage", "MeshRuntime", "MeshWorkers",
-            "MeshModels", "MeshAgents", "MeshGateway", "CNVML", signals, lifecycle, logging, metrics,
+            "MeshModels", "MeshAgents", "MeshGateway", "MeshServing", "CNVML", signals, lifecycle, logging, metrics,
         ] + nio),
     program(
         "meshnode",
         [
             "MeshCore", "MeshAPI", "MeshDocuments", "MeshTransport", "MeshStorage", "MeshWorkers", "MeshGateway",
-            "MeshAgents", "MeshDaemon", arguments, signals, httpClient, subprocess, systemPackage, logging,
+            "MeshAgents", "MeshServing", "MeshDaemon", arguments, signals, httpClient, subprocess, systemPackage,
+            logging,
         ] + nio),
     program("meshsim", ["MeshCore", "MeshSimulation", arguments], linking: staticRuntime),
     program(
@@ -176,7 +177,14 @@ let package = Package(
             ["MeshCore", "MeshAPI", "MeshDocuments", "MeshModels", "MeshWorkers", httpClient, http1, logging] + nio),
         module(
             "MeshGateway",
-            ["MeshAgents", "MeshModels", "MeshWorkers", "MeshAPI", "MeshCore", logging, metrics] + http + nio),
+            ["MeshServing", "MeshAgents", "MeshModels", "MeshWorkers", "MeshAPI", "MeshCore", logging, metrics] + http
+                + nio),
+        module(
+            "MeshServing",
+            [
+                "MeshCore", "MeshAPI", "MeshDocuments", "MeshModels", "MeshWorkers", "CSodium", httpClient, http1,
+                logging, metrics, systemPackage,
+            ] + nio, resources: [.embedInCode("Replicas/onnx_server.py")]),
         module("MeshSimulation", ["MeshAPI", "MeshCore", "MeshRuntime"] + collections),
 
         tests("MeshCore", ["MeshCore"]),
@@ -185,6 +193,7 @@ let package = Package(
         tests("MeshDocuments", ["MeshDocuments", "MeshAPI", "MeshCore"]),
         tests("MeshRuntime", ["MeshRuntime", "MeshAPI", "MeshStorage", "MeshCore", logging]),
         tests("MeshWorkers", ["MeshWorkers", "MeshAPI", "MeshCore", logging]),
+        tests("MeshServing", ["MeshServing", "MeshAPI", "MeshCore", "MeshDocuments"]),
         tests("MeshSimulation", ["MeshSimulation", "MeshCore"]),
     ] + (isFuzzed ? fuzzers : programs)
 )

@@ -11,6 +11,7 @@
 typedef uint32_t nvml_return;
 static const nvml_return nvml_success = 0;
 static const nvml_return nvml_not_supported = 3;
+static const nvml_return nvml_no_permission = 4;
 static const nvml_return nvml_not_found = 6;
 static const nvml_return nvml_function_not_found = 13;
 static const nvml_return nvml_gpu_is_lost = 15;

@@ -16,7 +16,7 @@ struct Meshnode: AsyncParsableCommand {
                 subcommands: [
                     DevCommand.self, RunCommand.self, ChatCommand.self, AgentsCommand.self, RunsCommand.self,
                     ApplyCommand.self, GetCommand.self, DeleteCommand.self, StatusCommand.self,
-                    LogsCommand.self, WorkerCommand.self, WorkersCommand.self,
+                    LogsCommand.self, ModelsCommand.self, WorkerCommand.self, WorkersCommand.self,
                 ]),
             CommandGroup(
                 name: "Actor",

@@ -137,6 +137,21 @@ class Driver(HardwareCase):
         self.assertEqual(len(everybody[1]["hardware"]["gpus"][7]["mig"]), 7)
         self.refuse(alpha.command("capabilities", "gamma"), 4, "gamma")
 
+    def test_unified_memory_denied_devices_and_hidden_devices(self):
+        library = self.driver(count=2, memory=3, denied=1)
+        probed = self.probe("--nvml", library)
+        told = probed["capabilities"]
+        self.assertEqual((told["gpu.count"], told["gpu.0.memory.unified"], probed["failures"]), ("1", "on", {}))
+        self.assertEqual(told["gpu.0.memory.total"], told["memory.total"])
+
+        self.set(count=3, instances=2, memory=4)
+        self.addCleanup(os.environ.pop, "CUDA_VISIBLE_DEVICES")
+        os.environ["CUDA_VISIBLE_DEVICES"] = "2,MIG-00000000-1"
+        probed = self.probe("--nvml", library)
+        uuids = sorted(value for value in probed["capabilities"].values() if value.startswith("MIG-"))
+        self.assertEqual(uuids, ["MIG-00000000-1-fake", "MIG-00000002-0-fake", "MIG-00000002-1-fake"])
+        self.assertEqual(probed["failures"], {})
+
     def test_gauges_follow_the_readings_and_are_nan_without(self):
         library = self.driver(count=1, busy=50, free=1024)
         alpha = self.mesh.create("alpha", "--nvml", library)

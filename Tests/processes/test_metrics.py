@@ -64,7 +64,7 @@ class Metrics(MeshCase):
                 seen += 1
         self.assertGreater(seen, 40)
         documented = set(re.findall(r"`((?:meshnode|process)_[a-z0-9_]+)", (ROOT / "docs" / "reference" / "metrics.md").read_text()))
-        absent = {name for name in documented - set(types) if not name.startswith("meshnode_gpu_")}
+        absent = {name for name in documented - set(types) if not name.startswith(("meshnode_gpu_", "meshnode_serving_"))}
         self.assertEqual(absent, set(), "docs/reference/metrics.md; those of GPUs are there where a GPU is")
         self.assertEqual(set(types) - documented, set(), "not in docs/reference/metrics.md")
 

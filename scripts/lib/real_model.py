@@ -32,11 +32,15 @@ LOAD_SECONDS = 600
 class Model:
     name: str
     download_size: str
+    publisher: str = "HuggingFaceTB"
+    converter: str = "convert.py"
 
 
 # Both are published by Hugging Face under Apache-2.0. Only the larger one is trained to call tools.
 SMALL = Model("SmolLM2-135M-Instruct", "270 MB")
 WITH_TOOLS = Model("SmolLM2-1.7B-Instruct", "3.4 GB")
+# Also under Apache-2.0.
+EMBEDDINGS = Model("all-MiniLM-L6-v2", "90 MB", "sentence-transformers", "convert_bert.py")
 
 
 @dataclass(frozen=True)
@@ -105,13 +109,17 @@ def model_file(model: Model) -> Path:
         python = python_with("converter", "gguf==0.19.0", "huggingface_hub")
         say(f"downloading {model.name} ({model.download_size}) into {directory}")
         directory.mkdir()
-        run(python, PROGRAMS / "convert.py", f"HuggingFaceTB/{model.name}", scratch, directory / "model.gguf")
+        run(python, PROGRAMS / model.converter, f"{model.publisher}/{model.name}", scratch, directory / "model.gguf")
 
     return cached(model.name, install) / "model.gguf"
 
 
 def find_llama_server() -> str | None:
     return shutil.which("llama-server") or from_conda("llama.cpp", "9222", "llama-server")
+
+
+def find_ollama() -> str | None:
+    return shutil.which("ollama") or from_conda("ollama", "0.24.0", "ollama")
 
 
 def free_port() -> int:
@@ -193,7 +201,7 @@ def serve(model: Model) -> contextlib.AbstractContextManager[Server]:
     if program := shutil.which("llama-server"):
         return serve_llama([program], model)
     # conda-forge's Ollama is a tenth of the size of its llama.cpp, and twice as fast on a CPU.
-    if program := from_conda("ollama", "0.24.0", "ollama"):
+    if program := find_ollama():
         return serve_ollama(program, model)
     python = python_with("xllamacpp", "xllamacpp==2026.10.11549")
     return serve_llama([str(python), str(PROGRAMS / "serve_binding.py")], model)

@@ -1,6 +1,6 @@
 public import MeshAPI
 public import MeshCore
-internal import MeshDocuments
+public import MeshDocuments
 
 /// Reads definition files that may contain agents, and checks the agents against each other.
 public enum AgentDefinitions {
@@ -9,16 +9,18 @@ public enum AgentDefinitions {
     /// Throws the first mistake, with its file, line and column.
     ///
     /// - Parameter applied: the agents that the mesh has, with which those of the files must not form a cycle.
-    public static func read(_ files: DefinitionFiles, beside applied: [ActorDefinition] = []) throws(MeshError)
-        -> [ActorDefinition]
-    {
-        let definitions = try self.read(files, refusing: [])
+    /// - Parameter kinds: the readers of further kinds.
+    public static func read(
+        _ files: DefinitionFiles, beside applied: [ActorDefinition] = [],
+        kinds: [String: DefinitionReader.KindReader] = [:]
+    ) throws(MeshError) -> [ActorDefinition] {
+        let definitions = try self.read(files, kinds, refusing: [])
         let (fresh, all) = (self.callees(of: definitions), self.callees(of: applied + definitions))
         guard let cycle = fresh.keys.sorted().lazy.compactMap({ self.cycle(through: $0, in: all) }).first else {
             return definitions
         }
         // Only the reader knows positions, so it reads again and stops at the cycle's first call.
-        return try self.read(files, refusing: cycle)
+        return try self.read(files, kinds, refusing: cycle)
     }
 
     /// For each of `definitions`, in order: the agents that it calls and that do not exist.
@@ -31,8 +33,9 @@ public enum AgentDefinitions {
         }
     }
 
-    private static func read(_ files: DefinitionFiles, refusing cycle: [String]) throws(MeshError) -> [ActorDefinition]
-    {
+    private static func read(
+        _ files: DefinitionFiles, _ kinds: [String: DefinitionReader.KindReader], refusing cycle: [String]
+    ) throws(MeshError) -> [ActorDefinition] {
         let reader: DefinitionReader.KindReader = { part throws(DocumentError) in
             let (spec, compiled, placement) = try AgentReader.read(part)
             if cycle.first == spec.name, let tool = spec.tools.first(where: { $0.agent == cycle[1] }) {
@@ -50,7 +53,7 @@ public enum AgentDefinitions {
                 source: part.text)
         }
         return try files.definitions { bytes throws(MeshError) in
-            try DefinitionReader.read(bytes, kinds: [self.kind: reader])
+            try DefinitionReader.read(bytes, kinds: kinds.merging([self.kind: reader]) { $1 })
         }
     }
 

@@ -3,6 +3,7 @@ internal import Logging
 internal import MeshAgents
 internal import MeshModels
 internal import MeshRuntime
+internal import MeshServing
 internal import MeshWorkers
 
 extension Daemon {
@@ -12,7 +13,7 @@ extension Daemon {
         settings.retention = self.configuration.runRetention
         // An executing run usually has a connection to a model.
         settings.activationsMax = min(self.configuration.maxRuns, max(1, Int(getdtablesize()) / 4))
-        let models = ModelClient(connectionsMax: settings.activationsMax)
+        let models = ModelClient(connectionsMax: settings.activationsMax, served: self.serving)
         let tools = ToolEnvironment(http: models.http, guardian: self.guardian)
         let catalog = AgentCatalog([
             AgentDefinitions.kind: { compiled in

@@ -6,21 +6,20 @@ internal import MeshTransport
 extension Daemon {
     /// Tells the mesh what this node can do and how much it has to do, when that changed.
     func keepAdvertising() async {
-        let probe = HardwareProbe(dataFolder: self.folder.path, nvml: self.configuration.nvml)
-        probe.start()
-        defer { probe.stop() }
+        self.probe.start()
+        defer { self.probe.stop() }
         var teller = HardwareTeller()
         var metrics = HardwareMetrics()
         var told: [Label]?
         while !Task.isCancelled {
             let now = Instant.now()
-            let latest = probe.latest(at: now)
+            let latest = self.probe.latest(at: now)
             let before = teller.failures
             if teller.take(latest, members: self.network.placeable.count, at: now) {
                 self.report(teller.failures, after: before)
                 metrics.record(latest, failures: teller.failures.count)
             }
-            let labels = teller.labels(besides: self.configuration.capabilities + self.ownFields)
+            let labels = teller.labels(besides: self.declaredAndServed + self.ownFields)
             if labels != told { self.advertise(labels) }
             told = labels
             try? await Task.sleep(for: Self.coalescing)

@@ -7,6 +7,7 @@ internal import MeshCore
 internal import MeshDocuments
 internal import MeshGateway
 internal import MeshRuntime
+internal import MeshServing
 internal import MeshStorage
 internal import MeshTransport
 internal import MeshWorkers
@@ -44,6 +45,8 @@ package struct Daemon: Sendable {
     let configure: @Sendable () throws -> NodeConfiguration
     let journal: EventJournal
     let guardian: OrphanGuard
+    let probe: HardwareProbe
+    let serving: ServingService
 
     /// Runs until a signal, `leave`, or an error ends it. `configure` reads the configuration anew when asked to reload.
     package static func run(
@@ -66,7 +69,7 @@ package struct Daemon: Sendable {
         try await Self.checkPorts(of: configuration)
         let manager = ServiceManager(takingFrom: ProcessInfo.processInfo.environment)
         let daemon = try Daemon(configuration, folder, manager, journal, configure)
-        try await daemon.withAgents { try await daemon.serve($0, $1, metrics) }
+        try await daemon.withServing { try await daemon.withAgents { try await daemon.serve($0, $1, metrics) } }
         // First who could still write.
         await daemon.loops.close()
         daemon.storage.close()
@@ -123,10 +126,16 @@ package struct Daemon: Sendable {
         self.boots = MetBoots(storage: self.storage)
         self.network = MeshNetwork(network, admission: self.boots, logger: Logger(label: "network"))
         self.memory = MemberMemory(folder: folder, network: self.network, state: self.state, logger: self.logger)
+        self.probe = HardwareProbe(dataFolder: folder.path, nvml: configuration.nvml)
+        let machine = LocalMachine(
+            dataDirectory: URL(filePath: folder.path).absoluteURL.path, boot: mesh.boot.epoch, guardian: self.guardian,
+            network: self.network, probe: self.probe, declared: configuration.capabilities)
         self.runtime = Runtime(
             directory: self.network, storage: self.storage,
-            handlers: ExecHandlers(logger: Logger(label: "worker"), guardian: self.guardian), configuration: settings,
+            handlers: GPUHandlers(ExecHandlers(logger: Logger(label: "worker"), guardian: self.guardian), on: machine),
+            configuration: settings,
             partitions: partitions, journal: journal, logger: Logger(label: "runtime"))
+        self.serving = ServingService(mesh: self.runtime, host: machine, logger: Logger(label: "serving"))
     }
 
     // MARK: life
@@ -150,6 +159,7 @@ package struct Daemon: Sendable {
             self.part("the network", isEssential: true) { await self.network.run() },
             self.part("the runtime", isEssential: true) { await self.runtime.run() },
             self.part("the gateway", isEssential: true) { try await gateway.run { whenBound.yield($0) } },
+            self.part("serving") { await self.keepServing(workers) },
             self.part("joining") { for await listening in bound { return try await self.open(addresses, listening) } },
             self.part("member events") { await self.followMembers() },
             self.part("member list") { await self.tellOfMembers() },
@@ -205,6 +215,7 @@ package struct Daemon: Sendable {
     private func depart() async {
         self.state.enter(.leaving)
         self.manager?.isStopping()
+        await self.serving.finish(within: self.configuration.turnsGrace)
         await self.runtime.shutdown(grace: self.configuration.turnsGrace)
         await self.network.leave()
         self.journal.close()
@@ -228,17 +239,18 @@ package struct Daemon: Sendable {
                 cluster: self.mesh.cluster, id: self.mesh.identity.id, name: self.configuration.name,
                 boot: self.mesh.boot, address: addresses.advertised, folder: self.folder.path,
                 started: .now(), tokenPlace: self.tokenPlace),
-            network: self.network, runtime: self.runtime, state: self.state, room: self.room,
+            network: self.network, runtime: self.runtime, serving: self.serving, state: self.state, room: self.room,
             gauges: NodeGauges(storage: self.storage, pulse: self.pulse, askForSign: self.askForSign),
             journal: self.journal)
         var limits = HTTPGateway.Limits()
         limits.connectionsMax = self.configuration.maxConnections
         limits.fit(openFilesMax: Int(getdtablesize()))
         return HTTPGateway(
-            control: service, listeners: listeners, definitions: MeshDefinitions(runtime: self.runtime).read,
+            control: service, listeners: listeners,
+            definitions: MeshDefinitions(runtime: self.runtime, serving: self.serving).read,
             routes: [
                 AgentRoutes(agents), RunRoutes(agents), WorkerRoutes(agents, workers),
-                OpenAIRoutes(agents, served: nil), RecoveryRoutes(service),
+                OpenAIRoutes(agents, served: self.serving), ServingRoutes(self.serving), RecoveryRoutes(service),
             ], metrics: metrics,
             limits: limits, logger: Logger(label: "http"))
     }

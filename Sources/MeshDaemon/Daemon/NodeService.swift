@@ -1,6 +1,7 @@
 internal import MeshAPI
 internal import MeshCore
 internal import MeshRuntime
+internal import MeshServing
 internal import MeshTransport
 
 /// What the doors of this node can ask: the network for members, the runtime for actors.
@@ -22,6 +23,7 @@ struct NodeService: NodeControl {
     let facts: Facts
     let network: MeshNetwork
     let runtime: Runtime
+    let serving: ServingService
     let state: NodeState
     let room: RoomGuard
     let gauges: NodeGauges
@@ -187,12 +189,12 @@ struct NodeService: NodeControl {
 
     func apply(_ definitions: [ActorDefinition]) async throws -> [DefinitionView] {
         try self.requireReady()
-        return try await MeshDefinitions(runtime: self.runtime).apply(definitions)
+        return try await MeshDefinitions(runtime: self.runtime, serving: self.serving).apply(definitions)
     }
 
     func preview(_ definitions: [ActorDefinition]) async throws -> [DefinitionView] {
         try self.requireReady()
-        return try await MeshDefinitions(runtime: self.runtime).preview(definitions)
+        return try await MeshDefinitions(runtime: self.runtime, serving: self.serving).preview(definitions)
     }
 
     func delete(definition name: String) async throws {

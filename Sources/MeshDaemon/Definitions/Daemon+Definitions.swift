@@ -10,7 +10,7 @@ extension Daemon {
             guard (try? await Task.sleep(for: .milliseconds(50))) != nil else { return }
         }
         let logger = Logger(label: "apply")
-        let mesh = MeshDefinitions(runtime: self.runtime)
+        let mesh = MeshDefinitions(runtime: self.runtime, serving: self.serving)
         await DefinitionWatcher(directory: directory, interval: .milliseconds(500)).run { files in
             try await mesh.apply(mesh.read(files))
         } report: { result in

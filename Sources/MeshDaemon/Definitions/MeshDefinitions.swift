@@ -2,27 +2,31 @@ internal import MeshAPI
 internal import MeshAgents
 internal import MeshCore
 internal import MeshRuntime
+internal import MeshServing
 
 /// Reads and applies definitions with regard to the ones that the mesh already has.
 struct MeshDefinitions: Sendable {
     let runtime: Runtime
+    let serving: ServingService
 
     private var agents: [ActorDefinition] { self.runtime.definitions(ofKind: AgentDefinitions.kind) }
 
     func read(_ files: DefinitionFiles) throws(MeshError) -> [ActorDefinition] {
-        try AgentDefinitions.read(files, beside: self.agents)
+        try AgentDefinitions.read(files, beside: self.agents, kinds: ServingDefinitions.readers)
     }
 
     func apply(_ definitions: [ActorDefinition]) async throws -> [DefinitionView] {
-        self.withWarnings(try await self.runtime.apply(definitions), for: definitions)
+        await self.withWarnings(try await self.runtime.apply(definitions), for: definitions)
     }
 
     func preview(_ definitions: [ActorDefinition]) async throws -> [DefinitionView] {
-        self.withWarnings(try await self.runtime.preview(definitions), for: definitions)
+        await self.withWarnings(try await self.runtime.preview(definitions), for: definitions)
     }
 
-    private func withWarnings(_ views: [DefinitionView], for definitions: [ActorDefinition]) -> [DefinitionView] {
-        zip(views, AgentDefinitions.warnings(for: definitions, beside: self.agents)).map { view, warnings in
+    private func withWarnings(_ views: [DefinitionView], for definitions: [ActorDefinition]) async -> [DefinitionView] {
+        let unplaceable = await self.serving.warnings(for: definitions)
+        let all = zip(AgentDefinitions.warnings(for: definitions, beside: self.agents), unplaceable).map { $0 + $1 }
+        return zip(views, all).map { view, warnings in
             var view = view
             view.warnings = warnings.isEmpty ? nil : warnings
             return view

@@ -49,9 +49,11 @@ package enum FactKey {
     static let gpuCount = "gpu.count"
     static let gpuDriver = "gpu.driver"
     static let gpuCUDA = "gpu.cuda"
+    package static let gpuReserved = "gpu.reserved"
 
     private static let ofHost = [
         cores, architecture, memoryTotal, memoryAvailable, diskTotal, diskFree, gpuCount, gpuDriver, gpuCUDA,
+        gpuReserved,
     ]
 
     /// Whether the key is one of those above or `gpu.NUMBER.…`: read, not thought up by an operator.
@@ -87,6 +89,7 @@ extension GPUReading {
             let key = "gpu.\(device.index)"
             if let model = device.model { facts.append(Fact(key: "\(key).model", value: .text(clean(model)))) }
             facts += device.memory?.facts(key) ?? []
+            if device.isUnified { facts.append(Fact(key: "\(key).memory.unified", value: .text("on"))) }
             if let isSplit = device.isSplit {
                 facts.append(Fact(key: "\(key).mig", value: .text(isSplit ? "on" : "off")))
             }
@@ -108,7 +111,18 @@ extension GPUReading {
         for device in self.devices {
             if let uuid = device.uuid { facts.append(Fact(key: "gpu.\(device.index).uuid", value: .text(clean(uuid)))) }
         }
-        return facts
+        // Those of 56 instances would not fit beside the rest, and only their own node needs them.
+        return facts + (facts.count + self.instanceUUIDs.count <= 200 ? self.instanceUUIDs : [])
+    }
+
+    var instanceUUIDs: [Fact] {
+        self.devices.flatMap { device in
+            device.instances.compactMap { instance in
+                instance.uuid.map {
+                    Fact(key: "gpu.\(device.index).mig.\(instance.index).uuid", value: .text(clean($0)))
+                }
+            }
+        }
     }
 }
 

@@ -7,11 +7,13 @@ struct GPUReading: Hashable, Codable, Sendable {
     static let instancesMax = 8
 
     struct Device: Hashable, Codable, Sendable {
-        /// The driver's number, which `CUDA_VISIBLE_DEVICES` takes.
+        /// The driver's number. CUDA may count in another order.
         var index: Int
         var model: String?
         var uuid: String?
         var memory: Memory?
+        /// It has no memory of its own, and `memory` is the host's.
+        var isUnified = false
         /// Percent of the time in which a kernel ran; nil where the driver does not say, as with MIG.
         var utilization: Int?
         var celsius: Int?
@@ -39,6 +41,20 @@ struct GPUReading: Hashable, Codable, Sendable {
     var devices: [Device] = []
     /// What could not be read, such as `gpu.0`, and why.
     var failures: [String: String] = [:]
+
+    /// Leaves out what programs cannot use under this value of `CUDA_VISIBLE_DEVICES`: numbers or starts of UUIDs.
+    func visible(under variable: String?) -> GPUReading {
+        guard let entries = variable?.split(separator: ",").map({ $0.filter { $0 != " " } }) else { return self }
+        func isListed(_ uuid: String?) -> Bool { entries.contains { $0.count > 4 && uuid?.hasPrefix($0) == true } }
+        var reading = self
+        reading.devices = self.devices.compactMap { device in
+            if entries.contains("\(device.index)") || isListed(device.uuid) { return device }
+            var part = device
+            part.instances.removeAll { !isListed($0.uuid) }
+            return part.instances.isEmpty ? nil : part
+        }
+        return reading
+    }
 }
 
 /// The answer to one question: a reading, or why there is none.

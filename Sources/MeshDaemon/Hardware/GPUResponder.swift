@@ -1,3 +1,4 @@
+internal import FoundationEssentials
 internal import Glibc
 internal import MeshAPI
 
@@ -17,7 +18,9 @@ package enum GPUResponder {
             do throws(NVML.Failure) {
                 if driver == nil { driver = try NVML(path: library) }
                 guard let reading = try driver?.read() else { return }
-                answer(GPUAnswer(reading: reading))
+                answer(
+                    GPUAnswer(
+                        reading: reading.visible(under: ProcessInfo.processInfo.environment["CUDA_VISIBLE_DEVICES"])))
                 failed = reading.failures.isEmpty ? 0 : failed + 1
                 if failed == Self.failedReadingsMax {
                     driver = nil

@@ -21,16 +21,31 @@ final class HardwareProbe: Sendable {
     private struct State {
         var reading: Reading?
         var isStopped = false
+        /// Calls of `readAgain`, and how many of them had been made when the last reading began.
+        var requests = 0
+        var answered = 0
     }
 
     private let state = Mutex(State())
     private let started = Instant.now()
     private let dataFolder: String
     private let nvml: NVMLSetting
+    /// A socket pair that ends the pause between readings.
+    private let wake: (read: Int32, write: Int32)
 
     init(dataFolder: String, nvml: NVMLSetting) {
         self.dataFolder = dataFolder
         self.nvml = nvml
+        var ends: [Int32] = [-1, -1]
+        // The array has room for both descriptors. Without them, `readAgain` waits for the next regular reading.
+        let flags = SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue | SOCK_NONBLOCK.rawValue
+        unsafe socketpair(AF_UNIX, Int32(flags), 0, &ends)
+        self.wake = (ends[0], ends[1])
+    }
+
+    deinit {
+        close(self.wake.read)
+        close(self.wake.write)
     }
 
     enum Latest: Sendable {
@@ -52,8 +67,24 @@ final class HardwareProbe: Sendable {
             let gpus = GPUReader(self.nvml)
             while !self.state.withLock({ $0.isStopped }) {
                 self.read(gpus)
-                poll(nil, 0, Int32(Self.period / .milliseconds(1)))
+                // Both pointers are to local values, and last for the call.
+                var (waiting, bytes) = (pollfd(fd: self.wake.read, events: Int16(POLLIN), revents: 0), UInt64(0))
+                unsafe poll(&waiting, 1, Int32(Self.period / .milliseconds(1)))
+                while unsafe recv(self.wake.read, &bytes, 8, 0) > 0 {}
             }
+        }
+    }
+
+    /// Returns after a reading that began after the call, or when the driver's time is up.
+    func readAgain() async {
+        let request = self.state.withLock { state in
+            state.requests += 1
+            return state.requests
+        }
+        unsafe send(self.wake.write, "!", 1, Int32(MSG_NOSIGNAL))  // a literal of one byte
+        let deadline = Instant.now() + GPUReader.firstAnswerMax
+        while self.state.withLock({ $0.answered < request && !$0.isStopped }), Instant.now() < deadline {
+            guard (try? await Task.sleep(for: .milliseconds(10))) != nil else { return }
         }
     }
 
@@ -61,10 +92,11 @@ final class HardwareProbe: Sendable {
     func stop() { self.state.withLock { $0.isStopped = true } }
 
     private func read(_ gpus: GPUReader) {
+        let requests = self.state.withLock { $0.requests }
         let host = HostReading(dataFolder: self.dataFolder)
         // Told before the driver is asked, which may take its time at first.
         self.state.withLock { if $0.reading == nil { $0.reading = Reading(host: host, gpus: nil, at: .now()) } }
         let answer = gpus.read()
-        self.state.withLock { $0.reading = Reading(host: host, gpus: answer, at: .now()) }
+        self.state.withLock { ($0.reading, $0.answered) = (Reading(host: host, gpus: answer, at: .now()), requests) }
     }
 }

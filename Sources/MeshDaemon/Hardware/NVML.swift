@@ -70,7 +70,7 @@ internal import Glibc
         }
         for index in 0..<min(Int(number), GPUReading.devicesMax) {
             do throws(Failure) {
-                reading.devices.append(try self.device(index, &reading.failures))
+                if let device = try self.device(index, &reading.failures) { reading.devices.append(device) }
             } catch {
                 reading.failures["gpu.\(index)"] = error.reason
             }
@@ -78,9 +78,11 @@ internal import Glibc
         return reading
     }
 
-    private func device(_ index: Int, _ failures: inout [String: String]) throws(Failure) -> GPUReading.Device {
+    /// Nil for a GPU that this process may not use.
+    private func device(_ index: Int, _ failures: inout [String: String]) throws(Failure) -> GPUReading.Device? {
         var found: nvml_device?
         let status = unsafe self.handle(UInt32(index), &found)
+        if status == nvml_no_permission { return nil }
         guard status == nvml_success, let device = unsafe found else {
             throw self.failure("nvmlDeviceGetHandleByIndex_v2", status)
         }
@@ -101,6 +103,9 @@ internal import Glibc
         result.isSplit = try ask("mig") { () throws(Failure) in try unsafe self.isSplit(device) }
         if result.isSplit == true {
             result.instances = try ask("mig") { () throws(Failure) in try unsafe self.instances(of: device) } ?? []
+        } else if result.memory == nil, unsafe self.sharesHostMemory(device), let room = MemoryReading().room {
+            result.memory = GPUReading.Memory(totalBytes: room.totalBytes, freeBytes: room.freeBytes)
+            result.isUnified = true
         }
         return result
     }
@@ -135,6 +140,13 @@ internal import Glibc
         let status = unsafe unsafeBitCast(symbol, to: nvml_memory_function.self)(device, &memory)
         guard try self.isGiven(name, status) else { return nil }
         return GPUReading.Memory(totalBytes: memory.total, freeBytes: min(memory.free, memory.total))
+    }
+
+    /// The API reference gives this meaning to "not supported".
+    private func sharesHostMemory(_ device: nvml_device) -> Bool {
+        guard let symbol = unsafe dlsym(self.library, "nvmlDeviceGetMemoryInfo") else { return false }
+        var memory = nvml_memory()
+        return unsafe unsafeBitCast(symbol, to: nvml_memory_function.self)(device, &memory) == nvml_not_supported
     }
 
     private func utilization(of device: nvml_device) throws(Failure) -> Int? {
@@ -193,7 +205,7 @@ internal import Glibc
     private func isGiven(_ name: String, _ status: nvml_return) throws(Failure) -> Bool {
         switch status {
         case nvml_success: return true
-        case nvml_not_supported, nvml_not_found, nvml_function_not_found: return false
+        case nvml_not_supported, nvml_no_permission, nvml_not_found, nvml_function_not_found: return false
         default: throw self.failure(name, status)
         }
     }

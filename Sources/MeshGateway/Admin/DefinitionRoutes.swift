@@ -3,6 +3,7 @@ internal import HummingbirdCore
 internal import MeshAPI
 internal import MeshAgents
 internal import MeshCore
+internal import MeshServing
 
 /// Definitions: list, read, apply and delete.
 struct DefinitionRoutes: RouteGroup {
@@ -20,8 +21,9 @@ struct DefinitionRoutes: RouteGroup {
             try await self.definition($0["name"], $0)
         }
         routes.add(.delete, "/v1/definitions/{name}", label: "delete", query: ["kind"], options: .uninterrupted) {
-            let isActor = try $0.kind() == ActorDefinition.actorKind
-            try await self.control.delete(definition: isActor ? $0["name"] : AgentCatalog.key(of: $0["name"]))
+            let (kind, name) = (try $0.kind(), $0["name"])
+            let key = ServingDefinitions.key(of: name, kind: kind) ?? AgentCatalog.key(of: name)
+            try await self.control.delete(definition: kind == ActorDefinition.actorKind ? name : key)
             return Response(status: .noContent)
         }
     }
@@ -59,7 +61,7 @@ struct DefinitionRoutes: RouteGroup {
 extension RoutedRequest {
     /// Actors and agents have separate sets of names. Without `kind`, a request is about actors.
     fileprivate func kind() throws(MeshError) -> String {
-        let kinds = [ActorDefinition.actorKind, AgentDefinitions.kind, WorkerRegistry.kind]
+        let kinds = [ActorDefinition.actorKind, AgentDefinitions.kind, WorkerRegistry.kind] + ServingDefinitions.kinds
         guard let kind = kinds.first(where: { $0.lowercased() == (self.query["kind"] ?? "actor").lowercased() }) else {
             throw MeshError(.invalidArgument, "kind is one of \(kinds.joined(separator: ", "))")
         }

@@ -14,7 +14,7 @@ struct ExitStatus: CustomStringConvertible {
         return ExitStatus(of: child)
     }
 
-    private init?(of child: Int32) {
+    init?(of child: Int32) {
         // A union with pointers, of which only numbers are read; the kernel writes to it during the call alone.
         var info = unsafe siginfo_t()
         guard unsafe waitid(P_PID, id_t(child), &info, WEXITED | WNOHANG | WNOWAIT) == 0,

@@ -5,6 +5,7 @@ internal import MeshAgents
 internal import MeshCore
 internal import MeshDaemon
 internal import MeshDocuments
+internal import MeshServing
 
 private struct Definitions: Codable { var definitions: [DefinitionView] }
 
@@ -76,11 +77,11 @@ extension NodeClient {
     }
 }
 
-/// Actors and agents have separate sets of names.
+/// Each kind has its own set of names.
 struct KindOption: ParsableArguments {
     @Option(
         help: ArgumentHelp(
-            "Actor or Agent. By default, a name means an agent only if no actor has it.", valueName: "KIND"))
+            "Actor, Agent, Model or Worker. By default, the first of these that has the name.", valueName: "KIND"))
     var kind: String?
 
     /// The definition with this name, and its URL.
@@ -94,8 +95,10 @@ struct KindOption: ParsableArguments {
         do { return try await find(kind: self.kind) } catch let failure as CommandFailure
             where failure.code == .notFound
         {
-            guard self.kind == nil, let agent = try? await find(kind: AgentDefinitions.kind) else { throw failure }
-            return agent
+            for kind in self.kind == nil ? [AgentDefinitions.kind] + ServingDefinitions.kinds : [] {
+                if let found = try? await find(kind: kind) { return found }
+            }
+            throw failure
         }
     }
 }

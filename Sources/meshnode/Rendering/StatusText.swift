@@ -1,4 +1,6 @@
 public import MeshAPI
+internal import MeshDaemon
+internal import MeshDocuments
 
 /// What `status`, `members` and `status --why` print for people.
 public enum StatusText {
@@ -33,9 +35,11 @@ public enum StatusText {
     public static func members(
         _ members: [MemberView], isWide: Bool = false, width: Int?, color: Bool
     ) -> String {
-        let hardware: [Table.Column] = [
-            .right("CORES"), .right("MEMORY"), .flexible("GPUS", min: 8), .right("GPU MEMORY").dispensable(1),
-        ]
+        let hasReservations = members.contains { $0.capabilities[FactKey.gpuReserved] != nil }
+        let hardware: [Table.Column] =
+            [
+                .right("CORES"), .right("MEMORY"), .flexible("GPUS", min: 8), .right("GPU MEMORY").dispensable(1),
+            ] + (hasReservations ? [Table.Column.right("GPU RESERVED").dispensable(1)] : [])
         func optional(_ column: Table.Column, _ rank: Int) -> Table.Column {
             isWide ? column.dispensable(rank) : column
         }
@@ -48,10 +52,12 @@ public enum StatusText {
             ] + (isWide ? hardware : []) + [.flexible("CAPABILITIES", min: 8)])
         for member in members {
             let told = member.hardware ?? HardwareView()
-            let ofHardware = [
-                CapabilitiesText.cores(told), CapabilitiesText.memory(told), CapabilitiesText.gpus(told),
-                CapabilitiesText.gpuMemory(told),
-            ]
+            let reserved = member.capabilities[FactKey.gpuReserved].flatMap { try? ByteCountText(parsing: $0).bytes }
+            let ofHardware =
+                [
+                    CapabilitiesText.cores(told), CapabilitiesText.memory(told), CapabilitiesText.gpus(told),
+                    CapabilitiesText.gpuMemory(told),
+                ] + (hasReservations ? [Human.bytes(reserved ?? (told.gpus.isEmpty ? nil : 0))] : [])
             table.add(
                 [
                     Human.text(member.name), String(member.id.prefix(8)), member.address, self.state(of: member),

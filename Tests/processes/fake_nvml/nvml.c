@@ -8,13 +8,15 @@
 //   no-utilization 1           as with MIG: not supported
 //   busy P, free MIB           of every GPU
 //   instances N                every GPU is split into so many
+//   memory N                   what nvmlDeviceGetMemoryInfo returns for a whole GPU
+//   denied I                   GPU I is not ours
 #include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
-enum { success = 0, not_supported = 3, not_found = 6, driver_not_loaded = 9, gpu_is_lost = 15 };
+enum { success = 0, not_supported = 3, no_permission = 4, not_found = 6, driver_not_loaded = 9, gpu_is_lost = 15 };
 enum { gpus_max = 8, instances_max = 7 };
 
 struct device {
@@ -71,6 +73,7 @@ unsigned nvmlDeviceGetCount_v2(unsigned *count) {
 
 unsigned nvmlDeviceGetHandleByIndex_v2(unsigned index, struct device **device) {
     if (index >= gpus_max) return not_found;
+    if (setting("denied", 99) == index) return no_permission;
     *device = &devices[index][0];
     (*device)->index = index;
     (*device)->instance = -1;
@@ -92,6 +95,7 @@ struct memory {
 };
 
 unsigned nvmlDeviceGetMemoryInfo(struct device *device, struct memory *memory) {
+    if (device->instance < 0 && setting("memory", success) != success) return setting("memory", success);
     uint64_t total = device->instance < 0 ? 81920 : 10240, free = setting("free", 80000);
     memory->total = total << 20;
     memory->free = (free < total ? free : total) << 20;

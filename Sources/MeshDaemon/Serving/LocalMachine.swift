@@ -1,0 +1,63 @@
+internal import MeshAPI
+internal import MeshCore
+internal import MeshServing
+internal import MeshTransport
+internal import MeshWorkers
+
+/// This node's machine, as the programs that use its GPUs need it.
+struct LocalMachine: ServingHost {
+    let dataDirectory: String
+    let boot: UInt64
+    let guardian: OrphanGuard
+    let network: MeshNetwork
+    let probe: HardwareProbe
+    /// The operator's capabilities, which override what is read.
+    let declared: [Label]
+
+    var diskRoom: Int? { DiskRoom(of: self.dataDirectory).map { Int(clamping: $0.free - min($0.free, $0.reserve)) } }
+
+    var gpus: [GPUDevice] {
+        guard case .reading(let latest) = self.probe.latest(at: .now()), let reading = latest.gpus?.reading else {
+            return GPUDevice.all(in: self.declared)
+        }
+        return GPUDevice.all(in: self.declared + (reading.facts + reading.instanceUUIDs).map(\.label))
+    }
+
+    func readGPUs() async { await self.probe.readAgain() }
+
+    func members() async -> [Member] { await self.network.members() }
+}
+
+/// Shows an actor's program only the GPU that meets its requirement.
+struct GPUHandlers: ActorHandlers {
+    private let handlers: any ActorHandlers
+    private let machine: LocalMachine
+
+    init(_ handlers: any ActorHandlers, on machine: LocalMachine) {
+        self.handlers = handlers
+        self.machine = machine
+    }
+
+    func withHandler(
+        for path: ActorPath, definition: ActorDefinition, _ turns: (any ActorHandler) async -> Void
+    ) async throws(HandlerStartError) {
+        var definition = definition
+        if case .exec(var exec) = definition.handler, let requirement = definition.placement.requires,
+            !exec.environment.contains(where: { $0.key == "CUDA_VISIBLE_DEVICES" }),
+            let device = await self.device(meeting: requirement)
+        {
+            exec.environment += GPUDevice.environment(for: [device]).map { Label($0, $1) }
+            definition.handler = .exec(exec)
+        }
+        try await self.handlers.withHandler(for: path, definition: definition, turns)
+    }
+
+    /// Judged by what this node advertises, as the leader has judged it.
+    private func device(meeting requirement: Requirement) async -> GPUDevice? {
+        let (gpus, local) = (self.machine.gpus, self.machine.network.localID)
+        guard !gpus.isEmpty, let member = await self.machine.members().first(where: { $0.description.id == local })
+        else { return nil }
+        let name = requirement.evaluate(MemberFacts(member)).device?.description
+        return gpus.first { $0.name == name }
+    }
+}

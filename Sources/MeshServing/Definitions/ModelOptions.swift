@@ -1,0 +1,113 @@
+internal import MeshDocuments
+
+/// The fields that only `kind: Model` has.
+struct ModelOptions: Sendable {
+    enum Engine: String, CaseIterable {
+        case llamaCpp = "llama.cpp"
+        case vllm, ollama, tgi, onnx
+    }
+
+    /// Nil if the definition has its own command.
+    var engine: Engine?
+    /// Replaces the name of the engine's executable.
+    var program: String?
+    var arguments: [String] = []
+    var source: ModelSource?
+    var sha256: String?
+    var tokenizer: ModelSource?
+    var health: String?
+    var servesEmbeddings = false
+    /// Requests that one node sends to one replica at a time.
+    var concurrencyMax = 128
+    /// Requests that wait on one node.
+    var queueMax = 256
+    var queueTimeout = Duration.seconds(600)
+}
+
+extension ModelOptions {
+    init(_ spec: FieldReader, command: [String]) throws {
+        self.init()
+        self.engine = try spec.choice("engine", among: Engine.allCases.map(\.rawValue)).flatMap(Engine.init)
+        guard (self.engine == nil) != command.isEmpty else {
+            throw spec.error(
+                "engine", command.isEmpty ? "is missing" : "and spec.command exclude each other",
+                hint: "name one of \(Engine.allCases.map(\.rawValue).joined(separator: ", ")), or give a command")
+        }
+        self.source = try self.engine == nil ? spec.optional("source") : spec.required("source")
+        if self.engine == nil {
+            if self.source == nil, command.contains(where: { $0.contains("{source}") }) {
+                throw spec.error("command", "uses {source}, but there is no spec.source")
+            }
+        } else {
+            self.program = try spec.optional("program")
+            if let program, program.isEmpty || program.contains("\0") {
+                throw spec.error("program", "must be the name or path of a program")
+            }
+            self.arguments = try spec.has("args") ? spec.arguments("args") : []
+            self.servesEmbeddings = try spec.optional("embeddings") ?? false
+        }
+        if case .hub(let file)? = self.source, file.path.isEmpty, ![.vllm, .tgi, nil].contains(self.engine) {
+            throw spec.error("source", "must name a file for this engine", hint: "write hf://OWNER/REPO/FILE")
+        }
+        if self.engine == .onnx { self.tokenizer = try spec.optional("tokenizer") ?? self.source?.tokenizer }
+        self.sha256 = try spec.optional("sha256", as: String.self)?.lowercased()
+        if let sha256, !isSHA256(sha256) { throw spec.error("sha256", "must have 64 hexadecimal digits") }
+        self.health = try spec.optional("health")
+        if let health, !health.hasPrefix("/") || !health.utf8.allSatisfy({ 0x21...0x7E ~= $0 }) {
+            throw spec.error("health", "must be a path such as /health")
+        }
+        self.concurrencyMax = try spec.integer("max_concurrency", in: 1...4_096) ?? self.concurrencyMax
+        let queue = try spec.section("queue")
+        self.queueMax = try queue?.integer("max", in: 1...10_000) ?? self.queueMax
+        self.queueTimeout = try queue?.duration("timeout", in: .seconds(1) ... .seconds(86_400)) ?? self.queueTimeout
+    }
+}
+
+func isSHA256(_ text: String) -> Bool { text.utf8.count == 64 && text.allSatisfy(\.isHexDigit) }
+
+/// Where a model's file comes from.
+enum ModelSource: Hashable, Sendable {
+    /// A file on Hugging Face, or with an empty `path` a whole repository.
+    struct HubFile: Hashable, Sendable {
+        var repository: String
+        var revision: String
+        var path: String
+    }
+
+    case path(String)
+    case hub(HubFile)
+
+    /// `tokenizer.json` beside a local file, or at the top of a repository.
+    fileprivate var tokenizer: ModelSource {
+        switch self {
+        case .path(let path): .path(path[...(path.lastIndex(of: "/") ?? path.startIndex)] + "tokenizer.json")
+        case .hub(let file): .hub(HubFile(repository: file.repository, revision: file.revision, path: "tokenizer.json"))
+        }
+    }
+}
+
+extension ModelSource: Decodable {
+    init(from decoder: any Decoder) throws {
+        let text = try decoder.singleValueContainer().decode(String.self)
+        if text.hasPrefix("/"), !text.contains("\0") {
+            self = .path(text)
+            return
+        }
+        let parts = text.dropFirst("hf://".count).split(separator: "/", omittingEmptySubsequences: false)
+        let name = parts.dropFirst().first?.split(separator: "@", maxSplits: 1, omittingEmptySubsequences: false) ?? []
+        // The parts become directories of the cache and segments of a URL.
+        let areSafe = (parts.prefix(1) + name + parts.dropFirst(2)).allSatisfy { part in
+            !part.isEmpty && !part.hasPrefix(".")
+                && part.allSatisfy { $0.isASCII && ($0.isLetter || $0.isNumber || "._-+=".contains($0)) }
+        }
+        guard text.hasPrefix("hf://"), !name.isEmpty, areSafe else {
+            throw decoder.error(
+                "is neither an absolute path nor a Hugging Face file",
+                hint: "write /models/small.gguf, hf://OWNER/REPO/FILE or hf://OWNER/REPO@REVISION/FILE")
+        }
+        self = .hub(
+            HubFile(
+                repository: "\(parts[0])/\(name[0])", revision: name.count > 1 ? String(name[1]) : "main",
+                path: parts.dropFirst(2).joined(separator: "/")))
+    }
+}

@@ -1,0 +1,140 @@
+/// Which replicas exist, where they run, and what they reserve. This is replicated state and a stored format.
+///
+/// The reservations on a device never exceed its memory, whatever changes are proposed. Times are in milliseconds
+/// since 1970.
+struct Ledger: Codable, Hashable, Sendable {
+    struct Replica: Codable, Hashable, Sendable {
+        var id = 0
+        /// The key of its deployment.
+        var key: String
+        var revision: String
+        var node: String
+        /// A replica ends with the daemon that started it.
+        var boot: UInt64
+        /// Such as `gpu.0` or `gpu.1.mig.2`.
+        var devices: [String] = []
+        /// Reserved on each device, until the replica is released.
+        var bytes = 0
+        /// Why it was placed there, or why it is stopping.
+        var reason = ""
+        var createdAt: UInt64 = 0
+        var readyAt: UInt64?
+        var isStopping = false
+
+        var isReady: Bool { self.readyAt != nil && !self.isStopping }
+        var isStarting: Bool { self.readyAt == nil && !self.isStopping }
+    }
+
+    /// The recent failures of one revision on one node.
+    struct Failure: Codable, Hashable, Sendable {
+        var key: String
+        var revision: String
+        var node: String
+        var count: Int
+        var at: UInt64
+        var reason: String
+        /// The last replica there became ready.
+        var hasStarted: Bool
+
+        var retryAt: UInt64 { self.at + min(1_000 << UInt64(min(self.count - 1, 10)), 300_000) }
+    }
+
+    enum Change: Codable, Hashable, Sendable {
+        /// `capacities` has the total memory of each of the replica's devices.
+        case reserve(replica: Replica, capacities: [Int])
+        case ready(id: Int)
+        case stop(id: Int, reason: String)
+        /// The process is gone. With `failure`, nobody had asked it to end.
+        case release(id: Int, failure: String?)
+        /// The definition was deleted.
+        case forget(key: String)
+    }
+
+    static let replicasMax = 1_024
+    private static let failuresMax = 128
+    private static let failureLife: UInt64 = 1_800_000
+    /// The backoff starts again after a replica has been ready for this long.
+    private static let stableAfter: UInt64 = 60_000
+
+    /// Counts the changes that had an effect.
+    private(set) var version = 0
+    /// Ordered by id.
+    private(set) var replicas: [Replica] = []
+    /// The oldest first.
+    private(set) var failures: [Failure] = []
+    /// For each key, the last revision that became ready.
+    private(set) var started: [String: String] = [:]
+
+    func replicas(of key: String) -> [Replica] { self.replicas.filter { $0.key == key } }
+
+    func replicas(on device: String, of node: String, boot: UInt64) -> [Replica] {
+        self.replicas.filter { $0.node == node && $0.boot == boot && $0.devices.contains(device) }
+    }
+
+    func failures(of deployment: Deployment, at now: UInt64) -> [Failure] {
+        self.failures.filter {
+            $0.key == deployment.key && $0.revision == deployment.revision && now < $0.at + Self.failureLife
+        }
+    }
+
+    /// Returns whether the change had an effect. Only `reserve` has one when it is repeated.
+    @discardableResult
+    mutating func apply(_ change: Change, at now: UInt64) -> Bool {
+        switch change {
+        case .reserve(var replica, let capacities):
+            guard self.replicas.count < Self.replicasMax, self.fits(replica, capacities) else { return false }
+            (replica.id, replica.createdAt) = (self.version + 1, now)
+            self.replicas.append(replica)
+        case .ready(let id):
+            guard let index = self.replicas.firstIndex(where: { $0.id == id && $0.isStarting }) else { return false }
+            self.replicas[index].readyAt = now
+            let replica = self.replicas[index]
+            self.started[replica.key] = replica.revision
+            if let failure = self.failureIndex(of: replica) { self.failures[failure].hasStarted = true }
+        case .stop(let id, let reason):
+            guard let index = self.replicas.firstIndex(where: { $0.id == id && !$0.isStopping }) else { return false }
+            self.replicas[index].isStopping = true
+            self.replicas[index].reason = reason
+        case .release(let id, let failure):
+            guard let index = self.replicas.firstIndex(where: { $0.id == id }) else { return false }
+            self.recordEnd(of: self.replicas.remove(at: index), failure: failure, at: now)
+        case .forget(let key):
+            guard self.started.removeValue(forKey: key) != nil || self.failures.contains(where: { $0.key == key })
+            else { return false }
+            self.failures.removeAll { $0.key == key }
+        }
+        self.version += 1
+        return true
+    }
+
+    private func fits(_ replica: Replica, _ capacities: [Int]) -> Bool {
+        replica.bytes >= 0 && capacities.count == replica.devices.count
+            && Set(replica.devices).count == replica.devices.count
+            && zip(replica.devices, capacities).allSatisfy { device, capacity in
+                replica.bytes <= capacity - self.replicas(on: device, of: replica.node, boot: replica.boot).bytes
+            }
+    }
+
+    private func failureIndex(of replica: Replica) -> Int? {
+        self.failures.firstIndex { $0.key == replica.key && $0.revision == replica.revision && $0.node == replica.node }
+    }
+
+    private mutating func recordEnd(of replica: Replica, failure: String?, at now: UInt64) {
+        self.failures.removeAll { now >= $0.at + Self.failureLife }
+        let wasStable = replica.readyAt.map { now >= $0 + Self.stableAfter } ?? false
+        guard failure != nil || wasStable else { return }
+        let earlier = self.failureIndex(of: replica).map { self.failures.remove(at: $0).count } ?? 0
+        guard let failure else { return }
+        self.failures.append(
+            Failure(
+                key: replica.key, revision: replica.revision, node: replica.node, count: wasStable ? 1 : earlier + 1,
+                at: now, reason: String(decoding: failure.utf8.prefix(2_000), as: UTF8.self),
+                hasStarted: replica.readyAt != nil))
+        self.failures = self.failures.suffix(Self.failuresMax)
+    }
+}
+
+extension [Ledger.Replica] {
+    /// What they reserve on a device that they all use.
+    var bytes: Int { self.reduce(0) { $0 + $1.bytes } }
+}

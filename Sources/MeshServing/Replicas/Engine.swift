@@ -1,0 +1,99 @@
+internal import MeshAPI
+internal import MeshCore
+
+/// How to start a model's engine on this node.
+struct Engine {
+    /// What happens between a healthy process and the first request.
+    enum Preparation {
+        /// Runs the engine's program again, with these arguments.
+        case run([String])
+        case post(path: String, body: JSONValue)
+    }
+
+    /// What a replica was given.
+    struct Resources {
+        var port: Int
+        /// A second free port, for engines that run several processes.
+        var sparePort: Int
+        var source = ""
+        var tokenizer = ""
+        var devices: [GPUDevice] = []
+        /// Where engines may keep files.
+        var directory: String
+    }
+
+    var command: [String]
+    var environment: [String: String] = [:]
+    var health = "/health"
+    /// Contents by path, written before the start.
+    var files: [String: [UInt8]] = [:]
+    var preparations: [Preparation] = []
+}
+
+extension Engine {
+    init(_ deployment: Deployment, _ options: ModelOptions, _ given: Resources) {
+        let (name, port, count) = (deployment.name, "\(given.port)", "\(max(1, given.devices.count))")
+        // vLLM and TGI take most of a device unless they are told their share of it.
+        let share = deployment.gpu.flatMap { gpu in
+            given.devices.map(\.total).max().map { "\(Double(max(1, gpu.bytes / max(1, $0 / 1000))) / 1000)" }
+        }
+        switch options.engine {
+        case nil:
+            self.init(
+                command: deployment.command.map {
+                    $0.replacing("{port}", with: port).replacing("{name}", with: name)
+                        .replacing("{source}", with: given.source)
+                })
+        case .llamaCpp:
+            self.init(command: [
+                "llama-server", "--model", given.source, "--alias", name, "--host", "127.0.0.1", "--port", port,
+                options.servesEmbeddings ? "--embeddings" : "--jinja",
+            ])
+            if !given.devices.isEmpty { self.command += ["--n-gpu-layers", "999"] }
+        case .vllm:
+            self.init(command: [
+                "vllm", "serve", given.source, "--served-model-name", name, "--host", "127.0.0.1", "--port", port,
+                "--tensor-parallel-size", count,
+            ])
+            if let share { self.command += ["--gpu-memory-utilization", share] }
+        case .tgi:
+            self.init(command: [
+                "text-generation-launcher", "--model-id", given.source, "--hostname", "127.0.0.1", "--port", port,
+                "--num-shard", count, "--master-port", "\(given.sparePort)", "--shard-uds-path",
+                "\(given.directory)/tgi-\(port)",
+            ])
+            if let share { self.command += ["--cuda-memory-fraction", share] }
+        case .onnx:
+            let script = given.directory + "/onnx_server.py"
+            self.init(
+                command: ["python3", script, port, name, given.source, given.tokenizer],
+                files: [script: PackageResources.onnx_server_py])
+        case .ollama: self = Self.ollama(name, embeds: options.servesEmbeddings, given)
+        }
+        self.command[0] = options.program ?? self.command[0]
+        self.command += options.arguments
+        self.health = options.health ?? self.health
+    }
+
+    /// A private Ollama that imports one model and keeps it loaded.
+    private static func ollama(_ name: String, embeds: Bool, _ given: Resources) -> Engine {
+        let home = "\(given.directory)/ollama/\(name)"
+        var engine = Engine(command: ["ollama", "serve"], health: "/api/version")
+        engine.environment = [
+            "HOME": home, "OLLAMA_MODELS": home + "/models", "OLLAMA_HOST": "127.0.0.1:\(given.port)",
+            "OLLAMA_KEEP_ALIVE": "-1", "OLLAMA_NO_CLOUD": "1",
+            // Another replica on this node may be importing into the same directory.
+            "OLLAMA_NOPRUNE": "1",
+        ]
+        var modelfile = given.source
+        if !modelfile.lowercased().hasSuffix("modelfile") {
+            modelfile = home + "/Modelfile"
+            engine.files[modelfile] = Array("FROM \"\(given.source)\"\n".utf8)
+        }
+        engine.preparations = [
+            .run(["create", name, "--file", modelfile]),
+            .post(path: embeds ? "/api/embed" : "/api/generate", body: ["model": .string(name)]),
+        ]
+        return engine
+    }
+}

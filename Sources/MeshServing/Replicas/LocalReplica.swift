@@ -1,0 +1,80 @@
+internal import MeshAPI
+internal import Synchronization
+
+/// A replica on this node, as its runner, the supervisor and its requests see it.
+final class LocalReplica: Sendable {
+    enum Phase: Equatable {
+        case starting
+        /// Workers have no port.
+        case ready(port: Int?)
+        case ended(failure: String?)
+    }
+
+    private struct State {
+        var phase = Phase.starting
+        var progress = "starting"
+        /// Set when it is to stop: the time by which its work must end.
+        var stopBy: ContinuousClock.Instant?
+        var requests = 0
+        /// Decaying sums over recent responses.
+        var tokens = 0.0
+        var seconds = 0.0
+    }
+
+    let entry: Ledger.Replica
+    let deployment: Deployment
+    /// Its period is how often the runner looks at the process.
+    let changed = Signal(period: .milliseconds(200))
+    private let state = Mutex(State())
+
+    init(_ entry: Ledger.Replica, of deployment: Deployment) {
+        self.entry = entry
+        self.deployment = deployment
+    }
+
+    var phase: Phase {
+        get { self.state.withLock { $0.phase } }
+        set { self.state.withLock { $0.phase = newValue } }
+    }
+
+    var progress: String {
+        get { self.state.withLock { $0.progress } }
+        set { self.state.withLock { $0.progress = newValue } }
+    }
+
+    var hasEnded: Bool { if case .ended = self.phase { true } else { false } }
+    var stopBy: ContinuousClock.Instant? { self.state.withLock { $0.stopBy } }
+
+    var activity: NodeReport.Activity {
+        self.state.withLock {
+            NodeReport.Activity(
+                progress: $0.progress, requests: $0.requests,
+                tokensPerSecond: $0.tokens > 0 && $0.seconds > 0 ? $0.tokens / $0.seconds : nil)
+        }
+    }
+
+    /// It takes no more requests, and ends when its work is done. A later call can only shorten the time.
+    func stop(within grace: Duration? = nil) {
+        let deadline = ContinuousClock.now + min(grace ?? self.deployment.stopTimeout, self.deployment.stopTimeout)
+        self.state.withLock { $0.stopBy = min($0.stopBy ?? deadline, deadline) }
+        self.changed.fire()
+    }
+
+    /// Counts a request and returns the engine's port, unless the replica takes none.
+    func beginRequest() -> Int? {
+        self.state.withLock { state in
+            guard case .ready(let port?) = state.phase, state.stopBy == nil else { return nil }
+            state.requests += 1
+            return port
+        }
+    }
+
+    func endRequest(tokens: Int, duration: Duration) {
+        self.state.withLock { state in
+            state.requests -= 1
+            guard tokens > 0 else { return }
+            state.tokens = state.tokens * 0.8 + Double(tokens)
+            state.seconds = state.seconds * 0.8 + duration / .seconds(1)
+        }
+    }
+}

@@ -1,0 +1,132 @@
+internal import AsyncHTTPClient
+internal import CSodium
+internal import FoundationEssentials
+internal import MeshAPI
+internal import NIOPosix
+internal import Synchronization
+internal import SystemPackage
+
+/// Finds the files of models on this node, and caches those from Hugging Face.
+final class ModelFiles: Sendable {
+    let directory: String
+    private let host: any ServingHost
+    private let http: HTTPClient
+    /// The paths that are being downloaded.
+    private let downloads = Mutex<Set<String>>([])
+
+    init(host: any ServingHost, http: HTTPClient) {
+        self.directory = host.dataDirectory + "/models"
+        self.host = host
+        self.http = http
+    }
+
+    /// Paths for the engine's command. A whole repository is passed by its name, and the engine downloads it.
+    func fetch(_ options: ModelOptions, for replica: LocalReplica) async throws -> (source: String, tokenizer: String) {
+        try Self.makeParent(of: self.directory + "/")
+        return (
+            try await self.fetch(options.source, sha256: options.sha256, for: replica),
+            try await self.fetch(options.tokenizer, sha256: nil, for: replica)
+        )
+    }
+
+    /// Checks a cached file against the checksum that it had when it was downloaded.
+    func removeIfCorrupt(_ source: ModelSource?) async -> Bool {
+        guard case .hub(let file)? = source, let recorded = self.recordedChecksum(of: file),
+            let actual = try? await Self.sha256(of: self.path(of: file)), actual != recorded
+        else { return false }
+        return (try? FileManager.default.removeItem(atPath: self.path(of: file))) != nil
+    }
+
+    private func fetch(_ source: ModelSource?, sha256: String?, for replica: LocalReplica) async throws -> String {
+        switch source {
+        case nil: return ""
+        case .path(let path):
+            guard FileManager.default.isReadableFile(atPath: path) else {
+                throw ReplicaFailure(
+                    "\(path) does not exist or is not readable; copy it there, or correct the definition")
+            }
+            guard let sha256 else { return path }
+            replica.progress = "verifying"
+            let actual = try await Self.sha256(of: path)
+            guard actual == sha256 else {
+                throw ReplicaFailure("\(path) is corrupt: its SHA-256 is \(actual), not \(sha256)")
+            }
+            return path
+        case .hub(let file):
+            guard !file.path.isEmpty else { return file.repository }
+            let path = self.path(of: file)
+            replica.progress = "waiting for another replica's download"
+            while !self.downloads.withLock({ $0.insert(path).inserted }) {
+                try await Task.sleep(for: .milliseconds(200))
+            }
+            defer { self.downloads.withLock { _ = $0.remove(path) } }
+            if FileManager.default.fileExists(atPath: path), sha256 == nil || sha256 == self.recordedChecksum(of: file)
+            {
+                return path
+            }
+            let variables = ProcessInfo.processInfo.environment.merging(replica.deployment.environment) { $1 }
+            let download = HubDownload(
+                file: file, path: path, endpoint: variables["HF_ENDPOINT"] ?? "https://huggingface.co",
+                token: variables["HF_TOKEN"], http: self.http)
+            try await download.run(sha256: sha256, diskRoom: self.host.diskRoom) { replica.progress = $0 }
+            return path
+        }
+    }
+
+    private func path(of file: ModelSource.HubFile) -> String {
+        "\(self.directory)/hub/\(file.repository)/\(file.revision)/\(file.path)"
+    }
+
+    private func recordedChecksum(of file: ModelSource.HubFile) -> String? {
+        FileManager.default.contents(atPath: self.path(of: file) + ".sha256").map {
+            String(decoding: $0, as: UTF8.self)
+        }
+    }
+
+    // MARK: Files
+
+    static func makeParent(of path: String) throws {
+        let parent = String(path[..<(path.lastIndex(of: "/") ?? path.endIndex)])
+        do { try FileManager.default.createDirectory(atPath: parent, withIntermediateDirectories: true) } catch {
+            throw ReplicaFailure("cannot create \(parent): \(error)")
+        }
+    }
+
+    static func write(_ bytes: [UInt8], to path: String) throws {
+        try self.makeParent(of: path)
+        do { try Data(bytes).write(to: URL(filePath: path), options: .atomic) } catch {
+            throw ReplicaFailure("cannot write \(path): \(error)")
+        }
+    }
+
+    static func sha256(of path: String) async throws -> String {
+        let isCancelled = CancelFlag()
+        do {
+            return try await withTaskCancellationHandler {
+                try await NIOThreadPool.singleton.runIfActive { try self.hash(path, isCancelled) }
+            } onCancel: {
+                isCancelled.value.store(true, ordering: .relaxed)
+            }
+        } catch let error as Errno {
+            throw ReplicaFailure("cannot read \(path): \(error)")
+        }
+    }
+
+    private final class CancelFlag: Sendable {
+        let value = Atomic(false)
+    }
+
+    private static func hash(_ path: String, _ isCancelled: CancelFlag) throws -> String {
+        let file = try FileDescriptor.open(FilePath(path), .readOnly, options: .closeOnExec)
+        defer { try? file.close() }
+        var (state, buffer) = (crypto_hash_sha256_state(), [UInt8](repeating: 0, count: 1 << 20))
+        // Each pointer lasts for one call, and no length exceeds its array.
+        unsafe crypto_hash_sha256_init(&state)
+        while case let count = try unsafe buffer.withUnsafeMutableBytes({ try unsafe file.read(into: $0) }), count > 0 {
+            if isCancelled.value.load(ordering: .relaxed) { throw CancellationError() }
+            unsafe crypto_hash_sha256_update(&state, buffer, UInt64(count))
+        }
+        unsafe crypto_hash_sha256_final(&state, &buffer)
+        return buffer.prefix(32).map { ($0 < 16 ? "0" : "") + String($0, radix: 16) }.joined()
+    }
+}

@@ -1,0 +1,69 @@
+internal import MeshAPI
+internal import Synchronization
+
+/// Makes this node's processes match the ledger.
+final class Supervisor: Sendable {
+    private struct State {
+        /// An ended replica stays until the ledger has released it, so that none starts twice.
+        var replicas: [Int: LocalReplica] = [:]
+        var isClosed = false
+    }
+
+    private let node: String
+    private let boot: UInt64
+    private let state = Mutex(State())
+
+    init(node: String, boot: UInt64) {
+        self.node = node
+        self.boot = boot
+    }
+
+    var replicas: [LocalReplica] { self.state.withLock { $0.replicas.values.sorted { $0.entry.id < $1.entry.id } } }
+    var isClosed: Bool { self.state.withLock { $0.isClosed } }
+
+    subscript(id: Int) -> LocalReplica? { self.state.withLock { $0.replicas[id] } }
+
+    /// Stops all replicas, and starts no more.
+    func close(within grace: Duration) {
+        self.state.withLock { $0.isClosed = true }
+        for replica in self.replicas { replica.stop(within: grace) }
+    }
+
+    /// Stops what must stop. Returns the replicas to run, and what the ledger must be told.
+    func reconcile(
+        _ ledger: Ledger, deployment: (String) -> Deployment?
+    ) -> (starts: [LocalReplica], reports: [Ledger.Change]) {
+        let entries = ledger.replicas.filter { $0.node == self.node && $0.boot == self.boot }
+        // The mesh took this node for dead and released their memory, which they still hold.
+        let strays = self.replicas.filter { replica in !entries.contains { $0.id == replica.entry.id } }
+        for stray in strays {
+            stray.stop(within: .seconds(10))
+            if stray.hasEnded { self.state.withLock { $0.replicas[stray.entry.id] = nil } }
+        }
+        let occupied = Set(strays.filter { !$0.hasEnded }.flatMap(\.entry.devices))
+
+        var (starts, reports): ([LocalReplica], [Ledger.Change]) = ([], [])
+        for entry in entries {
+            if let replica = self[entry.id] {
+                if entry.isStopping { replica.stop() }
+                switch replica.phase {
+                case .ready where entry.isStarting: reports.append(.ready(id: entry.id))
+                case .ended(let failure): reports.append(.release(id: entry.id, failure: failure))
+                case .starting, .ready: break
+                }
+            } else if entry.isStopping {
+                reports.append(.release(id: entry.id, failure: nil))
+            } else if occupied.isDisjoint(with: entry.devices), let deployment = deployment(entry.key),
+                deployment.revision == entry.revision
+            {
+                let replica = LocalReplica(entry, of: deployment)
+                self.state.withLock { state in
+                    guard !state.isClosed else { return }
+                    state.replicas[entry.id] = replica
+                    starts.append(replica)
+                }
+            }
+        }
+        return (starts, reports)
+    }
+}

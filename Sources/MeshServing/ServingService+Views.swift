@@ -1,0 +1,98 @@
+internal import MeshAPI
+public import MeshCore
+
+extension ServingService {
+    /// Every model and worker.
+    public func views() async throws -> [ServingView] {
+        let deployments = self.catalog.all
+        guard !deployments.isEmpty else { return [] }
+        try await self.ledger.refresh()
+        let round = await self.situation()
+        return deployments.map(round.view)
+    }
+
+    /// The model with this name, or else the worker, and what each node could do for it.
+    public func explain(_ name: String) async throws -> ServingView {
+        guard let deployment = self.catalog.all.first(where: { $0.name == name }) else {
+            throw self.catalog.notFound(name)
+        }
+        try await self.ledger.refresh()
+        let round = await self.situation()
+        var view = round.view(of: deployment)
+        view.candidates = round.candidates(for: deployment)
+        return view
+    }
+
+    /// For each of `definitions`, in order: what each node lacks, if it is a deployment that fits nowhere.
+    public func warnings(for definitions: [ActorDefinition]) async -> [[String]] {
+        let deployments = definitions.map(Deployment.init)
+        guard deployments.contains(where: { $0 != nil }) else { return deployments.map { _ in [] } }
+        self.planningDue.fire()
+        let round = await self.situation()
+        return deployments.map { deployment in
+            guard let obstacle = deployment.flatMap(round.obstacle), obstacle.isLasting else { return [] }
+            return ["it cannot run on any node at present. \(obstacle.reason)"]
+        }
+    }
+
+    private func situation() async -> Round {
+        var round = Round(ledger: self.ledger.current, survey: await self.survey())
+        for each in self.catalog.all { round.goals[each.key] = Round.Goal(deployment: each, needed: 0, wanted: 0) }
+        return round
+    }
+}
+
+extension Round {
+    fileprivate func view(of deployment: Deployment) -> ServingView {
+        let (live, demand) = (self.live(deployment.key), self.survey.demand[deployment.key] ?? Demand())
+        let failures = self.ledger.failures(of: deployment, at: self.survey.now)
+        let current = live.count { $0.revision == deployment.revision }
+        let obstacle = current < max(1, deployment.scaling.min) ? self.obstacle(for: deployment) : nil
+        let state =
+            if live.contains(where: \.isReady) {
+                "ready"
+            } else if !live.isEmpty {
+                "starting"
+            } else if obstacle?.isLasting == true {
+                failures.isEmpty ? "unplaceable" : "failed"
+            } else {
+                demand.depth > 0 || deployment.scaling.min > 0 ? "waiting" : "idle"
+            }
+        return ServingView(
+            name: deployment.name, kind: deployment.kind.rawValue, state: state, min: deployment.scaling.min,
+            max: deployment.scaling.max, queue: deployment.kind == .model ? demand.waiting : demand.depth,
+            obstacle: state == "idle" ? nil : obstacle?.reason,
+            replicas: self.ledger.replicas(of: deployment.key).map { self.view(of: $0, deployment) },
+            failures: failures.map {
+                ServingView.Failure(
+                    node: self.name(of: $0.node), count: $0.count, at: wallTime($0.at), reason: $0.reason)
+            })
+    }
+
+    fileprivate func candidates(for deployment: Deployment) -> [ServingView.Candidate] {
+        let (offers, refusals) = self.offers(for: deployment)
+        let qualifying = offers.map { offer in
+            let devices = offer.choose(in: self.ledger)?.map(\.name)
+            let room = devices.map { $0.isEmpty ? "it qualifies" : "it has room on " + $0.joined(separator: ", ") }
+            let preference = deployment.placement.prefers.isEmpty ? "" : "; preference \(offer.preference)"
+            return ServingView.Candidate(
+                node: offer.site.facts.name, fits: devices != nil,
+                reason: (room ?? offer.shortage(in: self.ledger)) + preference)
+        }
+        return qualifying
+            + refusals.map { ServingView.Candidate(node: $0.node, fits: false, reason: $0.refusal.reason) }
+    }
+
+    private func view(of replica: Ledger.Replica, _ deployment: Deployment) -> ServingView.Replica {
+        let activity = self.survey.site(replica.node)?.report?.replicas[replica.id]
+        return ServingView.Replica(
+            id: replica.id, node: self.name(of: replica.node),
+            state: replica.isStopping ? "stopping" : replica.isReady ? "ready" : "starting",
+            progress: replica.isStarting ? activity?.progress : nil, reason: replica.reason,
+            outdated: replica.revision != deployment.revision, devices: replica.devices, reserved_bytes: replica.bytes,
+            requests: activity?.requests ?? 0,
+            tokens_per_second: activity?.tokensPerSecond.map { ($0 * 10).rounded() / 10 })
+    }
+
+    private func name(of node: String) -> String { self.survey.site(node)?.facts.name ?? String(node.prefix(8)) }
+}

@@ -1,0 +1,206 @@
+internal import AsyncHTTPClient
+public import Logging
+public import MeshAPI
+internal import MeshCore
+public import MeshModels
+internal import NIOCore
+internal import Synchronization
+
+/// Keeps the replicas of models and workers running, and routes requests to models.
+///
+/// Every node supervises its own replicas. The alive member with the lowest id also plans for the whole mesh. Nodes may
+/// disagree about which one that is, because the ledger accepts only plans that were made for its current version.
+public final class ServingService: Sendable {
+    public typealias WorkerLoad = @Sendable (_ name: String) -> WorkerDemand
+
+    /// The first byte of a request from another node.
+    enum Question: UInt8 { case report, obstacles }
+
+    static let serviceName = "serving"
+
+    let mesh: any MeshClient
+    let host: any ServingHost
+    let catalog: DeploymentCatalog
+    let ledger: LedgerClient
+    let router: RequestRouter
+    let supervisor: Supervisor
+    let workerLoad = Mutex<WorkerLoad?>(nil)
+    /// Wakes the planner.
+    let planningDue = Signal(period: .seconds(1))
+    let rounds = Mutex(Rounds())
+    let roundEnded = Signal(period: .seconds(1))
+    private let logger: Logger
+    /// Wakes the supervisor.
+    private let ledgerDue: Signal
+    private let queueBegan: Signal
+    private let pipes: PipeService
+    private let engines = ServingService.client(silenceMax: .minutes(30))
+    private let downloads = ServingService.client(silenceMax: .seconds(60))
+
+    public init(mesh: any MeshClient, host: any ServingHost, logger: Logger) {
+        let (ledgerDue, queueBegan) = (Signal(period: .seconds(1)), Signal(period: .seconds(30)))
+        let replicasChanged = Signal(period: .milliseconds(500))
+        (self.mesh, self.host, self.logger) = (mesh, host, logger)
+        (self.ledgerDue, self.queueBegan) = (ledgerDue, queueBegan)
+        self.catalog = DeploymentCatalog(mesh: mesh)
+        self.ledger = LedgerClient(mesh: mesh) {
+            ledgerDue.fire()
+            replicasChanged.fire()
+        }
+        self.supervisor = Supervisor(node: mesh.localNode.description, boot: host.boot)
+        let proxy = EngineProxy(supervisor: self.supervisor, http: self.engines)
+        self.pipes = PipeService(name: "serving.pipes", mesh: mesh) { await proxy.serve($0, $1) }
+        self.router = RequestRouter(
+            mesh: mesh, catalog: self.catalog, ledger: self.ledger, pipes: self.pipes, changed: replicasChanged
+        ) { queueBegan.fire() }
+    }
+
+    public var meshExtension: MeshExtension {
+        MeshExtension(
+            handlers: [HandlerKind(name: LedgerActor.kind, execution: .inline(LedgerActor()))],
+            services: [self, self.pipes])
+    }
+
+    /// The models with a healthy replica on this node, sorted.
+    public var localModels: [String] {
+        let serving = self.supervisor.replicas.filter { replica in
+            if case .ready(_?) = replica.phase { replica.stopBy == nil } else { false }
+        }
+        return Set(serving.map(\.deployment.name)).sorted()
+    }
+
+    /// The GPU memory that this node's replicas reserve, over all devices.
+    public var reservedBytes: Int {
+        self.supervisor.replicas.filter { !$0.hasEnded }.reduce(0) { $0 + $1.entry.bytes * $1.entry.devices.count }
+    }
+
+    /// Runs until it is cancelled, which kills this node's replicas.
+    public func run(workerLoad: @escaping WorkerLoad) async {
+        self.workerLoad.withLock { $0 = workerLoad }
+        await withDiscardingTaskGroup { group in
+            group.addTask { await self.keepPlanning() }
+            group.addTask { await self.keepQueuesInformed() }
+            await self.keepSupervising(workerLoad)
+        }
+    }
+
+    /// Before the node leaves: lets its replicas and its requests finish, for at most `grace`.
+    public func finish(within grace: Duration) async {
+        self.supervisor.close(within: grace)
+        let deadline = ContinuousClock.now + grace
+        while ContinuousClock.now < deadline,
+            !self.supervisor.replicas.allSatisfy(\.hasEnded)
+                || self.router.demand.values.contains(where: { $0.depth > 0 })
+        {
+            guard (try? await Task.sleep(for: .milliseconds(20))) != nil else { return }
+        }
+    }
+
+    /// Must be called before the service is released.
+    public func shutdown() async {
+        for client in [self.engines, self.downloads] { try? await client.shutdown() }
+    }
+
+    /// A mesh without models and workers has no traffic from this service.
+    var isInUse: Bool { !self.catalog.all.isEmpty || !self.ledger.current.replicas.isEmpty }
+
+    private static func client(silenceMax: TimeAmount) -> HTTPClient {
+        var configuration = HTTPClient.Configuration(redirectConfiguration: .disallow)
+        configuration.timeout = .init(connect: .seconds(10), read: silenceMax)
+        configuration.connectionPool.concurrentHTTP1ConnectionsPerHostSoftLimit = 4_096
+        configuration.connectionPool.retryConnectionEstablishment = false
+        // Engines close idle connections after five seconds, and a request on a closing one would count as a failure.
+        configuration.connectionPool.idleTimeout = .seconds(2)
+        configuration.httpVersion = .http1Only
+        return HTTPClient(eventLoopGroupProvider: .singleton, configuration: configuration)
+    }
+
+    // MARK: Supervising
+
+    private func keepSupervising(_ workerLoad: @escaping WorkerLoad) async {
+        let files = ModelFiles(host: self.host, http: self.downloads)
+        await withDiscardingTaskGroup { group in
+            while !Task.isCancelled {
+                let version = self.ledgerDue.version
+                if self.isInUse || !self.supervisor.replicas.isEmpty {
+                    try? await self.ledger.refresh()
+                    let (starts, reports) = self.supervisor.reconcile(self.ledger.current) { self.catalog[$0] }
+                    for replica in starts {
+                        group.addTask { await self.runner(of: replica, files, workerLoad).run() }
+                    }
+                    if !reports.isEmpty { try? await self.ledger.send(.report(changes: reports)) }
+                    self.router.forget(allBut: Set(self.catalog.all.map(\.key)))
+                }
+                try? await self.ledgerDue.wait(after: version)
+            }
+        }
+    }
+
+    private func runner(of replica: LocalReplica, _ files: ModelFiles, _ load: @escaping WorkerLoad) -> ReplicaRunner {
+        var logger = self.logger
+        logger[metadataKey: "name"] = "\(replica.entry.key)"
+        logger[metadataKey: "replica"] = "\(replica.entry.id)"
+        let isAttached: @Sendable () -> Bool = {
+            // The count does not say which processes are connected, so the older ones are assumed to be.
+            let older = self.ledger.current.replicas(of: replica.entry.key).count {
+                $0.isReady || ($0.isStarting && $0.id < replica.entry.id)
+            }
+            return load(replica.deployment.name).attached > older
+        }
+        return ReplicaRunner(
+            replica: replica, host: self.host, http: self.engines, files: files, logger: logger, isAttached: isAttached
+        ) { self.ledgerDue.fire() }
+    }
+
+    /// While requests wait, asks the planner what stands in their way, and watches the ledger closely.
+    private func keepQueuesInformed() async {
+        var asked: (at: ContinuousClock.Instant, version: Int)?
+        while !Task.isCancelled {
+            let version = self.queueBegan.version
+            guard self.router.demand.values.contains(where: { $0.waiting > 0 }) else {
+                try? await self.queueBegan.wait(after: version)
+                continue
+            }
+            if asked.map({ $0.version != version || .now - $0.at >= .milliseconds(500) }) ?? true {
+                let now = ContinuousClock.now
+                asked = (now, version)
+                let obstacles = await self.askPlanner()
+                // An obstacle counts only while the model has no replica, so the ledger must not be older than it.
+                try? await self.ledger.refresh()
+                self.router.learn(obstacles, askedAt: now)
+            }
+            try? await Task.sleep(for: .milliseconds(100))
+            try? await self.ledger.refresh()
+        }
+    }
+}
+
+extension ServingService: MeshService {
+    public var name: String { Self.serviceName }
+
+    public func answer(_ request: [UInt8]) async -> [UInt8] {
+        switch request.first.flatMap(Question.init) {
+        case .report: JSON.encode(self.report)
+        case .obstacles: JSON.encode(await self.obstaclesOfNextRound())
+        case nil: []
+        }
+    }
+
+    /// The ledger has changed.
+    public func receive(notice: [UInt8]) {
+        self.ledgerDue.fire()
+        self.planningDue.fire()
+    }
+}
+
+extension ServingService: ServedModels {
+    public var names: [String] {
+        self.mesh.definitions(ofKind: Deployment.Kind.model.rawValue).map { ActorDefinition.name(inKey: $0.name) }
+    }
+
+    public func post(
+        _ path: String, body: [UInt8], to model: String, read: (ServedResponse) async throws -> Void
+    ) async throws {
+        try await self.router.post(path, body: body, to: model, read: read)
+    }
+}

@@ -1,0 +1,86 @@
+public import Logging
+public import MeshAPI
+public import MeshCore
+internal import Subprocess
+internal import Synchronization
+
+/// A long-running program, in the same surroundings as an actor's program.
+public final class SupervisedProgram: Sendable {
+    private static let linesKept = 8
+    private static let loggedPerSecondMax = 100
+
+    private let execution: ExecProcess.Running
+    private let output = Mutex<(lines: [String], openStreams: Int)>(([], 2))
+
+    private init(_ execution: ExecProcess.Running) { self.execution = execution }
+
+    /// Starts the program and lends it to `body`. Its whole process group is dead when this returns.
+    ///
+    /// - Parameter logger: receives the program's output.
+    public static func run<Value: Sendable>(
+        _ exec: ActorDefinition.Exec, guardian: OrphanGuard?, logger: Logger,
+        _ body: (SupervisedProgram) async -> Value
+    ) async throws(HandlerStartError) -> Value {
+        do {
+            return try await Subprocess.run(
+                ExecHandlers.configuration(of: exec), input: .inputWriter, output: .sequence, error: .sequence
+            ) { execution in
+                await SupervisedProgram(execution).lend(to: body, guardian: guardian, logger: logger)
+            }.closureResult
+        } catch let error as SubprocessError {
+            let failure = ExecHandlers.startError(error, exec)
+            throw HandlerStartError(failure.message.replacing(" on the node where the actor runs", with: ""))
+        } catch {
+            throw HandlerStartError("cannot run '\(exec.command.first ?? "")': \(error)")
+        }
+    }
+
+    /// How it ended, or nil while it runs.
+    public var exit: String? { ExitStatus(of: self.execution.processIdentifier.value)?.description }
+
+    /// Sends SIGTERM to the program, which is expected to end its children.
+    public func terminate() { try? self.execution.send(signal: .terminate, toProcessGroup: false) }
+
+    /// Kills the process group, and returns the last lines that it wrote.
+    public func kill() async -> [String] {
+        try? self.execution.send(signal: .kill, toProcessGroup: true)
+        for _ in 0..<50 where self.output.withLock({ $0.openStreams > 0 }) {
+            try? await Task.sleep(for: .milliseconds(20))
+        }
+        return self.output.withLock { $0.lines }
+    }
+
+    private func lend<Value>(
+        to body: (SupervisedProgram) async -> Value, guardian: OrphanGuard?, logger: Logger
+    ) async -> Value {
+        let processGroup = self.execution.processIdentifier.value
+        guardian?.add(processGroup)
+        defer { guardian?.remove(processGroup) }
+        try? await self.execution.standardInputWriter.finish()
+        let readers = Task {
+            async let output: Void = self.read(self.execution.standardOutput, into: logger)
+            await self.read(self.execution.standardError, into: logger)
+            await output
+        }
+        let value = await body(self)
+        _ = await self.kill()
+        readers.cancel()
+        await readers.value
+        return value
+    }
+
+    private func read(_ stream: SubprocessOutputSequence, into logger: Logger) async {
+        var (buffers, splitter) = (stream.makeAsyncIterator(), LineSplitter(lineBytesMax: 4096))
+        var (second, logged) = (ContinuousClock.now, 0)
+        func keep(_ lines: [LineSplitter.Line]) {
+            if ContinuousClock.now - second >= .seconds(1) { (second, logged) = (.now, 0) }
+            let texts = lines.filter { !$0.bytes.isEmpty }.map { String(decoding: $0.bytes, as: UTF8.self) }
+            self.output.withLock { $0.lines = ($0.lines + texts).suffix(Self.linesKept) }
+            for text in texts.prefix(max(0, Self.loggedPerSecondMax - logged)) { logger.info("\(text)") }
+            logged += texts.count
+        }
+        while let buffer = try? await buffers.next() { keep(splitter.add(buffer.bytes)) }
+        keep(splitter.add([UInt8(ascii: "\n")].raw))
+        self.output.withLock { $0.openStreams -= 1 }
+    }
+}

@@ -1,0 +1,60 @@
+"""Served models on real Ollama, and embeddings on llama.cpp and ONNX Runtime. The GPUs are stand-ins."""
+
+import unittest
+
+import openai
+
+import real_model
+from serving_support import ServingCase
+
+SENTENCES = ["The cat sleeps on the sofa.", "A kitten is napping on the couch.", "Café prices rose 3.5% in 2024."]
+
+
+def cosine(left, right):
+    return sum(a * b for a, b in zip(left, right, strict=True))
+
+
+class Ollama(ServingCase):
+    layout = (("alpha", 0), ("beta", 1), ("gamma", 1))
+
+    def test_it_answers_and_survives_its_node(self):
+        program = real_model.find_ollama()
+        if program is None:
+            self.skipTest("NOT TESTED HERE: neither ollama nor a conda client is in PATH")
+        file = real_model.model_file(real_model.SMALL)
+        self.deploy("plain", engine="ollama", program=program, source=str(file))
+        self.wait_ready("plain")
+        # Ollama does not recognize this file's chat template.
+        modelfile = self.mesh.folder / "Modelfile"
+        modelfile.write_text(f"FROM {file}\n{(real_model.PROGRAMS / 'smollm2.Modelfile').read_text()}")
+        self.deploy("small", engine="ollama", program=program, source=str(modelfile), gpu={"memory": "8GiB"})
+        self.assert_answers_and_survives_its_node("small")
+
+
+class Embeddings(ServingCase):
+    layout = (("alpha", 0),)
+
+    def embed(self, model):
+        vectors = [each.embedding for each in self.client.embeddings.create(model=model, input=SENTENCES).data]
+        self.assertEqual([len(vector) for vector in vectors], [384] * 3)
+        self.assertGreater(cosine(vectors[0], vectors[1]), cosine(vectors[0], vectors[2]) + 0.3)
+        return vectors
+
+    def test_llama_cpp_and_onnx_runtime_agree(self):
+        program = real_model.find_llama_server()
+        if program is None:
+            self.skipTest("NOT TESTED HERE: neither llama-server nor a conda client is in PATH")
+        python = real_model.python_with("onnx", "onnxruntime==1.31.1", "tokenizers==1.0.1")
+        self.deploy("onnx", engine="onnx", program=str(python), source="hf://Xenova/all-MiniLM-L6-v2/onnx/model.onnx")
+        source = str(real_model.model_file(real_model.EMBEDDINGS))
+        self.deploy(
+            "gguf", engine="llama.cpp", program=program, source=source, embeddings=True, args=["--threads", "1"]
+        )
+        for left, right in zip(self.embed("onnx"), self.embed("gguf"), strict=True):
+            self.assertGreater(cosine(left, right), 0.999)
+        with self.assertRaisesRegex(openai.BadRequestError, "the limit is 512"):
+            self.client.embeddings.create(model="onnx", input="word " * 600)
+
+
+if __name__ == "__main__":
+    unittest.main()
