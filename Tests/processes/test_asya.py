@@ -2,9 +2,8 @@
 
 import pathlib
 
-from sdk_support import start_worker
-
 from agent_support import AgentCase
+from sdk_support import start_worker
 from support import wait_until
 
 HANDLERS = pathlib.Path(__file__).resolve().with_name("asya_handlers.py")

@@ -2,9 +2,8 @@
 
 import pathlib
 
-from sdk_support import start_worker
-
 from agent_support import AgentCase
+from sdk_support import start_worker
 
 EXAMPLES = pathlib.Path(__file__).resolve().parents[2] / "cluster/examples"
 
