@@ -22,7 +22,7 @@ struct Meshnode: AsyncParsableCommand {
                 name: "Actor",
                 subcommands: [
                     SendCommand.self, CallCommand.self, ActorsCommand.self, ExplainCommand.self, ScheduleCommand.self,
-                    DeadLettersCommand.self,
+                    DeadLettersCommand.self, KVCommand.self,
                 ]),
             CommandGroup(
                 name: "Mesh",

@@ -16,13 +16,16 @@ struct ActorClient: Sendable {
     func call<Answer: Decodable>(
         _ path: ActorPath, _ command: some Encodable, entries: [[UInt8]] = [], as type: Answer.Type = Answer.self
     ) async throws -> (answer: Answer, entries: [[UInt8]]) {
-        var message = OutgoingMessage(
-            path: path, body: Lines.join(command, entries), timeout: Self.callTimeouts.lowerBound)
+        try Lines.answer(type, in: try await self.send(Lines.join(command, entries), to: path))
+    }
+
+    /// Returns the reply as it is. `repeated` replaces the body after the first try.
+    func send(_ body: [UInt8], to path: ActorPath, repeated: (() -> [UInt8])? = nil) async throws -> [UInt8] {
+        var message = OutgoingMessage(path: path, body: body, timeout: Self.callTimeouts.lowerBound)
         var backoff = PollBackoff(for: self.timeout)
         while true {
             do {
-                let lines = Lines.split(try await self.mesh.call(message).body)
-                return (try JSON.decode(type, from: lines.first ?? []), Array(lines.dropFirst()))
+                return try await self.mesh.call(message).body
             } catch let error as MeshError where [.unavailable, .overloaded, .deadlineExceeded].contains(error.code) {
                 guard try await backoff.wait() else {
                     var error = error
@@ -32,6 +35,7 @@ struct ActorClient: Sendable {
                     throw error
                 }
                 message.timeout = message.timeout.map { min($0 * 2, Self.callTimeouts.upperBound) }
+                if let repeated { message.body = repeated() }
             }
         }
     }

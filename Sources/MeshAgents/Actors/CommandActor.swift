@@ -100,4 +100,11 @@ enum Lines {
     }
 
     static func split(_ bytes: [UInt8]) -> [[UInt8]] { bytes.split(separator: 0x0A).map(Array.init) }
+
+    static func answer<Answer: Decodable>(
+        _ type: Answer.Type, in reply: [UInt8]
+    ) throws -> (answer: Answer, entries: [[UInt8]]) {
+        let lines = Self.split(reply)
+        return (try JSON.decode(type, from: lines.first ?? []), Array(lines.dropFirst()))
+    }
 }

@@ -143,13 +143,14 @@ package struct Daemon: Sendable {
     private func serve(_ agents: AgentService, _ workers: WorkerRegistry, _ metrics: PrometheusRegistry) async throws {
         let signals = await UnixSignalsSequence(trapping: .sigterm, .sigint)
         let reloads = await UnixSignalsSequence(trapping: .sighup)
+        let shared = self.installSharedState(workers.hub)
         try await self.boots.recover()
         try await self.runtime.recover()
         self.boots.refuse(self.runtime.evictions)
         self.runtime.attach(self.network)
         let addresses = try await self.network.start(handler: self.runtime)
         try await self.refuseToRunAsCopy(at: addresses.advertised)
-        let gateway = try self.gateway(agents, workers, metrics, addresses)
+        let gateway = try self.gateway(agents, workers, metrics, addresses, shared)
         let (bound, whenBound) = AsyncStream.makeStream(of: [HTTPGateway.Address].self)
 
         // After the departure, the parts are stopped from the last to the first.
@@ -225,7 +226,7 @@ package struct Daemon: Sendable {
 
     private func gateway(
         _ agents: AgentService, _ workers: WorkerRegistry, _ metrics: PrometheusRegistry,
-        _ addresses: MeshNetwork.Addresses
+        _ addresses: MeshNetwork.Addresses, _ shared: [any RouteGroup]
     )
         throws -> HTTPGateway
     {
@@ -251,7 +252,7 @@ package struct Daemon: Sendable {
             routes: [
                 AgentRoutes(agents), RunRoutes(agents), WorkerRoutes(agents, workers),
                 OpenAIRoutes(agents, served: self.serving), ServingRoutes(self.serving), RecoveryRoutes(service),
-            ], metrics: metrics,
+            ] + shared, metrics: metrics,
             limits: limits, logger: Logger(label: "http"))
     }
 

@@ -49,6 +49,9 @@ private struct RouteResponder: HTTPResponder {
             routed.body = try await exchange.body.collect(
                 upTo: self.limits.bodyBytesMax, within: self.limits.bodyTimeout)
         }
+        if self.route.options.contains(.upload) {
+            routed.upload = { try await exchange.body.piece(within: self.limits.bodyTimeout) }
+        }
         if !self.route.options.contains(.uninterrupted) { exchange.connection?.cancelsOnHangUp = true }
         return try await self.route.handler(routed)
     }

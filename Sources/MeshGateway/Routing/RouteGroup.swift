@@ -44,6 +44,8 @@ struct Route: Sendable {
         static let body = Options(rawValue: 1)
         /// The handler runs to its end even if the caller hangs up. By default its task is cancelled.
         static let uninterrupted = Options(rawValue: 2)
+        /// The handler reads the body itself, from `RoutedRequest.upload`, and sets its own limit.
+        static let upload = Options(rawValue: 128)
 
         let rawValue: UInt8
     }

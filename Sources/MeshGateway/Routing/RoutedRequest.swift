@@ -29,6 +29,8 @@ struct RoutedRequest: Sendable {
     var body: [UInt8] = []
     /// Nil for a request that did not come over a connection.
     var connection: Connection?
+    /// Returns the next piece of the body, or nil at its end. See `Route.Options.upload`.
+    var upload: @Sendable () async throws -> [UInt8]? = { nil }
 
     /// Unknown parameters are refused: a filter that is spelled wrong must not answer with everything.
     init(parameters: [String: String], headers: HTTPFields, query: String?, accepted: [String]) throws(MeshError) {

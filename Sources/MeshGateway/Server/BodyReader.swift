@@ -23,16 +23,28 @@ final class BodyReader: @unchecked Sendable {
         self.isFinished = (length == nil || length == "0") && request.headers[.transferEncoding] == nil
     }
 
-    /// A peer that is too slow loses its sending half, which ends the wait and leaves the other half for the answer.
     @concurrent
     func collect(upTo limit: Int, within timeout: Duration) async throws -> [UInt8] {
         guard self.announcedLength <= limit else { throw MeshError.bodyTooLarge(limit) }
+        return try await self.read(upTo: limit, enough: .max, within: timeout)
+    }
+
+    /// The next 64 KiB or more, or the rest. Nil at the end of the body.
+    @concurrent
+    func piece(within timeout: Duration) async throws -> [UInt8]? {
+        let bytes = try await self.read(upTo: .max, enough: 64 << 10, within: timeout)
+        return bytes.isEmpty ? nil : bytes
+    }
+
+    /// A peer that is too slow loses its sending half, which ends the wait and leaves the other half for the answer.
+    @concurrent
+    private func read(upTo limit: Int, enough: Int, within timeout: Duration) async throws -> [UInt8] {
         guard !self.isFinished else { return [] }
         let alarm = self.channel.map { Alarm(on: $0, after: timeout) { $0.close(mode: .input, promise: nil) } }
         defer { alarm?.cancel() }
         var bytes: [UInt8] = []
         do {
-            while let buffer = try await self.next() {
+            while bytes.count < enough, let buffer = try await self.next() {
                 guard bytes.count + buffer.readableBytes <= limit else { throw MeshError.bodyTooLarge(limit) }
                 bytes.append(contentsOf: buffer.readableBytesView)
             }

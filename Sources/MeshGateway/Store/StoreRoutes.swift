@@ -1,0 +1,116 @@
+internal import HTTPTypes
+internal import HummingbirdCore
+internal import MeshAPI
+public import MeshAgents
+internal import MeshCore
+internal import NIOCore
+
+/// The key-value store and the artifacts, which have the same routes below `/v1/kv` and `/v1/artifacts`.
+public struct StoreRoutes: RouteGroup {
+    private static let limits = 1...1_000
+
+    let store: Store
+
+    public init(_ store: Store) { self.store = store }
+
+    public func register(in routes: inout Routes) {
+        for space in Store.Space.allCases {
+            let (label, root) = (space.rawValue, "/v1/\(space.rawValue)")
+            let query = ["prefix", "match", "from", "limit"] + (space == .kv ? ["watch"] : [])
+            routes.add(.get, root, label: label, query: query) {
+                try await self.store.checkAvailable()
+                return try await self.list($0, in: space)
+            }
+            routes.add(.get, root + "/**", label: label) {
+                try await self.store.checkAvailable()
+                return self.value(of: try await self.store.get($0.name(), in: space))
+            }
+            routes.add(.put, root + "/**", label: label, query: ["revision"], options: .upload) { request in
+                try await self.store.checkAvailable()
+                let revision = try await self.store.put(
+                    request.name(), in: space, request.writeOptions(),
+                    size: request.headers[.contentLength].flatMap { Int($0) }
+                ) { try await request.upload() }
+                return .json(["revision": revision])
+            }
+            routes.add(.delete, root + "/**", label: label, query: ["revision"]) {
+                try await self.store.checkAvailable()
+                try await self.store.delete($0.name(), in: space, $0.writeOptions())
+                return Response(status: .noContent)
+            }
+        }
+    }
+
+    private func value(of entry: StoreEntry) -> Response {
+        let headers: HTTPFields = [.contentType: "application/octet-stream", .revision: String(entry.revision)]
+        if let bytes = entry.bytes {
+            return Response(status: .ok, headers: headers, body: ResponseBody(byteBuffer: ByteBuffer(bytes: bytes)))
+        }
+        // Without a length, so that each write has a timeout.
+        let body = ResponseBody { writer in
+            for index in 0... {
+                guard let piece = try await self.store.piece(index, of: entry) else { break }
+                try await writer.write(ByteBuffer(bytes: piece))
+            }
+            try await writer.finish(nil)
+        }
+        return Response(status: .ok, headers: headers, body: body)
+    }
+
+    private func list(_ request: RoutedRequest, in space: Store.Space) async throws -> Response {
+        let filter = KeyFilter(
+            prefix: try request.prefix(), pattern: try request.query["match"].map { try NamePattern(String($0)) })
+        if try request.flag("watch") { return self.watch(filter) }
+        guard let limit = Int(request.query["limit"] ?? "100"), Self.limits.contains(limit) else {
+            throw MeshError(.invalidArgument, "limit is a whole number from 1 to \(Self.limits.upperBound)")
+        }
+        return .json(
+            try await self.store.list(filter, in: space, from: String(request.query["from"] ?? ""), limit: limit))
+    }
+
+    private func watch(_ filter: KeyFilter) -> Response {
+        .eventStream { stream in
+            try await stream.send("start", json: true)
+            try await self.store.watch(filter) { event in
+                switch event {
+                case .ready: try await stream.send("ready", json: true)
+                case .entries(let entries):
+                    try await stream.send(entries.map { ($0.isDeleted ? "delete" : "put", JSON.encode($0.view)) })
+                }
+            }
+        }
+    }
+}
+
+extension EventStream {
+    /// Sends events, whose data is compact JSON, in one write.
+    mutating func send(_ events: [(name: String, json: [UInt8])]) async throws {
+        guard !events.isEmpty else { return }
+        try await self.write(events.map { "event: \($0)\ndata: \(String(decoding: $1, as: UTF8.self))\n\n" }.joined())
+    }
+}
+
+extension RoutedRequest {
+    /// The decoded rest of the path.
+    func name() throws(MeshError) -> String {
+        guard let name = percentDecoded(self["**"][...]) else {
+            throw MeshError(.invalidArgument, "the name is not percent-encoded UTF-8")
+        }
+        return name
+    }
+
+    fileprivate func writeOptions() throws(MeshError) -> Store.WriteOptions {
+        let revision = self.query["revision"].map { Int($0) ?? -1 }
+        guard revision ?? 0 >= 0 else {
+            throw MeshError(.invalidArgument, "revision is a whole number, or 0 for a key that must not exist")
+        }
+        return Store.WriteOptions(
+            revision: revision, idempotencyKey: try self.text(.idempotencyKey),
+            age: try self.duration(.tryAge, max: Self.deadlineMax))
+    }
+}
+
+extension HTTPField.Name {
+    fileprivate static let revision = Self("Meshnode-Revision") ?? .eTag
+    fileprivate static let tryAge = Self("Meshnode-Age-Ms") ?? .eTag
+}

@@ -1,0 +1,40 @@
+internal import HTTPTypes
+internal import HummingbirdCore
+internal import MeshAPI
+public import MeshAgents
+internal import MeshCore
+
+/// Publishing to a subject, and subscribing to a pattern.
+public struct SubjectRoutes: RouteGroup {
+    let subjects: Subjects
+
+    public init(_ subjects: Subjects) { self.subjects = subjects }
+
+    public func register(in routes: inout Routes) {
+        routes.add(.post, "/v1/subjects/**", label: "publish", options: [.body, .uninterrupted]) { request in
+            let json = request.headers[.messageHeaders] ?? "{}"
+            guard let headers = try? JSON.decode([String: String].self, from: json.utf8) else {
+                throw MeshError(.invalidArgument, "Meshnode-Headers must be a JSON object of strings")
+            }
+            try await self.subjects.publish(request.name(), request.body, headers: headers)
+            return Response(status: .noContent)
+        }
+        routes.add(.get, "/v1/subjects/**", label: "subscribe", query: ["group"]) { request in
+            let (pattern, group) = (try NamePattern(request.name()), request.query["group"].map(String.init))
+            return .eventStream { stream in
+                try await self.subjects.subscribe(to: pattern, group: group?.isEmpty == true ? nil : group) {
+                    delivery in
+                    switch delivery {
+                    case .ready: try await stream.send("ready", json: true)
+                    case .messages(let messages): try await stream.send(messages.map { ("message", $0) })
+                    case .dropped(let count): try await stream.send("dropped", json: count)
+                    }
+                }
+            }
+        }
+    }
+}
+
+extension HTTPField.Name {
+    fileprivate static let messageHeaders = Self("Meshnode-Headers") ?? .eTag
+}
