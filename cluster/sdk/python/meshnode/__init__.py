@@ -1,9 +1,11 @@
 """Durable agents and virtual actors on a meshnode mesh. Start with `AgentMesh`."""
 
 from ._actor import ActorContext, AfterIdle, AfterMessage, OneTime, RestartBudget
+from ._artifacts import ArtifactInfo, Artifacts
 from ._blocking import BlockingContext
 from ._context import Answer, Context
 from ._contract import AgentContract, AgentSpec, CatalogEntry
+from ._entries import KVEntry
 from ._errors import (
     AgentDied,
     BudgetExceeded,
@@ -26,9 +28,11 @@ from ._errors import (
     TooLarge,
 )
 from ._handler import Condition, Handler, Source
+from ._kv import CASEntry, KVKeyExists, KVStore
 from ._mesh import AgentMesh
 from ._runs import Question, Run, RunEvent, RunInfo
 from ._steps import Retry
+from ._subjects import MeshMessage
 from ._sync import SyncClient, SyncRun
 from ._usage import Budget, Usage
 
@@ -43,9 +47,12 @@ __all__ = [
     "AgentMesh",
     "AgentSpec",
     "Answer",
+    "ArtifactInfo",
+    "Artifacts",
     "BlockingContext",
     "Budget",
     "BudgetExceeded",
+    "CASEntry",
     "CatalogEntry",
     "ChunkSequenceError",
     "Condition",
@@ -59,7 +66,11 @@ __all__ = [
     "InvalidInput",
     "InvalidOutput",
     "InvocationMismatch",
+    "KVEntry",
+    "KVKeyExists",
+    "KVStore",
     "MeshError",
+    "MeshMessage",
     "MeshTimeout",
     "NotAvailable",
     "NotFound",

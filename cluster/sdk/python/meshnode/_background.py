@@ -11,9 +11,10 @@ from collections.abc import Awaitable, Callable
 from typing import TYPE_CHECKING
 
 from . import _exceptions, _json
-from ._errors import from_wire
+from ._errors import ConnectionFailed, MeshError, from_wire
 from ._handler import Handler
 from ._http import backoff
+from ._subjects import END, FAILED, events_subject
 
 if TYPE_CHECKING:
     from ._mesh import AgentMesh
@@ -75,8 +76,21 @@ async def _keep_running(mesh: AgentMesh, handler: Handler, job: Callable[[], Awa
 
 
 async def _publish(mesh: AgentMesh, handler: Handler) -> None:
-    async with contextlib.aclosing(handler.iterate()) as events:
-        async for event in events:
-            data = _json.encode_result(event, handler.output_adapter, f"an event of '{handler.name}'")
-            await mesh._publish_event(handler, data)
-            await asyncio.sleep(0)
+    subject, sequence = events_subject(handler.name), 0
+    last, headers = b"", END
+    try:
+        async with contextlib.aclosing(handler.iterate()) as events:
+            async for event in events:
+                data = _json.encode_result(event, handler.output_adapter, f"an event of '{handler.name}'")
+                ours = {"X-Mesh-Stream-Seq": str(sequence), "X-Mesh-Content-Type": "application/json"}
+                try:
+                    await mesh.publish(subject, data, headers=ours)
+                except ConnectionFailed as error:
+                    log.warning("an event of %s was lost: %s", handler.name, error)
+                sequence += 1
+    except Exception as error:
+        last, headers = from_wire(_exceptions.describe(error), handler.name).to_json(), END | FAILED
+        raise
+    finally:
+        with contextlib.suppress(MeshError, asyncio.TimeoutError):
+            await asyncio.wait_for(mesh.publish(subject, last, headers=headers), 2)

@@ -15,6 +15,7 @@ from ._blocking import BlockingContext
 from ._context import Context
 from ._contract import AgentSpec
 from ._errors import InvalidInput
+from ._sources import envelope_of
 
 if TYPE_CHECKING:
     from ._mesh import AgentMesh
@@ -82,6 +83,11 @@ class Handler:
     def invocable(self) -> bool:
         return self.shape not in ("publisher", "watcher")
 
+    @property
+    def needs_run(self) -> bool:
+        """A source starts a run of this agent, instead of calling its function."""
+        return self.streaming or self._context is not None
+
     def parse_input(self, value: Any) -> Any:
         """The function's argument for a JSON value, or `InvalidInput`."""
         if self._input is not None and value is None and self._input.default is not _EMPTY:
@@ -130,6 +136,8 @@ class Handler:
                 )
 
     def _shape(self, returns_nothing: bool) -> Shape:
+        if self.sources and envelope_of(self.input_type) and not self.needs_run:
+            return "watcher"
         if self._input is not None:
             return "streamer" if self.streaming else "responder"
         # Only a run has a context, so a function that takes one is never a background task.

@@ -112,7 +112,12 @@ class Transport:
         A request that is not `repeatable` is sent again only if it cannot have been accepted.
         """
         deadline, failures = Deadline(timeout, f"{method} {path}"), 0
+        began = time.monotonic()
         while True:
+            if failures and headers and "Idempotency-Key" in headers:
+                # The store refuses a repeat that is older than its memory of writes.
+                age = min(int((time.monotonic() - began) * 1000) + 1, 3_600_000)
+                headers = {**headers, "Meshnode-Age-Ms": str(age)}
             node = self.nodes[0]
             limits = aiohttp.ClientTimeout(deadline.remaining(), sock_connect=_CONNECT_SECONDS, ceil_threshold=1e9)
             try:

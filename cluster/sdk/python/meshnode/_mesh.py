@@ -18,13 +18,14 @@ from typing import Any, TypeVar, overload
 from . import _threads
 from ._actor import ActorDefinition, Middleware, RestartBudget, StopPolicy
 from ._background import run_in_background
-from ._client import Client
 from ._context import Target, agent_name
 from ._contract import AgentSpec
 from ._errors import ConnectionFailed, MeshError
 from ._handler import Condition, Handler, Source
 from ._local import LocalNode
 from ._runs import Run
+from ._shared import SharedState
+from ._subjects import FAILED
 from ._worker import Worker
 
 F = TypeVar("F", bound=Callable[..., Any])
@@ -32,9 +33,10 @@ C = TypeVar("C", bound=type)
 M = TypeVar("M", bound="AgentMesh")
 log = logging.getLogger("meshnode")
 _ATTACH_SECONDS = 30
+_TASKS_MAX = 10_000
 
 
-class AgentMesh(Client):
+class AgentMesh(SharedState):
     """A client of the mesh, and a worker for the agents and actors that are registered with it.
 
         mesh = AgentMesh()
@@ -289,6 +291,7 @@ class AgentMesh(Client):
                     raise worker.last_error
             else:
                 raise worker.last_error or ConnectionFailed(f"no node accepted the worker in {_ATTACH_SECONDS} s")
+        await self._wait_for_listeners()
         self._is_attached = all(worker.attached.is_set() for worker in self._workers)
 
     def _spawn(self, coroutine: Coroutine[Any, Any, None]) -> None:
@@ -304,7 +307,11 @@ class AgentMesh(Client):
         task.add_done_callback(ended)
 
     def _report_error(self, handler: Handler, error: MeshError) -> None:
-        """Called for each failure of a handler, in a run or in the background."""
+        """Publishes each failure of a handler, in a run or in the background, on `mesh.errors.NAME`."""
 
-    async def _publish_event(self, handler: Handler, event: bytes) -> None:
-        """Called with the JSON of each value that a publisher yields."""
+        async def publish() -> None:
+            with contextlib.suppress(MeshError):
+                await self.publish(f"mesh.errors.{handler.name}", error.to_json(), headers=FAILED)
+
+        if self._loop is not None and len(self._tasks) < _TASKS_MAX:
+            self._spawn(publish())

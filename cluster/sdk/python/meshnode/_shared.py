@@ -50,7 +50,9 @@ class SharedState(Client):
         if not subject or has_wildcard(subject):
             raise ValueError(f"cannot publish to {subject!r}: a subject is not empty and has no wildcard")
         is_raw = isinstance(payload, bytes | bytearray | memoryview)
-        kind = "application/octet-stream" if is_raw else "text/plain" if isinstance(payload, str) else "application/json"
+        kind = (
+            "application/octet-stream" if is_raw else "text/plain" if isinstance(payload, str) else "application/json"
+        )
         is_value = is_raw or isinstance(payload, str | BaseModel)
         body = to_bytes(payload) if is_value else _json.encode_input(payload, f"the message on {subject}")
         if len(body) > _PAYLOAD_BYTES_MAX:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import inspect
 import threading
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
 from typing import Any, TypeVar
@@ -79,6 +80,22 @@ class SyncClient:
     def tell(self, path: str, message: Any = None, **options: Any) -> str:
         return self._block(lambda: self._mesh.tell(path, message, **options))
 
+    def publish(self, subject: str, payload: Any, **options: Any) -> None:
+        self._block(lambda: self._mesh.publish(subject, payload, **options))
+
+    def subscribe(self, **options: Any) -> Iterator[Any]:
+        return self._iterate(lambda: self._mesh.subscribe(**options))
+
+    @property
+    def kv(self) -> Any:
+        """The methods of `KVStore`, except the `cas` blocks."""
+        return _Blocking(self, self._mesh.kv)
+
+    @property
+    def artifacts(self) -> Any:
+        """The methods of `Artifacts`."""
+        return _Blocking(self, self._mesh.artifacts)
+
     def _block(self, start: Callable[[], Awaitable[T]]) -> T:
         if self._loop.is_closed():
             raise RuntimeError("this SyncClient is closed")
@@ -86,6 +103,19 @@ class SyncClient:
 
     def _iterate(self, start: Callable[[], AsyncIterator[T]]) -> Iterator[T]:
         return block_iterating(self._loop, start)
+
+
+class _Blocking:
+    def __init__(self, client: SyncClient, target: object) -> None:
+        self._client, self._target = client, target
+
+    def __getattr__(self, name: str) -> Callable[..., Any]:
+        method = getattr(self._target, name)
+        if inspect.isasyncgenfunction(method):
+            return lambda *args, **options: self._client._iterate(lambda: method(*args, **options))
+        if inspect.iscoroutinefunction(method):
+            return lambda *args, **options: self._client._block(lambda: method(*args, **options))
+        raise AttributeError(f"{name} has no blocking form; use update(), or put() with a revision")
 
 
 class SyncRun:

@@ -44,8 +44,8 @@ class MeshSaver(BaseCheckpointSaver[str]):
         with MeshSaver(mesh) as saver:
             graph = builder.compile(checkpointer=saver)
 
-    Below `PREFIX/THREAD/`, the key `c/NAMESPACE/ID` has a checkpoint without its values. The artifacts `v/NAMESPACE/...`
-    have one version of a channel each, and `w/NAMESPACE/ID/...` the pending writes.
+    Below `PREFIX/THREAD/`, the key `c/NAMESPACE/ID` has a checkpoint without its values. The artifacts
+    `v/NAMESPACE/...` have one version of a channel each, and `w/NAMESPACE/ID/...` the pending writes.
     """
 
     def __init__(
@@ -110,12 +110,20 @@ class MeshSaver(BaseCheckpointSaver[str]):
             yield each
 
     def put(
-        self, config: RunnableConfig, checkpoint: Checkpoint, metadata: CheckpointMetadata, new_versions: ChannelVersions
+        self,
+        config: RunnableConfig,
+        checkpoint: Checkpoint,
+        metadata: CheckpointMetadata,
+        new_versions: ChannelVersions,
     ) -> RunnableConfig:
         return self._block(lambda: self._put(config, checkpoint, metadata, new_versions))
 
     async def aput(
-        self, config: RunnableConfig, checkpoint: Checkpoint, metadata: CheckpointMetadata, new_versions: ChannelVersions
+        self,
+        config: RunnableConfig,
+        checkpoint: Checkpoint,
+        metadata: CheckpointMetadata,
+        new_versions: ChannelVersions,
     ) -> RunnableConfig:
         return await self._await(lambda: self._put(config, checkpoint, metadata, new_versions))
 
@@ -145,7 +153,11 @@ class MeshSaver(BaseCheckpointSaver[str]):
         return await asyncio.wrap_future(asyncio.run_coroutine_threadsafe(run(), self._loop))
 
     async def _put(
-        self, config: RunnableConfig, checkpoint: Checkpoint, metadata: CheckpointMetadata, new_versions: ChannelVersions
+        self,
+        config: RunnableConfig,
+        checkpoint: Checkpoint,
+        metadata: CheckpointMetadata,
+        new_versions: ChannelVersions,
     ) -> RunnableConfig:
         thread, namespace = _place(config)
         values = checkpoint["channel_values"]
@@ -185,7 +197,9 @@ class MeshSaver(BaseCheckpointSaver[str]):
 
     async def _get(self, config: RunnableConfig) -> CheckpointTuple | None:
         thread, namespace = _place(config)
-        async with contextlib.aclosing(self._list(_config(thread, namespace, get_checkpoint_id(config)), limit=1)) as found:
+        async with contextlib.aclosing(
+            self._list(_config(thread, namespace, get_checkpoint_id(config)), limit=1)
+        ) as found:
             return await anext(found, None)
 
     async def _list(
@@ -223,7 +237,9 @@ class MeshSaver(BaseCheckpointSaver[str]):
                 yield row
             return
         prefix = self._prefix + (_digest(_place(config)[0]) + "/" if config else "")
-        for row in sorted([row async for row in self._keys.rows(prefix)], key=lambda row: row["key"].rpartition("/")[2]):
+        for row in sorted(
+            [row async for row in self._keys.rows(prefix)], key=lambda row: row["key"].rpartition("/")[2]
+        ):
             yield row
 
     async def _assemble(self, record: dict[str, Any], metadata: CheckpointMetadata) -> CheckpointTuple:

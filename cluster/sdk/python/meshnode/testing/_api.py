@@ -26,6 +26,7 @@ def add_routes(node: FakeNode) -> None:
             web.get("/v1/runs/{id}/events", api.events),
             web.post("/v1/runs/{id}/cancel", api.cancel),
             web.post("/v1/runs/{id}/resume", api.resume),
+            web.post("/v1/subjects/{subject}", api.publish),
             web.post("/v1/{verb:call|send}/{path:.*}", api.message),
         ]
     )
@@ -86,6 +87,11 @@ class _API:
         answer = {name: body.get(name) for name in ("input", "by", "comment")}
         self._node.runs[questions[0]["run"]].resolve(questions[0]["step"], {"value": answer})
         return web.json_response(run.view())
+
+    async def publish(self, request: web.Request) -> web.Response:
+        if payload := await request.read():
+            self._node.published.append((request.match_info["subject"], payload))
+        return web.Response(status=204)
 
     async def message(self, request: web.Request) -> web.Response:
         path, body = "/" + request.raw_path.split("/", 3)[3], await request.json()

@@ -93,6 +93,8 @@ class FakeNode:
         """All frames so far, each with its sender: `worker` or `node`."""
         self.executed: list[tuple[str, str]] = []
         """The run and the key of each execution of a step's function."""
+        self.published: list[tuple[str, bytes]] = []
+        """The subject and payload of each published message. Nothing can subscribe to them here."""
         self.boundaries: dict[Boundary, None] = {}
         """The boundaries that runs have passed, in order."""
         self._crash_at = crash_at
