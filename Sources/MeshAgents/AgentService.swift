@@ -44,7 +44,7 @@ public struct AgentService: Sendable {
         return MeshExtension(
             handlers: [
                 inline(.run, RunActor(settings: self.settings)), inline(.session, GateActor()),
-                inline(.limit, GateActor()),
+                inline(.limit, GateActor()), inline(.files, GateActor()), self.settings.chunks.kind,
                 inline(.segment, SegmentActor()), inline(.index, IndexActor()), inline(.indexPage, IndexPageActor()),
                 HandlerKind(name: SystemPath.attempt.rawValue, execution: attempts, idleTimeout: .milliseconds(500)),
             ], services: [self.live, self.providerKeys])
@@ -100,8 +100,7 @@ public struct AgentService: Sendable {
         }
         let isNew: Bool
         do {
-            isNew = try await self.actors.call(SystemPath.run(id), RunActor.Command.start(request), as: Bool.self)
-                .answer
+            isNew = try await self.actors.call(run: id, .start(request))
         } catch var error as MeshError where error.code != .conflict {
             error.message += "; the run may have started, as \(id)"
             error.accepted = .unknown
@@ -152,8 +151,8 @@ public struct AgentService: Sendable {
             .answer
     }
 
-    func find(_ id: String) async throws -> RunHistory? {
-        SystemPath.isSegment(id) ? try await self.actors.history(of: id) : nil
+    func find(_ id: String, detail: JournalDetail = .shown) async throws -> RunHistory? {
+        SystemPath.isSegment(id) ? try await self.actors.history(of: id, detail: detail) : nil
     }
 
     public func run(_ id: String) async throws -> RunHistory {
@@ -192,7 +191,7 @@ public struct AgentService: Sendable {
 
     /// Deletes a run that has ended, and the runs below it.
     public func delete(_ id: String) async throws {
-        let history = try await self.run(id)
+        guard let history = try await self.find(id, detail: .none) else { throw MeshError.noRun(id) }
         _ = try await self.actors.call(SystemPath.run(id), RunActor.Command.delete, as: Ignored.self)
         for child in history.steps.values.compactMap(\.start.child) {
             // A child that is gone or still stopping expires by itself.

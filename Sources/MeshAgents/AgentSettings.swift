@@ -20,13 +20,16 @@ public struct AgentSettings: Sendable {
     public var pollPeriod = Duration.seconds(5)
     /// The runs exist in memory only, and execute at most once.
     var isEphemeral = false
+    var chunks = ChunkActor()
 
     public init() {}
 }
 
 public enum AgentLimits {
     /// Of a run's input with its context, of a step's result, of a step's text and of a run's output, as JSON.
-    public static let valueBytesMax = 256 << 10
+    public static let valueBytesMax = 16 << 20
+    /// A larger value is stored as a blob.
+    static let inlineBytesMax = 64 << 10
     /// Of arrays and objects in such a value.
     public static let valueDepthMax = 64
     /// Of a question with its schema, and of its answer, as JSON.

@@ -38,6 +38,8 @@ public struct HTTPGateway: Sendable {
 
     public struct Limits: Sendable {
         public var bodyBytesMax = 1 << 20
+        /// Of a request that starts a run. It leaves room for the white space and escapes in a value of 16 MiB.
+        public var largeBodyBytesMax = 32 << 20
         public var headBytesMax = 32 << 10
         public var targetBytesMax = 4 << 10
         /// Per listener. A waiting call or a stream takes one connection.

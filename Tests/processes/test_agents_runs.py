@@ -105,7 +105,7 @@ class Runs(AgentCase):
             ({"input": {"order": "seven"}}, 400, "order"),
             ({}, 400, "input"),
             ({"input": {"order": 7}, "session": 5}, 400, "session"),
-            ({"input": {"order": 7, "note": "x" * (256 << 10)}}, 413, "256 KiB"),
+            ({"input": {"order": 7, "note": "x" * (16 << 20)}}, 413, "16 MiB"),
         ]:
             with self.subTest(word):
                 self.assertIn(word, self.post_run(agent, body, status=status)["error"]["message"])

@@ -1,4 +1,4 @@
-"""Keys, artifacts, subjects and the LangGraph checkpointer, through the Python SDK on three nodes."""
+"""Keys, artifacts, subjects, large values, /state and the LangGraph checkpointer, through the Python SDK on three nodes."""
 
 import asyncio
 import contextlib
@@ -6,6 +6,7 @@ import functools
 import json
 import operator
 import random
+from pathlib import Path
 from typing import Annotated, TypedDict
 
 from agent_support import AgentCase
@@ -20,6 +21,7 @@ from pydantic import BaseModel
 from meshnode import (
     AgentMesh,
     Conflict,
+    Context,
     HandlerError,
     InvalidInput,
     KVEntry,
@@ -140,7 +142,7 @@ class SharedState(AgentCase):
             two.artifacts.delete("reports/march.pdf")
             self.assertRaises(NotFound, one.artifacts.get, "reports/march.pdf")
         refused = self.node.request("PUT", "/v1/artifacts/huge", headers={"Content-Length": str((100 << 20) + 1)})
-        self.assertEqual((refused.status, refused.json()["error"]["code"]), (413, "too_large"))
+        self.assertEqual((refused.status, refused.json["error"]["code"]), (413, "too_large"))
 
     def test_the_kv_command(self):
         one, two = self.nodes[:2]
@@ -235,6 +237,58 @@ class SharedState(AgentCase):
         while True:
             with contextlib.suppress(NotAvailable):
                 return self.assertEqual(await one.call("responder", "hello"), "hello")
+
+    @asynchronous
+    async def test_large_values_pass_through_steps_children_and_streams(self, one, two):
+        @one.agent("large.echo")
+        async def echo(text: str):
+            yield text[:10]
+            yield text[10:]
+
+        @one.agent("large.parent")
+        async def parent(text: str, ctx: Context) -> list[int | str]:
+            backwards = await ctx.step("reverse", lambda: text[::-1])
+            return [len(text), await ctx.call("large.echo", backwards)]
+
+        await one._ready()
+        text = random.Random(1).randbytes(600_000).hex()
+        run = await one.start("large.parent", text)
+        self.assertTrue(await two.get_run(run.id).result() == [len(text), text[::-1]])
+        self.assertTrue("".join([chunk async for chunk in one.stream("large.echo", text)]) == text)
+
+    @asynchronous
+    async def test_state_is_found_again_through_another_node_and_worker(self, one, two):
+        executed = []
+
+        def note(word):
+            executed.append(word)
+            with open("/state/notes/words", "a") as words:
+                words.write(word + " ")
+            Path("/state/large").write_bytes(word.encode() * 300_000)
+
+        async def diary(word: str, ctx: Context) -> list[int | str]:
+            before = len(Path("/state/large").read_bytes()) if Path("/state/large").exists() else 0
+            await ctx.step("note", note, word)
+            if word == "two":
+                await ctx.ask_human("Go on?", bool)
+            return [before, Path("/state/notes/words").read_text()]
+
+        one.agent(diary)
+        self.assertEqual(await one.call("diary", "one", session="ann"), [0, "one "])
+        self.assertEqual(await one.call("diary", "none"), [0, "none "])
+        run = await one.start("diary", "two", session="ann")
+        await run.wait()
+        await one.close()
+        two.agent(diary)
+        await two._ready()
+        await two.get_run(run.id).resume(True)
+        self.assertEqual(await two.get_run(run.id).result(), [900_000, "one two "])
+        self.assertEqual(await two.call("diary", "more"), [1_200_000, "none more "])
+        self.assertEqual(executed, ["one", "none", "two", "more"])
+        words = "/v1/agents/diary/files/notes/words?session=ann"
+        self.assertEqual(self.nodes[2].request("GET", words).body, b"one two ")
+        self.assertEqual(self.node.request("DELETE", "/v1/agents/diary/sessions/ann").status, 204)
+        self.assertEqual(self.nodes[2].request("GET", words).status, 404)
 
     def test_the_checkpointer_passes_langgraphs_suite(self):
         @checkpointer_test(name="MeshSaver")

@@ -66,6 +66,7 @@ struct ActorTurn {
 
     /// An actor without state is forgotten.
     mutating func removeState() {
+        for blob in self.ownedBlobs { self.release(blob) }
         for key in self.state.keys(prefix: "") { self.state[key] = nil }
     }
 

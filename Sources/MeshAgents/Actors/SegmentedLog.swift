@@ -20,16 +20,18 @@ struct SegmentedLog: Codable, Hashable {
     /// Distinguishes the segments from those of an earlier owner with the same path.
     private var name = ""
 
-    mutating func append(_ entry: [UInt8], in turn: inout ActorTurn) {
+    /// The actor that takes the entry owns `blob`.
+    mutating func append(_ entry: [UInt8], blob: Blob? = nil, in turn: inout ActorTurn) {
         if self.count - (self.segments.last ?? 0) >= Self.entriesMax || self.bytes + entry.count > Self.bytesMax {
             if self.name.isEmpty { self.name = digest(turn.path.description, String(turn.now)) }
             self.segments.append(self.count)
             self.bytes = 0
         }
         if let segment = self.segment(holding: self.count) {
-            turn.tell(segment, SegmentActor.Command.put(index: self.count), entries: [entry])
+            turn.tell(segment, SegmentActor.Command.put(index: self.count, blob: blob), entries: [entry])
         } else {
             turn.state[Self.key(self.count)] = entry
+            turn.own(blob)
         }
         self.count += 1
         self.bytes += entry.count
@@ -65,14 +67,16 @@ struct SegmentedLog: Codable, Hashable {
 /// Holds a range of a `SegmentedLog`.
 struct SegmentActor: CommandActor {
     enum Command: Codable {
-        case put(index: Int)
+        case put(index: Int, blob: Blob?)
         case read(from: Int?)
         case remove
     }
 
     func handle(_ command: Command, in turn: inout ActorTurn) {
         switch command {
-        case .put(let index): turn.state[SegmentedLog.key(index)] = turn.entries.first
+        case .put(let index, let blob):
+            turn.state[SegmentedLog.key(index)] = turn.entries.first
+            turn.own(blob)
         case .read(let index): turn.reply(true, entries: SegmentedLog.page(from: index, in: turn.state))
         case .remove: turn.removeState()
         }

@@ -4,7 +4,7 @@ internal import MeshCore
 enum SystemPath: String {
     case run, attempt, session, limit, segment, index
     case indexPage = "index-page"
-    case blob, range, feed
+    case blob, range, feed, files
 
     /// The segments are ids, numbers, agent names or encoded session names, all checked where they entered.
     func callAsFunction(_ segments: String...) -> ActorPath {

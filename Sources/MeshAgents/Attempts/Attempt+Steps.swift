@@ -165,11 +165,13 @@ extension Attempt {
             end.error = Task.isCancelled ? .canceled : AgentError(wrapping: error)
         }
         end.usage = step.usage
+        end.files = step.files.withLock { $0 }
         if let (text, first) = step.live.text, (try? JSONValue.string(text).checkSize(as: "")) != nil {
             (end.text, end.firstItem) = (text.isEmpty ? nil : text, first == 0 ? nil : first)
         } else {
             end.error = AgentError(
-                "too_large", "step \(step.key) streamed more than \(AgentLimits.valueBytesMax) bytes")
+                "too_large",
+                "step \(step.key) streamed more than \(AgentLimits.valueBytesMax >> 20) MiB or a million chunks")
         }
         return end
     }

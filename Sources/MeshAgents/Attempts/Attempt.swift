@@ -46,6 +46,7 @@ final class Attempt: Sendable {
         var isOver = false
         var outcome: Result<JSONValue, AgentError>?
         var exchange = Exchange()
+        var files: [FileChange] = []
         /// The latest step that had text, and the latest one that was canceled with text.
         var lastText: StepEnd?
         var partialText: StepEnd?
@@ -77,6 +78,7 @@ final class Attempt: Sendable {
         self.state = Mutex(State(history: history))
     }
 
+    var record: RunRecord { self.state.withLock { $0.history.record } }
     var isStopping: Bool { self.state.withLock { $0.history.record.open?.stop != nil } }
 
     func run(_ body: @escaping @Sendable (RunContext) async throws -> JSONValue) async throws {
@@ -125,7 +127,7 @@ final class Attempt: Sendable {
     func abandon() { self.change { $0.isOver = true } }
 
     func send(_ command: RunActor.Command, entries: [[UInt8]] = []) async throws -> RunActor.Verdict {
-        try await self.actors.call(SystemPath.run(self.id), command, entries: entries).answer
+        try await self.actors.call(run: self.id, command, entries: entries, hasParent: self.record.parent != nil)
     }
 
     private func outcome(of function: (RunContext) async throws -> JSONValue) async -> Result<JSONValue, AgentError> {
@@ -171,7 +173,9 @@ final class Attempt: Sendable {
         case .success(let output):
             let step = output.string != nil && output.string == state.lastText?.text ? state.lastText?.key : nil
             return .finish(
-                RunEnd(status: .completed, output: output, outputStep: step),
+                RunEnd(
+                    status: .completed, output: output, outputStep: step, files: state.files.isEmpty ? nil : state.files
+                ),
                 exchange: hasSession ? state.exchange.encoded() : nil)
         case .failure(let error):
             let partial = stop?.status == .canceled ? state.partialText : nil
@@ -215,8 +219,8 @@ extension JSONValue {
         let bytes = JSON.encode(self).count
         guard bytes <= AgentLimits.valueBytesMax else {
             throw AgentError(
-                "too_large", "\(name) has \(bytes) bytes as JSON; the limit is \(AgentLimits.valueBytesMax >> 10) KiB",
-                hint: "store large data elsewhere, and pass a reference to it")
+                "too_large", "\(name) has \(bytes) bytes as JSON; the limit is \(AgentLimits.valueBytesMax >> 20) MiB",
+                hint: "store it as an artifact, and pass its key")
         }
     }
 }

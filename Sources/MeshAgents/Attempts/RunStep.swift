@@ -7,6 +7,8 @@ public final class RunStep: Sendable {
     /// The same in every execution of this step. Pass it on, so that others can recognize a repeat.
     public let idempotencyKey: String
     let live: LiveStep
+    /// What the step has written below `/state`.
+    let files = Mutex<[String: FileWrite]?>(nil)
     private let counted = Mutex<Usage?>(nil)
     /// Makes sure that readers know of the step.
     private let announce: @Sendable () -> Void

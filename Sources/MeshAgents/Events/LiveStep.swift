@@ -30,6 +30,8 @@ final class LiveStep: Sendable {
     /// A read without new items returns after at most this time.
     static let pollPeriod = Duration.seconds(5)
     private static let progressBytesMax = 64 << 10
+    /// Small chunks take far more memory than their text.
+    private static let itemsMax = 1_000_000
     private static let pageBytesMax = 64 << 10
 
     private let state = Mutex(State())
@@ -47,7 +49,7 @@ final class LiveStep: Sendable {
 
     func add(text: String) {
         self.change { state in
-            state.textBytes += text.utf8.count
+            state.textBytes += state.items.count < Self.itemsMax ? text.utf8.count : AgentLimits.valueBytesMax
             if !text.isEmpty, state.textBytes <= AgentLimits.valueBytesMax { state.items.append(Item(text: text)) }
         }
     }

@@ -23,7 +23,7 @@ final class RunWatch: Sendable {
     func next(from index: Int, waits: Bool = true) async throws -> (record: RunRecord, entries: [JournalEntry])? {
         if waits, let seen = self.seen.withLock({ $0 }) { try await self.signal.wait(after: seen) }
         self.seen.withLock { $0 = self.signal.version }
-        let page = try await self.actors.journal(of: self.id, from: index)
+        let page = try await self.actors.journal(of: self.id, from: index, detail: .shown)
         let node = self.actors.mesh.localNode.description
         if let open = page?.record.open, !open.watchers.contains(node) {
             _ = try await self.actors.call(

@@ -62,7 +62,7 @@ extension AgentService {
     /// In order, without the runs that were deleted meanwhile.
     private func views(of ids: [String]) async throws -> [RunView] {
         try await withThrowingTaskGroup(of: RunView?.self) { group in
-            for id in ids { group.addTask { try await self.find(id)?.view } }
+            for id in ids { group.addTask { try await self.find(id, detail: .none)?.view } }
             var views: [String: RunView] = [:]
             for try await case let view? in group { views[view.id] = view }
             return ids.compactMap { views[$0] }

@@ -3,7 +3,7 @@ internal import MeshAPI
 /// One entry of a run's journal. This is a stored format: fields may be added, as optionals, and never renamed.
 enum JournalEntry: Codable, Sendable {
     /// Always the first.
-    case accepted(input: JSONValue, variables: [String: JSONValue]?)
+    case accepted(input: JSONValue, variables: [String: JSONValue]?, blob: Blob? = nil)
     case attempt(AttemptStart)
     case began(StepStart)
     case ended(StepEnd)
@@ -52,6 +52,10 @@ struct StepEnd: Codable, Sendable {
     var usage: Usage?
     /// Random for each answer to a question, so that its sender can tell whether it was the first.
     var token: String?
+    /// What the step wrote below `/state`.
+    var files: [String: FileWrite]?
+    /// Holds the result, the text and the files if they are large.
+    var blob: Blob?
     var at: UInt64 = 0
 }
 
@@ -61,6 +65,11 @@ struct RunEnd: Codable, Sendable {
     /// The output is the text of this step, and is not stored twice.
     var outputStep: String?
     var error: AgentError?
+    /// Holds a large output.
+    var blob: Blob?
+    /// For the run actor to hand on, and not stored: the parent's copy of a large output, and the changes to `/state`.
+    var parentBlob: Blob?
+    var files: [FileChange]?
     var at: UInt64 = 0
 }
 

@@ -97,7 +97,9 @@ extension ActorTurn {
     /// The last segment of a run actor's path.
     var runID: String { String(self.path.segments.last ?? "") }
 
-    mutating func leave(_ gate: Gate, exchange: [[UInt8]] = []) {
-        if let path = gate.actor { self.tell(path, GateActor.Command.leave(run: self.runID), entries: exchange) }
+    mutating func leave(_ gate: Gate, exchange: [[UInt8]] = [], files: [FileChange]? = nil) {
+        if let path = gate.actor {
+            self.tell(path, GateActor.Command.leave(run: self.runID, files: files), entries: exchange)
+        }
     }
 }

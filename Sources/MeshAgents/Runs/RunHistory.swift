@@ -35,7 +35,7 @@ public struct RunHistory: Sendable {
 
     mutating func apply(_ entry: JournalEntry) {
         switch entry {
-        case .accepted(let input, let variables): (self.input, self.variables) = (input, variables ?? [:])
+        case .accepted(let input, let variables, _): (self.input, self.variables) = (input, variables ?? [:])
         case .attempt(let attempt):
             self.attempt = attempt
             self.openSteps = self.openSteps.filter { self.steps[$0]?.start.isWait == true }
@@ -124,7 +124,9 @@ public struct RunHistory: Sendable {
 
 extension ActorClient {
     /// A run's record, and its journal from `index` up to the length that the record gives. Nil if there is no such run.
-    func journal(of id: String, from index: Int) async throws -> (record: RunRecord, entries: [JournalEntry])? {
+    func journal(of id: String, from index: Int, detail: JournalDetail = .all) async throws -> (
+        record: RunRecord, entries: [JournalEntry]
+    )? {
         let path = SystemPath.run(id)
         let (found, first) = try await self.call(path, RunActor.Command.read(from: index), as: RunRecord?.self)
         guard let record = found else { return nil }
@@ -134,12 +136,18 @@ extension ActorClient {
             guard !page.isEmpty else { return nil }
             lines += page.prefix(record.journal.count - index - lines.count)
         }
-        return (record, try lines.map { try JSON.decode(JournalEntry.self, from: $0) })
+        var entries: [JournalEntry] = []
+        for line in lines { entries.append(try await self.loadingLargeValues(of: JSON.decode(from: line), detail)) }
+        return (record, entries)
     }
 
     /// Brings a history up to date, or reads it whole. Nil if there is no such run.
-    func history(of id: String, updating known: RunHistory? = nil) async throws -> RunHistory? {
-        guard let (record, entries) = try await self.journal(of: id, from: known?.count ?? 0) else { return nil }
+    func history(of id: String, updating known: RunHistory? = nil, detail: JournalDetail = .all) async throws
+        -> RunHistory?
+    {
+        guard let (record, entries) = try await self.journal(of: id, from: known?.count ?? 0, detail: detail) else {
+            return nil
+        }
         var history = known ?? RunHistory(id: id, record: record)
         // An idempotency key has created another run with this id.
         guard history.record.created == record.created else { return nil }

@@ -42,7 +42,7 @@ struct RunMachine {
         var run = RunMachine(record, turn, settings)
         run.record.keyMarker = request.keyMarker
         run.turn.store(request.definition, as: RunActor.definitionKey)
-        run.append(.accepted(input: request.input, variables: request.variables))
+        run.append(.accepted(input: request.input, variables: request.variables, blob: request.large?.blob))
         if !settings.isEphemeral { run.turn.tell(IndexActor.path, IndexActor.Command.add(run: turn.runID)) }
         // The parent is waiting, so a child's time counts while it is queued.
         if request.parent != nil { run.startTimeout() }
@@ -105,7 +105,9 @@ struct RunMachine {
         return self.turn
     }
 
-    mutating func append(_ entry: JournalEntry) { self.record.journal.append(JSON.encode(entry), in: &self.turn) }
+    mutating func append(_ entry: JournalEntry) {
+        self.record.journal.append(JSON.encode(entry), blob: entry.blob, in: &self.turn)
+    }
 
     private mutating func watch(from node: String) {
         guard let watchers = self.record.open?.watchers, !watchers.contains(node) else { return }
@@ -211,9 +213,13 @@ struct RunMachine {
         for (key, child) in open.waits.sorted(by: <) {
             if child.isEmpty { self.turn.cancelTimer(Self.timer(ofSleep: key)) } else { self.cancelChild(child) }
         }
+        let files = end.status == .completed ? end.files : nil
+        if let files, self.record.session == nil {
+            self.turn.tell(SystemPath.files(self.record.agent), GateActor.Command.writeFiles(files))
+        }
         for (index, gate) in open.gates.prefix(open.admitted + 1).enumerated() {
             let keeps = index == 0 && self.record.session != nil && end.status != .failed
-            self.turn.leave(gate, exchange: keeps ? exchange : [])
+            self.turn.leave(gate, exchange: keeps ? exchange : [], files: keeps ? files : nil)
         }
         if let questions = open.questions { self.tellParent(.settled(questions: questions)) }
         self.tellParent(of: end, usage: open.usage)
@@ -223,6 +229,7 @@ struct RunMachine {
         self.turn.setTimer("expiry", after: self.record.retention, RunActor.Command.expired)
         self.turn.state[RunActor.definitionKey] = nil
         if end.outputStep != nil { end.output = nil }
+        (end.parentBlob, end.files) = (nil, nil)
         self.append(.finished(end))
         self.record.status = end.status
         self.record.open = nil
@@ -233,7 +240,7 @@ struct RunMachine {
         guard let parent = self.record.parent else { return }
         var step = StepEnd(key: parent.step, error: end.error, usage: usage)
         switch end.status {
-        case .completed: step.result = end.output
+        case .completed: (step.result, step.blob) = (end.output, end.parentBlob)
         case .canceled: step.error = AgentError("child_canceled", "the run of \(self.record.agent) was canceled")
         default: break
         }

@@ -11,6 +11,11 @@ public enum RunStatus: String, Codable, Sendable, CaseIterable {
 
 /// Everything that starts a run.
 struct RunRequest: Codable, Sendable {
+    struct LargeInput: Codable, Sendable {
+        var blob: Blob
+        var fingerprint: String
+    }
+
     var agent: String
     var session: String?
     var input: JSONValue
@@ -25,11 +30,15 @@ struct RunRequest: Codable, Sendable {
     var budget: Budget?
     /// Ids of the nodes to notify of changes.
     var watchers: [String] = []
+    /// In place of `input` and `variables`.
+    var large: LargeInput?
     var keyMarker: KeyMarker?
 
     /// Equal for a request that repeats this one.
     var fingerprint: String {
-        String(digest(self.session ?? "", self.input.json, JSONValue.object(self.variables ?? [:]).json).prefix(16))
+        self.large?.fingerprint
+            ?? String(
+                digest(self.session ?? "", self.input.json, JSONValue.object(self.variables ?? [:]).json).prefix(16))
     }
 }
 

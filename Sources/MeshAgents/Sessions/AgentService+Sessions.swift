@@ -37,7 +37,7 @@ extension AgentService {
             next: page.end < count ? String(page.end) : nil)
     }
 
-    /// Forgets the conversation. Its runs stay until they expire.
+    /// Forgets the conversation and the files. Its runs stay until they expire.
     public func deleteSession(_ name: String, of agent: String) async throws {
         let path = try Self.path(ofSession: name, agent: agent)
         let gate = try await self.settledSession(at: path)
@@ -46,7 +46,7 @@ extension AgentService {
     }
 
     /// A run ends a moment before its session hears of it. A caller that has seen the end must find the exchange.
-    private func settledSession(at path: ActorPath) async throws -> GateActor.Record {
+    func settledSession(at path: ActorPath) async throws -> GateActor.Record {
         var backoff = PollBackoff(for: .seconds(5))
         while true {
             let gate = try await self.actors.call(path, GateActor.Command.read(from: nil), as: GateActor.Record.self)

@@ -3,15 +3,21 @@ internal import MeshCore
 
 /// Admits runs in order, a limited number at once.
 ///
-/// A session is a gate for one run that also keeps the conversation. An agent's `max_concurrency` is a gate without one.
+/// A session is a gate for one run that also keeps the conversation and the files. An agent's `max_concurrency` is a
+/// gate without them, and the files of its runs without a session are in a gate that no run enters.
 struct GateActor: CommandActor {
     enum Command: Codable, Sendable {
         case enter(run: String, capacity: Int)
         /// The run's exchange follows as an entry, if it adds one to the conversation.
-        case leave(run: String)
+        case leave(run: String, files: [FileChange]? = nil)
         /// Answers the `Record` and the conversation from an index.
         case read(from: Int?)
         case clear
+        case writeFiles([FileChange])
+        /// Answers the `FileTable`.
+        case listFiles
+        /// Answers its `StoredBytes`, or null.
+        case readFile(String)
     }
 
     /// A stored format, like `JournalEntry`.
@@ -25,6 +31,8 @@ struct GateActor: CommandActor {
 
     static let waitingMax = 4_096
     private static let key = "gate"
+
+    func onlyReads(_ body: [UInt8]) -> Bool { body.starts(with: #"{"read"#.utf8) || body.starts(with: #"{"list"#.utf8) }
 
     func handle(_ command: Command, in turn: inout ActorTurn) throws(MeshError) {
         var gate = try turn.load(Self.key) ?? Record()
@@ -41,7 +49,11 @@ struct GateActor: CommandActor {
             }
             gate.capacity = max(1, capacity)
             gate.waiting.append(run)
-        case .leave(let run):
+        case .listFiles: return turn.reply(try FileTable.load(turn))
+        case .readFile(let path): return turn.reply(try FileTable.load(turn).content(of: path, in: turn))
+        case .writeFiles(let changes): return try FileTable.apply(changes, in: &turn)
+        case .leave(let run, let files):
+            if gate.running.contains(run), let files { try FileTable.apply(files, in: &turn) }
             if gate.running.contains(run), let exchange = turn.entries.first {
                 gate.conversation.append(exchange, in: &turn)
             }
@@ -54,11 +66,12 @@ struct GateActor: CommandActor {
                     hint: "wait for it, or cancel it: 'meshnode runs cancel \(run)'")
             }
             gate.conversation.removeSegments(in: &turn)
+            for file in try FileTable.load(turn).files.values { turn.release(file.blob) }
             turn.reply(gate.conversation.count > 0)
             return turn.removeState()
         }
         self.admit(&gate, in: &turn)
-        if gate.running.isEmpty, gate.conversation.count == 0 {
+        if gate.running.isEmpty, gate.conversation.count == 0, !FileTable.exists(in: turn) {
             turn.removeState()
         } else {
             turn.store(gate, as: Self.key)

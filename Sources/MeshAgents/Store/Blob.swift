@@ -28,6 +28,15 @@ struct StoredBytes: Codable, Hashable, Sendable {
 }
 
 extension ActorTurn {
+    var ownedBlobs: [Blob] { (try? self.load("blobs", as: [Blob].self)) ?? [] }
+
+    /// Claims a blob until the actor's state is removed.
+    mutating func own(_ blob: Blob?) {
+        guard let blob else { return }
+        self.store(self.ownedBlobs + [blob], as: "blobs")
+        self.claim(blob)
+    }
+
     mutating func claim(_ blob: Blob?) { self.send(.claim, to: blob) }
     mutating func release(_ blob: Blob?) { self.send(.release, to: blob) }
 

@@ -3,6 +3,8 @@ internal import MeshCore
 internal import Synchronization
 
 /// The key-value store and the artifacts, as one node offers them. Operations on one key are linearizable.
+///
+/// Its large values are blobs, whose actors `AgentService` installs.
 public final class Store: MeshService {
     /// Each has its own keys.
     public enum Space: String, CaseIterable, Sendable {
@@ -32,8 +34,6 @@ public final class Store: MeshService {
         /// All current entries have been delivered, and changes follow.
         case ready
     }
-
-    public static var blobs: HandlerKind { ChunkActor().kind }
 
     static let serviceName = "store"
     /// One page of a listing ends after this many ranges, or once it has this many bytes.

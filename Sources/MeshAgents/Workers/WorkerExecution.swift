@@ -55,6 +55,8 @@ final class WorkerExecution: Sendable {
         if let error = body?.error { throw error }
         let streamed = self.contract.streaming ? ChunkText.output(body?.text ?? "", values: self.streamsValues) : .null
         let output = finish.output ?? streamed
+        let files = try await self.attempt.prepareFiles(finish.files ?? [:])
+        self.attempt.change { $0.files = files }
         self.run.remember(ChatMessage(.assistant, output.text))
         return output
     }
@@ -125,6 +127,7 @@ final class WorkerExecution: Sendable {
                     "type": "execute", "key": .string(key), "idempotency_key": .string(step.idempotencyKey),
                 ])
                 let end = try await self.follow(frames, of: step, values: start.values == true)
+                step.files.withLock { $0 = end.files }
                 outcome = StepEnd(key: key, error: end.error.map { AgentError(wrapping: self.error($0)) })
                 if let error = outcome?.error { throw error }
                 return end.value ?? .null
@@ -181,8 +184,15 @@ final class WorkerExecution: Sendable {
 
     /// The frame for a step's end. A canceled step has none: the function that canceled it will do so again.
     func result(of end: StepEnd) -> [String: JSONValue]? {
-        guard let error = end.error else { return ["type": "result", "value": end.result ?? .null] }
-        return error == .canceled ? nil : ["type": "result", "error": JSONValue(encoding: WorkerFrame.Failure(error))]
+        guard end.error != .canceled else { return nil }
+        var frame: [String: JSONValue] = ["type": "result"]
+        if let error = end.error {
+            frame["error"] = JSONValue(encoding: WorkerFrame.Failure(error))
+        } else {
+            frame["value"] = end.result ?? .null
+        }
+        if let files = end.files { frame["files"] = JSONValue(encoding: files) }
+        return frame
     }
 
     /// Runs `answer` in a task, and sends the frame that it returns.

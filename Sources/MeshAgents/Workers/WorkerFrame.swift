@@ -58,10 +58,11 @@ struct WorkerFrame: Codable, Sendable {
     var prompt: String?
     var schema: JSONValue?
     var count: Int?
+    var files: [String: FileWrite]?
 
     private enum CodingKeys: String, CodingKey {
         case type, key, kind, name, digest, once, values, value, data, output, error, usage, agent, input, session
-        case context, budget, stream, ms, prompt, schema, count
+        case context, budget, stream, ms, prompt, schema, count, files
         case timeout = "timeout_ms"
     }
 }

@@ -9,7 +9,7 @@ extension Daemon {
     func installSharedState(_ workers: WorkerHub) -> [any RouteGroup] {
         let (store, subjects) = (Store(mesh: self.runtime), Subjects(mesh: self.runtime))
         self.runtime.install(store.meshExtension)
-        self.runtime.install(MeshExtension(handlers: [Store.blobs], services: [subjects]))
+        self.runtime.install(MeshExtension(services: [subjects]))
         workers.onDeath = { death in
             let notice = [
                 "agent": death.agent, "instance_id": death.instance, "detected_at": wallTime(systemWallClock()),

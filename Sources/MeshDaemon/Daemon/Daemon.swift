@@ -250,7 +250,7 @@ package struct Daemon: Sendable {
             control: service, listeners: listeners,
             definitions: MeshDefinitions(runtime: self.runtime, serving: self.serving).read,
             routes: [
-                AgentRoutes(agents), RunRoutes(agents), WorkerRoutes(agents, workers),
+                AgentRoutes(agents), RunRoutes(agents), FileRoutes(agents), WorkerRoutes(agents, workers),
                 OpenAIRoutes(agents, served: self.serving), ServingRoutes(self.serving), RecoveryRoutes(service),
             ] + shared, metrics: metrics,
             limits: limits, logger: Logger(label: "http"))

@@ -18,7 +18,7 @@ public struct AgentRoutes: RouteGroup {
         routes.add(.get, "/v1/agents/{name}", label: "agents", on: self.service) {
             .json(try self.service.agent($0["name"]))
         }
-        routes.add(.post, "/v1/agents/{name}/run", label: "run", options: .body, on: self.service) {
+        routes.add(.post, "/v1/agents/{name}/run", label: "run", options: .largeBody, on: self.service) {
             try await self.run(RunCall($0))
         }
         routes.add(.get, session, label: "sessions", query: ["after"], on: self.service) {

@@ -45,9 +45,9 @@ private struct RouteResponder: HTTPResponder {
         var routed = try RoutedRequest(
             parameters: parameters, headers: request.headers, query: request.uri.query, accepted: self.route.query)
         routed.connection = exchange.connection
-        if self.route.options.contains(.body) {
-            routed.body = try await exchange.body.collect(
-                upTo: self.limits.bodyBytesMax, within: self.limits.bodyTimeout)
+        if !self.route.options.isDisjoint(with: [.body, .largeBody]) {
+            let limit = self.route.options.contains(.body) ? self.limits.bodyBytesMax : self.limits.largeBodyBytesMax
+            routed.body = try await exchange.body.collect(upTo: limit, within: self.limits.bodyTimeout)
         }
         if self.route.options.contains(.upload) {
             routed.upload = { try await exchange.body.piece(within: self.limits.bodyTimeout) }

@@ -46,6 +46,8 @@ struct Route: Sendable {
         static let uninterrupted = Options(rawValue: 2)
         /// The handler reads the body itself, from `RoutedRequest.upload`, and sets its own limit.
         static let upload = Options(rawValue: 128)
+        /// Like `body`, up to `Limits.largeBodyBytesMax`.
+        static let largeBody = Options(rawValue: 64)
 
         let rawValue: UInt8
     }

@@ -8,7 +8,8 @@ public struct EventParser: Sendable {
     }
 
     /// Of a line, and of all data of an event. A run's last event has all its steps.
-    static let lineBytesMax = 8 << 20
+    /// A run's last event has its input and its output.
+    static let lineBytesMax = 40 << 20
 
     private var line: [UInt8] = []
     private var kind = ""

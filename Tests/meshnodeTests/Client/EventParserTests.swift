@@ -27,7 +27,7 @@ struct EventParserTests {
     func bound() {
         var parser = EventParser()
         #expect(throws: CommandFailure.self) {
-            _ = try parser.feed([UInt8](repeating: 0x61, count: (8 << 20) + 1))
+            _ = try parser.feed([UInt8](repeating: 0x61, count: EventParser.lineBytesMax + 1))
         }
     }
 }

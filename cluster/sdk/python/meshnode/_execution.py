@@ -8,10 +8,11 @@ import logging
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
 
-from . import _exceptions, _json
+from . import _exceptions, _intercept, _json
 from ._connection import Connection, Frame
 from ._context import Context, current_context
 from ._errors import MeshError, from_wire
+from ._files import Files, View, current_view
 from ._scope import Scope, current_scope
 from ._usage import Usage
 
@@ -27,10 +28,12 @@ class Execution:
         connection: Connection,
         frame: Frame,
         handler: Handler,
+        files: Files,
         on_end: Callable[[int], None],
         on_error: Callable[[Handler, MeshError], None],
     ) -> None:
         self.connection, self.frame, self.handler = connection, frame, handler
+        self.files = files
         self.id: int = frame["id"]
         self.loop = asyncio.get_running_loop()
         self.usage = Usage()
@@ -105,12 +108,14 @@ class Execution:
                 self._fail(error)
         else:
             if not self.is_stopped:
-                self._finish({}, None if output is None else "output", output or b"")
+                self._finish(self.files.finish_fields(), None if output is None else "output", output or b"")
 
     async def _execute(self) -> bytes | None:
         handler = self.handler
         scope = Scope(handler.package)
         current_scope.set(scope)
+        _intercept.install()
+        current_view.set(View(self.files))
         context = Context(self)
         current_context.set(context)
         value = handler.parse_input(self.frame.get("input"))
@@ -152,4 +157,5 @@ class Execution:
     def _ended(self, _: object) -> None:
         if not self._has_finished:
             self.connection.send({"type": "stopped", "id": self.id})
+        self.files.is_closed = True
         self._on_end(self.id)

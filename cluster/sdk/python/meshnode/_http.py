@@ -82,6 +82,12 @@ class Transport:
         for session in sessions.values():
             await session.close()
 
+    def fork(self) -> Transport:
+        """A transport for another event loop, which starts with the same node."""
+        other = Transport(self.find)
+        other._nodes, other.has_connected = list(self._nodes), self.has_connected
+        return other
+
     @property
     def nodes(self) -> list[Address]:
         """The preferred node first."""

@@ -16,6 +16,7 @@ from pydantic import PydanticUserError, TypeAdapter
 
 from . import _exceptions, _json
 from ._errors import InvalidOutput
+from ._files import View, current_view
 from ._scope import Scope, current_scope
 from ._usage import Usage
 
@@ -51,6 +52,7 @@ class ActiveStep:
     usage: Usage = field(default_factory=Usage)
     has_chunks: bool = False
     has_ended: bool = False
+    changed_files: set[str] = field(default_factory=set)
 
 
 current_step: ContextVar[ActiveStep | None] = ContextVar("meshnode_step", default=None)
@@ -69,6 +71,8 @@ async def run_step(
     what = f"the result of the step '{key}'"
     answer = await execution.request("step", key, fields)
     if answer["type"] == "result":
+        if "files" in answer:
+            execution.files.replay(answer["files"], current_view.get(None) or View(execution.files))
         if answer.get("error"):
             raise _exceptions.rebuild(answer["error"])
         return _json.parse(answer["value"], adapter, what, InvalidOutput)
@@ -95,6 +99,8 @@ async def _execute(
     outer_scope, outer_step = current_scope.get(), current_step.get()
     current_scope.set(scope)
     current_step.set(step)
+    outer_view = current_view.get(None) or View(execution.files)
+    current_view.set(View(execution.files, (*outer_view.steps, step.changed_files)))
     execution.busy_tasks.append(task)
     try:
         if retry is not None:
@@ -112,10 +118,12 @@ async def _execute(
         execution.busy_tasks.remove(task)
         current_scope.set(outer_scope)
         current_step.set(outer_step)
+        current_view.set(outer_view)
 
 
 async def _record(execution: Execution, step: ActiveStep, outcome: dict[str, Any]) -> None:
-    answer = await execution.request("end", step.key, {**outcome, **step.usage.fields()})
+    files = execution.files.step_fields(step.changed_files)
+    answer = await execution.request("end", step.key, {**outcome, **step.usage.fields(), **files})
     if answer.get("error"):
         raise _exceptions.rebuild(answer["error"])
 

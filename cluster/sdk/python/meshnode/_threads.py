@@ -67,6 +67,11 @@ def block(loop: asyncio.AbstractEventLoop, start: Callable[[], Awaitable[T]]) ->
         future.cancel()
 
 
+def outside_run(function: Callable[[], T]) -> T:
+    """Calls a function in a thread that has no event loop and belongs to no run, and waits for it."""
+    return _pool.submit(contextvars.Context().run, function).result()
+
+
 def block_iterating(loop: asyncio.AbstractEventLoop, start: Callable[[], AsyncIterator[T]]) -> Iterator[T]:
     async def create() -> AsyncIterator[T]:
         return start()

@@ -18,6 +18,7 @@ from ._address import Address
 from ._connection import Connection, Frame
 from ._errors import ConnectionDenied, ConnectionFailed, MeshError, from_wire
 from ._execution import Execution
+from ._files import Files
 from ._handler import Handler
 from ._http import NETWORK_ERRORS, Transport, backoff, unreachable
 from ._scope import install_task_factory
@@ -171,7 +172,10 @@ class _Attachment:
                 work.receive(frame)
             elif kind == "run":
                 handler = self._worker.agents[frame["agent"]]
-                self._begin(frame, Execution(self.connection, frame, handler, self._ended, self._worker.on_error))
+                files = Files(self._worker._transport, frame)
+                self._begin(
+                    frame, Execution(self.connection, frame, handler, files, self._ended, self._worker.on_error)
+                )
             elif kind == "activate":
                 self._begin(frame, Activation(self.connection, frame, self._worker.actors[frame["actor"]], self._ended))
             elif kind == "welcome":

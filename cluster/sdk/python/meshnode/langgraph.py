@@ -57,7 +57,7 @@ class MeshSaver(BaseCheckpointSaver[str]):
         # A client and a loop of its own, because LangGraph calls from any thread and any loop.
         self._mesh = AgentMesh()
         if mesh is not None:
-            self._mesh._transport = Transport(mesh._transport.find)
+            self._mesh._transport = Transport(lambda: mesh._transport.find())
         self._keys, self._artifacts = Space(self._mesh, "kv"), Space(self._mesh, "artifacts")
         self._loop = asyncio.new_event_loop()
         self._thread = threading.Thread(target=self._loop.run_forever, name="meshnode-saver", daemon=True)

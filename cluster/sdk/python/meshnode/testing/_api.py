@@ -21,6 +21,8 @@ def add_routes(node: FakeNode) -> None:
             web.get("/v1/agents", api.agents),
             web.get("/v1/agents/{name}", api.agent),
             web.post("/v1/agents/{name}/run", api.start),
+            web.get("/v1/agents/{name}/files", api.files),
+            web.get("/v1/agents/{name}/files/{path:.+}", api.files),
             web.get("/v1/runs", api.runs),
             web.get("/v1/runs/{id}", api.run),
             web.get("/v1/runs/{id}/events", api.events),
@@ -61,6 +63,17 @@ class _API:
         while run.outcome is None and not run.questions():
             await run.changed.wait()
         return web.json_response(run.view())
+
+    async def files(self, request: web.Request) -> web.Response:
+        stored = self._node.files[request.match_info["name"], request.query.get("session")]
+        if (wanted := request.match_info.get("path")) is None:
+            files = [
+                {"path": path, "size": len(stored[path]), "modified": "2000-01-01T00:00:00.000Z"} for path in stored
+            ]
+            return web.json_response({"files": files})
+        if wanted not in stored:
+            raise _refusal(web.HTTPNotFound, "not_found", f"there is no file /state/{wanted}")
+        return web.Response(body=stored[wanted])
 
     async def runs(self, request: web.Request) -> web.Response:
         views = [run.view() for run in reversed(self._node.runs.values())]

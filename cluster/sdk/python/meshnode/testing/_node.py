@@ -14,6 +14,7 @@ from collections import defaultdict
 from aiohttp import web
 
 from .._connection import Frame
+from .._files import in_process
 from .._http import MESSAGE_BYTES_MAX
 from .._local import serving_through
 from .._mesh import AgentMesh
@@ -88,6 +89,8 @@ class FakeNode:
         self.runs = {}
         self.keys: dict[tuple[str, str], FakeRun] = {}
         self.sessions: defaultdict[tuple[str, str], list[Frame]] = defaultdict(list)
+        self.files: defaultdict[tuple[str, str | None], dict[str, bytes]] = defaultdict(dict)
+        """The files below `/state`, by agent and session."""
         self.actors: dict[str, FakeActor] = {}
         self.frames: list[tuple[str, Frame]] = []
         """All frames so far, each with its sender: `worker` or `node`."""
@@ -104,6 +107,8 @@ class FakeNode:
             self.socket = exits.enter_context(tempfile.TemporaryDirectory(prefix="meshnode-")) + "/api.sock"
             self.app.router.add_get("/v1/workers/connect", self._connect)
             add_routes(self)
+            in_process[self.socket] = lambda agent, session: self.files[agent, session]
+            exits.callback(in_process.pop, self.socket)
             runner = web.AppRunner(self.app, access_log=None, shutdown_timeout=0.1, handler_cancellation=True)
             await runner.setup()
             exits.push_async_callback(runner.cleanup)

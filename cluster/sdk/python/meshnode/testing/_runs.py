@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import base64
 import time
 import uuid
 from dataclasses import dataclass, field
@@ -221,7 +222,7 @@ class FakeRun:
     def _record(self, key: str, frame: Frame) -> None:
         if self._crashes(key, "unrecorded"):
             return
-        self.steps[key].result = {name: frame[name] for name in ("value", "error") if name in frame}
+        self.steps[key].result = {name: frame[name] for name in ("value", "error", "files") if name in frame}
         self.executing.discard(key)
         if self._charge(frame) and not self._crashes(key, "after"):
             self._send("recorded", key=key)
@@ -230,7 +231,12 @@ class FakeRun:
         assert self.peer is not None
         del self.peer.work[self.execution]
         self.peer, contract = None, self.node.contracts[self.agent]
-        self._charge(frame)
+        if self._charge(frame):
+            stored = self.node.files[self.agent, self.request.get("session")]
+            for path, write in frame.get("files", {}).items():
+                stored.pop(path, None)
+                if "data" in write:
+                    stored[path] = base64.b64decode(write["data"])
         if error := frame.get("error"):
             self.end({"error": {**error, "details": {**error.get("details", {}), "node": "fake"}}})
         elif "output" in frame or not contract.get("streaming"):

@@ -1,0 +1,30 @@
+internal import HTTPTypes
+internal import HummingbirdCore
+public import MeshAgents
+internal import NIOCore
+
+/// The files that runs keep below `/state`.
+public struct FileRoutes: RouteGroup {
+    let service: AgentService
+
+    public init(_ service: AgentService) { self.service = service }
+
+    public func register(in routes: inout Routes) {
+        let root = "/v1/agents/{name}/files"
+        routes.add(.get, root, label: "files", query: ["session"], on: self.service) {
+            .json(["files": try await self.service.files(of: $0["name"], session: $0.query["session"].map(String.init))]
+            )
+        }
+        routes.add(.get, root + "/**", label: "files", query: ["session"], on: self.service) {
+            let bytes = try await self.service.file(
+                $0.name(), of: $0["name"], session: $0.query["session"].map(String.init))
+            return Response(
+                status: .ok, headers: [.contentType: "application/octet-stream"],
+                body: ResponseBody(byteBuffer: ByteBuffer(bytes: bytes)))
+        }
+        routes.add(.delete, root, label: "files", options: .uninterrupted, on: self.service) {
+            try await self.service.deleteFiles(of: $0["name"])
+            return Response(status: .noContent)
+        }
+    }
+}
