@@ -1,4 +1,4 @@
-"""Keys, artifacts, subjects, large values, /state and the LangGraph checkpointer, through the Python SDK on three nodes."""
+"""Keys, artifacts, subjects, large values, /state and the LangGraph checkpointer, on three nodes."""
 
 import asyncio
 import contextlib
@@ -6,6 +6,7 @@ import functools
 import json
 import operator
 import random
+from collections.abc import AsyncIterator
 from pathlib import Path
 from typing import Annotated, TypedDict
 
@@ -241,7 +242,7 @@ class SharedState(AgentCase):
     @asynchronous
     async def test_large_values_pass_through_steps_children_and_streams(self, one, two):
         @one.agent("large.echo")
-        async def echo(text: str):
+        async def echo(text: str) -> AsyncIterator[str]:
             yield text[:10]
             yield text[10:]
 

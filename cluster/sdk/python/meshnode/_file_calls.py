@@ -39,7 +39,7 @@ class OpenFile(io.BufferedIOBase):
 
     read1 = read
 
-    def readline(self, size: int | None = -1, /) -> bytes:  # type: ignore[override]
+    def readline(self, size: int | None = -1, /) -> bytes:
         length = (self._data.find(b"\n", self._position) + 1 or len(self._data)) - self._position
         return self.read(max(0, length if size is None or size < 0 else min(size, length)))
 
@@ -149,7 +149,7 @@ def open_file(
     file = OpenFile(view, path, data, mode)
     if "b" in mode:
         return file
-    text = io.TextIOWrapper(file, encoding or "utf-8", errors, newline, write_through=True)  # type: ignore[type-var]
+    text = io.TextIOWrapper(file, encoding or "utf-8", errors, newline, write_through=True)
     text.mode = mode  # type: ignore[misc]
     return text
 

@@ -101,7 +101,8 @@ def install() -> None:
 
 
 def _follow_threads() -> None:
-    start, submit = threading.Thread.start, concurrent.futures.ThreadPoolExecutor.submit
+    start = threading.Thread.start
+    submit: Callable[..., Any] = concurrent.futures.ThreadPoolExecutor.submit
 
     @functools.wraps(start)
     def start_with_view(thread: Any) -> None:
@@ -117,7 +118,7 @@ def _follow_threads() -> None:
         return _within(None, submit, pool, _within, view, function, *args, **options)
 
     threading.Thread.start = start_with_view  # type: ignore[method-assign,assignment]
-    concurrent.futures.ThreadPoolExecutor.submit = submit_with_view  # type: ignore[method-assign,assignment]
+    concurrent.futures.ThreadPoolExecutor.submit = submit_with_view  # type: ignore[method-assign]
 
 
 def _within(view: View | None, function: Callable[..., Any], /, *args: Any, **options: Any) -> Any:
