@@ -1,6 +1,7 @@
 import Foundation
 import MeshAPI
 import MeshCore
+import MeshModels
 import Testing
 
 @testable import MeshAgents
@@ -63,6 +64,7 @@ struct LargeValueTests {
                 "note": FileWrite(data: data), "large": FileWrite(data: Data(Self.large.utf8)),
             ])
             run.attempt.change { $0.files = changes }
+            run.remember(ChatMessage(.user, run.input.text))
             guard run.input != "fail" else { throw AgentError("failed", "as asked") }
             return .null
         }

@@ -147,16 +147,16 @@ struct RunTests {
 
     @Test("a long journal continues in segments, which are deleted with the run")
     func longJournal() async throws {
-        let text = String(repeating: "x", count: 200_000)
+        let text = String(repeating: "x", count: 60_000)
         let agent = Agent("a") { run in
             var bytes = 0
-            for _ in 0..<48 { bytes += try await run.step("tool") { _ in text }.value.utf8.count }
+            for _ in 0..<160 { bytes += try await run.step("tool") { _ in text }.value.utf8.count }
             return .integer(bytes)
         }
         try await TestMesh.with([agent], faults: Faults { $0 == 90 ? .crashAfter : nil }) {
             service, mesh async throws in
             let run = try await service.finish("a")
-            #expect(run.output == .integer(48 * 200_000) && run.attempts == 2)
+            #expect(run.output == .integer(160 * 60_000) && run.attempts == 2)
             #expect(try await service.checkJournal(of: run.id).values.allSatisfy { $0 == 1 })
             #expect(try await mesh.settledActors("segment").count == 2)
             try await service.delete(run.id)
