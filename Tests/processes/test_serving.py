@@ -178,5 +178,23 @@ class OneNode(ServingCase):
             self.assertFalse((cache / name).exists())
 
 
+class Stopping(ServingCase):
+    layout = (("alpha", 0),)
+
+    def test_a_node_that_stops_lets_streams_finish(self):
+        gate = self.mesh.folder / "stopping"
+        self.deploy("last")
+        stream = self.stream("last", f"hold {gate}")
+        self.node.process.send_signal(signal.SIGTERM)
+        self.node.wait_until("the node is leaving", lambda: self.node.status()["node"]["state"] == "leaving")
+        gate.touch()
+        self.assertIn("pid", json.loads(text_of(stream)))
+        self.assertEqual(self.node.wait_exit(), 0)
+        self.assertEqual(self.programs(), [])
+
+    def delete_all(self):
+        """The node has stopped."""
+
+
 if __name__ == "__main__":
     unittest.main()
