@@ -114,7 +114,7 @@ class Runs(AgentCase):
         self.assertEqual(self.runs(f"agent={agent}", 1), [accepted["id"]])
         self.assertEqual(len(model.requests), 1)
 
-    def test_input_just_below_the_limit_reaches_the_model(self):
+    def test_input_that_is_stored_as_a_blob_reaches_the_model(self):
         model, text = self.model(["ok"]), "x" * (255 << 10)
         self.ask(self.agent(model), text, session="large")
         self.assertTrue(model.requests[0].contents("user") == [text])
