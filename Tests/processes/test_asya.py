@@ -1,6 +1,7 @@
 """Asya's handlers and flows on a real node. The SDK's own tests cover their rules in detail."""
 
 import pathlib
+import subprocess
 
 from agent_support import AgentCase
 from sdk_support import start_worker
@@ -77,3 +78,13 @@ class Asya(AgentCase):
         run = self.ask("last", {"payload": {"count": 3}, "route": ["add_squares"]}, status="input_required")
         self.request("POST", f"/v1/runs/{run['id']}/resume", {"input": {"approved": False}})
         self.assertIs(self.wait_run(run["id"])["output"]["approved"], False)
+
+    def test_files_under_state_outlive_the_worker(self):
+        worker = self.worker(f"{HANDLERS}:remember", "--name", "notes")
+        self.ask("notes", {"name": "a", "text": "one"})
+        worker.process.kill()
+        worker.process.wait()
+        self.worker(f"{HANDLERS}:remember", "--name", "notes")
+        run = self.ask("last", {"payload": {"name": "b", "text": "two"}, "route": ["notes"]})
+        self.assertEqual(run["output"], {"a": "one", "b": "two"})
+        self.assertNotEqual(subprocess.run(["test", "-e", "/state/a"]).returncode, 0, "the file is on the disk")

@@ -51,3 +51,8 @@ class Examples(AgentCase):
         self.assertEqual(len(set(lines)), 7)
         self.assertEqual(lines[-1], "Verdict: take the train.")
         self.assertIn("take the coach", self.ask("debate", "Only the price.")["output"])
+
+    def test_a_document_passes_through_the_kv_pipeline(self):
+        self.serve_example("kv-pipeline")
+        run = self.ask("submit", "It rains. A mesh runs agents. The agents survive when a node of the mesh fails.")
+        self.assertEqual(run["output"], "A mesh runs agents. [mesh, agents]")
