@@ -5,7 +5,7 @@ public final class ModelClient: Sendable {
     /// For other requests, such as webhooks. It follows no redirects, since a request may carry a key.
     public let http: HTTPClient
     private let pools: ConnectionPools
-    private let served: (any ServedModels)?
+    let served: (any ServedModels)?
 
     /// `connectionsMax` is per server. `served` answers for the provider `mesh`.
     public init(connectionsMax: Int, served: (any ServedModels)? = nil) {

@@ -87,6 +87,9 @@ public struct APIKey: Hashable, Sendable, CustomStringConvertible {
 
     public var description: String { "[redacted]" }
 
+    /// For uses other than an HTTP header, such as a signature.
+    public func revealSecret() -> String { self.value }
+
     /// Replaces the key in a server's text. With `parts`, also every run of 8 or more of its characters, because
     /// error messages quote keys shortened or escaped.
     public func redact(_ bytes: [UInt8], parts: Bool) -> [UInt8] {

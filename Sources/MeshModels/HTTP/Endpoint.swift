@@ -1,5 +1,5 @@
 internal import FoundationEssentials
-internal import MeshAPI
+public import MeshAPI
 
 /// An HTTP or HTTPS URL without credentials.
 public struct Endpoint: Sendable, Decodable, CustomStringConvertible {
@@ -13,7 +13,7 @@ public struct Endpoint: Sendable, Decodable, CustomStringConvertible {
     let host: String
 
     /// Errors do not repeat the text, which may hold a secret.
-    init(_ text: String) throws(AgentError) {
+    public init(_ text: String) throws(AgentError) {
         guard let parts = URLComponents(string: text), let scheme = parts.scheme?.lowercased(),
             ["http", "https"].contains(scheme), let host = parts.encodedHost, !host.isEmpty,
             (1...65535).contains(parts.port ?? 80), parts.rangeOfPort == nil || parts.port != nil
@@ -37,9 +37,12 @@ public struct Endpoint: Sendable, Decodable, CustomStringConvertible {
     /// The URL without its query, for messages.
     public var description: String { self.origin + self.path }
 
-    var url: String { self.description + (self.query.map { "?\($0)" } ?? "") }
+    public var url: String { self.description + (self.query.map { "?\($0)" } ?? "") }
     /// The path without a trailing slash.
     var directory: String { self.path.hasSuffix("/") ? String(self.path.dropLast()) : self.path }
+
+    /// `path` is percent-encoded, and begins with a slash.
+    public func appending(_ path: String) -> Endpoint { self.replacingPath(self.directory + path) }
 
     func replacingPath(_ path: String) -> Endpoint {
         var copy = self

@@ -1,0 +1,50 @@
+internal import MeshDocuments
+
+/// The `embeddings` of a semantic memory or a RAG pipeline: one model at one server.
+public struct EmbeddingSpec: Sendable, Decodable {
+    /// The request and response formats.
+    enum Format: Sendable { case openAI, ollama, textEmbeddingsInference }
+
+    private static let openAIProviders = ["azure", "azure_openai", "llamacpp", "openai", "openai_compat", "vllm"]
+
+    public let model: String
+    /// The length that the model's vectors must have, if the definition states it.
+    let dimension: Int?
+    let format: Format
+    /// Nil for a model that the mesh serves.
+    let endpoint: Endpoint?
+    let keySource: APIKey.Source?
+    let keyHeader: String
+    let timeout: Duration
+
+    public init(from decoder: any Decoder) throws {
+        let fields = try FieldReader(decoder)
+        let name =
+            try fields.choice(
+                "provider", among: Self.openAIProviders + Providers.served + ["hf", "ollama"],
+                unsupported: ["sentence_transformer"]) ?? "ollama"
+        let provider = Providers.all[name]
+        self.format = name == "ollama" ? .ollama : name == "hf" ? .textEmbeddingsInference : .openAI
+        let defaultModel = ["ollama": "nomic-embed-text", "hf": "default", "llamacpp": "default"][name]
+        self.model = try fields.optional("model") ?? defaultModel ?? fields.required("model")
+        self.dimension = try fields.integer("dimension", in: 1...8_192)
+        self.timeout = try fields.duration("timeout", in: .milliseconds(1) ... .seconds(3_600)) ?? .seconds(120)
+        self.keyHeader = provider?.keyHeader ?? "Authorization"
+        guard !Providers.served.contains(name) else {
+            (self.endpoint, self.keySource) = (nil, nil)
+            return
+        }
+        let base: Endpoint =
+            try fields.optional("endpoint") ?? provider?.defaultEndpoint.map { try Endpoint($0) }
+            ?? fields.required("endpoint")
+        // The embeddings route lies beside the chat route.
+        let chat = provider?.chatPath(below: base.directory) ?? base.directory + "/chat"
+        let (old, new) = self.format == .openAI ? ("chat/completions", "embeddings") : ("chat", "embed")
+        self.endpoint = base.replacingPath(chat.dropLast(old.count) + new)
+        self.keySource =
+            try APIKey.Source(in: fields) ?? provider?.defaultKeyVariable(at: base.host).map { .environment($0) }
+    }
+
+    /// How messages name this model.
+    var label: String { "the embedding model '\(self.model.prefix(128))'" + (self.endpoint.map { " at \($0)" } ?? "") }
+}

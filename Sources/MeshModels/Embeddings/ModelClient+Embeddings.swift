@@ -1,0 +1,93 @@
+internal import AsyncHTTPClient
+internal import MeshAPI
+internal import MeshCore
+internal import NIOCore
+internal import NIOHTTP1
+
+extension ModelClient {
+    private static let batchMax = 32
+    private static let responseBytesMax = 16 << 20
+    private static let retriesMax = 2
+
+    /// One vector of length 1 for each text. Throws `AgentError` or `CancellationError`.
+    public func embed(_ texts: [String], with spec: EmbeddingSpec) async throws -> [[Float]] {
+        var vectors: [[Float]] = []
+        for start in stride(from: 0, to: texts.count, by: Self.batchMax) {
+            let batch = texts[start..<min(texts.count, start + Self.batchMax)].map(JSONValue.string)
+            let body: JSONValue =
+                spec.format == .textEmbeddingsInference
+                ? ["inputs": .array(batch), "truncate": true] : ["model": .string(spec.model), "input": .array(batch)]
+            vectors += try Self.vectors(in: try await self.postWithRetries(body, spec), count: batch.count, spec)
+        }
+        guard vectors.allSatisfy({ $0.count == spec.dimension ?? vectors[0].count }) else {
+            throw AgentError(
+                "embedding_failed", "\(spec.label) returned vectors of an unexpected length, \(vectors[0].count)",
+                hint: "correct embeddings.dimension, or remove it")
+        }
+        return vectors
+    }
+
+    private func postWithRetries(_ body: JSONValue, _ spec: EmbeddingSpec) async throws -> [UInt8] {
+        let key = try spec.keySource?.read()
+        var retries = 0
+        while true {
+            let (cause, hint, isTransient): (String, String, Bool)
+            do {
+                let (status, bytes) = try await withTimeout(spec.timeout) { try await self.post(body, spec, key: key) }
+                if (200..<300).contains(status) { return bytes }
+                cause = "HTTP \(status): \(ServerError(body: bytes, key: key).message)"
+                hint = "check that the server has this model, that it makes embeddings, and that the text fits it"
+                isTransient = [429, 502, 503, 504].contains(status)
+            } catch is TimedOut {
+                (cause, hint, isTransient) = ("no answer within \(spec.timeout)", "raise embeddings.timeout", false)
+            } catch let error as MeshError {
+                (cause, hint, isTransient) = (error.message, error.hint, error.code == .overloaded)
+            } catch {
+                try Task.checkCancellation()
+                let failure = NetworkFailure(error, hiding: key)
+                (cause, hint, isTransient) = (failure.message, failure.hint, failure.kind == .closed)
+            }
+            guard isTransient, retries < Self.retriesMax else {
+                throw AgentError("embedding_failed", "\(spec.label): \(cause)", hint: hint)
+            }
+            try await Task.sleep(for: .milliseconds(500 << retries))
+            retries += 1
+        }
+    }
+
+    private func post(_ body: JSONValue, _ spec: EmbeddingSpec, key: APIKey?) async throws -> (Int, [UInt8]) {
+        if let endpoint = spec.endpoint {
+            let request = HTTPClientRequest(posting: body, to: endpoint, key: key, in: spec.keyHeader)
+            let response = try await self.http.execute(request, deadline: .distantFuture)
+            return (Int(response.status.code), try await response.body.first(bytes: Self.responseBytesMax))
+        }
+        guard let served = self.served else { throw MeshError(.notFound, "this node serves no models") }
+        var (status, bytes) = (0, [UInt8]())
+        try await served.post("/v1/embeddings", body: JSON.encode(body), to: spec.model) { response in
+            (status, bytes) = (response.status, [])
+            while bytes.count < Self.responseBytesMax, let next = try await response.next() { bytes += next }
+        }
+        return (status, bytes)
+    }
+
+    private static func vectors(in bytes: [UInt8], count: Int, _ spec: EmbeddingSpec) throws -> [[Float]] {
+        struct Item: Decodable {
+            var index: Int?
+            var embedding: [Double]
+        }
+        struct Answer: Decodable {
+            var data: [Item]?
+            var embeddings: [[Double]]?
+        }
+        let answer = try? JSON.decode(Answer.self, from: bytes)
+        let items = answer?.data?.sorted { $0.index ?? 0 < $1.index ?? 0 }.map(\.embedding)
+        let vectors = items ?? answer?.embeddings ?? (try? JSON.decode([[Double]].self, from: bytes)) ?? []
+        let lengths = vectors.map { $0.reduce(0) { $0 + $1 * $1 }.squareRoot() }
+        guard vectors.count == count, lengths.allSatisfy(\.isNormal), vectors.allSatisfy({ $0.count <= 8_192 }) else {
+            throw AgentError(
+                "embedding_failed", "\(spec.label) did not return one usable vector for each of \(count) texts",
+                hint: "check that provider and endpoint match the server")
+        }
+        return zip(vectors, lengths).map { vector, length in vector.map { Float($0 / length) } }
+    }
+}
