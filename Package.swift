@@ -174,7 +174,11 @@ let package = Package(
         module("MeshModels", ["MeshAPI", "MeshCore", "MeshDocuments", httpClient, http1] + nio),
         module(
             "MeshAgents",
-            ["MeshCore", "MeshAPI", "MeshDocuments", "MeshModels", "MeshWorkers", httpClient, http1, logging] + nio),
+            [
+                "MeshCore", "MeshAPI", "MeshDocuments", "MeshModels", "MeshWorkers", "CSodium", httpClient, http1,
+                logging,
+            ]
+                + nio),
         module(
             "MeshGateway",
             ["MeshServing", "MeshAgents", "MeshModels", "MeshWorkers", "MeshAPI", "MeshCore", logging, metrics] + http

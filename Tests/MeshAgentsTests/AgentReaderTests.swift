@@ -1,8 +1,9 @@
 import MeshAPI
-import MeshAgents
 import MeshCore
 import MeshDocuments
 import Testing
+
+@testable import MeshAgents
 
 @Suite struct AgentReaderTests {
     /// `field` is on line 6.
@@ -23,7 +24,8 @@ import Testing
     @Test("omitted fields have their defaults, and empty unsupported ones are accepted")
     func defaults() throws {
         let spec = try Self.read("guardrails: {input: [], output: []}", name: "nlp.sum_1").spec
-        #expect(spec.name == "nlp.sum_1" && spec.maxIterations == 10 && spec.maxRepairs == 2 && spec.turnsMax == 50)
+        #expect(
+            spec.name == "nlp.sum_1" && spec.maxIterations == 10 && spec.maxRepairs == 2 && spec.memory.turnsMax == 50)
         #expect(spec.timeout == nil && spec.tools.isEmpty && spec.concurrencyMax == nil && spec.systemPrompt == nil)
     }
 
@@ -48,7 +50,8 @@ import Testing
             #expect(spec.version == "1.10" && spec.labels == ["tier": "1"] && spec.description == "Helps.")
             #expect(try spec.systemPrompt?.render(["shop": "us"]) == "For us.")
             #expect(spec.maxIterations == 3 && spec.maxRepairs == 0 && spec.timeout == .milliseconds(1500))
-            #expect(spec.turnsMax == 4 && spec.concurrencyMax == 2 && spec.inputSchema?.json == ["type": "string"])
+            #expect(
+                spec.memory.turnsMax == 4 && spec.concurrencyMax == 2 && spec.inputSchema?.json == ["type": "string"])
             #expect(spec.outputSchema?.violations(in: ["score": "high"]).count == 1)
             #expect(
                 spec.tools.map(\.once) == [false, true]
@@ -82,17 +85,17 @@ import Testing
         ("prompts: {system: '{{ a | b }}'}", 29, "unknown filter"),
         ("guardrails: {input: [{type: x}]}", 3, "not supported in this version"),
         ("chain: {mode: parallel}", 3, "not supported in this version"),
-        ("memory: {semantic: {backend: x}}", 12, "not supported in this version"),
-        ("memory: {conversational: {ttl: 60}}", 29, "not supported in this version"),
+        ("memory: {episodic: {recall: 21}}", 31, "must be from 0 to 20"),
+        ("memory: {conversational: {ttl: 0}}", 34, "must be from"),
         ("memory: {conversational: {max_turn: 6}}", 29, "did you mean 'max_turns'?"),
         ("orchestration: {pattern: swarm}", 28, "not supported in this version"),
         ("orchestration: {max_iterations: 0}", 35, "must be from 1 to 1000"),
         ("requires: zone ==", 20, "spec.requires"),
         ("tools: [{name: t, type: webhok}]", 27, "did you mean 'webhook'?"),
-        ("tools: [{name: t, type: rag}]", 27, "not supported in this version"),
+        ("tools: [{name: t, type: api}]", 27, "not supported in this version"),
         ("tools: [{name: t, type: agent}]", 11, "lacks 'agent'"),
         ("tools: [{name: a b, type: agent}]", 18, "not a valid tool name"),
-        ("tools: [{rate_limit: {max_calls: 1}, name: t, type: agent}]", 12, "not supported in this version"),
+        ("tools: [{rate_limit: {max_calls: 0}, name: t, type: agent}]", 36, "must be from 1 to 10000"),
         ("tools: [{url: x, name: t, type: agent, agent: a}]", 12, "has no field 'url'"),
         ("tools: [{parameters: {type: array}, name: t, type: agent, agent: a}]", 24, "must describe an object"),
         ("tools: [&t {name: t, type: agent, agent: a}, *t]", 21, "repeats 't'"),

@@ -40,6 +40,7 @@ def is_chunk(text):
 
 class AgentCase(MeshCase):
     node_names = ("alpha",)
+    serves_tcp = False
 
     @classmethod
     def setUpClass(cls):
@@ -47,7 +48,8 @@ class AgentCase(MeshCase):
         cls.addClassCleanup(cls.mesh.close)
         first, *others = cls.node_names
         environment = {"MODEL_KEY": API_KEY}
-        cls.node = cls.mesh.create(first, environment=environment)
+        flags = ["--http", f"{cls.mesh.address}:0"] if cls.serves_tcp else []
+        cls.node = cls.mesh.create(first, *flags, environment=environment)
         cls.nodes = [cls.node, *(cls.mesh.join(name, environment=environment) for name in others)]
         cls.mesh.wait_members(len(cls.nodes))
         cls.mesh.wait_replicas()

@@ -13,10 +13,15 @@ extension Agent {
         contract.inputSchema = spec.inputSchema?.json ?? [:]
         contract.outputSchema = spec.outputSchema?.json ?? ["type": "string"]
         contract.tools = spec.tools.map(\.name)
-        let pattern = ReAct(
-            spec: spec, model: model, toolbox: Toolbox(tools: spec.tools, environment: tools, model: spec.model))
+        let toolbox = Toolbox(spec, environment: tools, chat: model)
+        let memory = AgentMemory(spec: spec.memory, model: model, environment: tools)
         self.init(contract, inputSchema: spec.inputSchema, timeout: spec.timeout, concurrencyMax: spec.concurrencyMax) {
-            try await pattern.run($0)
+            run in
+            try await spec.channels.replying(to: run, using: tools.http) {
+                try await memory.around(run) {
+                    try await ReAct(spec: spec, model: model, toolbox: toolbox.listed(in: run)).run(run)
+                }
+            }
         }
     }
 }

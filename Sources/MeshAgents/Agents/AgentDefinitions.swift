@@ -27,9 +27,11 @@ public enum AgentDefinitions {
     public static func warnings(for definitions: [ActorDefinition], beside applied: [ActorDefinition]) -> [[String]] {
         let known = Set((applied + definitions).map(\.name))
         return definitions.map { definition in
-            self.callees(of: [definition]).values.joined().filter { !known.contains(AgentCatalog.key(of: $0)) }.map {
-                "it calls the agent '\($0)', which does not exist; such a call fails until that agent is applied"
-            }
+            RAGSpec.warnings(for: definition)
+                + self.callees(of: [definition]).values.joined().filter { !known.contains(AgentCatalog.key(of: $0)) }
+                .map {
+                    "it calls the agent '\($0)', which does not exist; such a call fails until that agent is applied"
+                }
         }
     }
 
@@ -53,7 +55,8 @@ public enum AgentDefinitions {
                 source: part.text)
         }
         return try files.definitions { bytes throws(MeshError) in
-            try DefinitionReader.read(bytes, kinds: kinds.merging([self.kind: reader]) { $1 })
+            try DefinitionReader.read(
+                bytes, kinds: kinds.merging([self.kind: reader, RAGSpec.kind: RAGSpec.definition]) { $1 })
         }
     }
 

@@ -3,7 +3,7 @@ internal import MeshDocuments
 internal import MeshModels
 
 extension AgentSpec: Decodable {
-    private static let toolsMax = 128
+    static let toolsMax = 128
 
     public init(from decoder: any Decoder) throws {
         let top = try FieldReader(decoder)
@@ -18,7 +18,7 @@ extension AgentSpec: Decodable {
         let summary = try metadata.optional("description", as: String.self)
 
         let spec = try top.requiredSection("spec")
-        try spec.refuseUnsupported("guardrails", "permissions", "chain", "program", "knowledge", "prefetch")
+        try spec.refuseUnsupported("guardrails", "chain", "program", "prefetch")
         let identity = try spec.section("identity")
         self.description = try identity?.optional("description") ?? summary ?? ""
         for key in ["display_name", "avatar"] { _ = try identity?.optional(key, as: String.self) }
@@ -44,7 +44,9 @@ extension AgentSpec: Decodable {
         self.timeout = try orchestration?.duration("timeout_seconds", in: .milliseconds(1) ... .seconds(30 * 86400))
 
         self.tools = try Self.tools(in: spec, of: decoder)
-        self.turnsMax = try Self.turnsMax(in: spec.section("memory")) ?? 50
+        self.permissions = try ToolPermissions(spec.section("permissions"))
+        self.memory = try MemorySpec(in: spec)
+        self.channels = try spec.optional("channels", as: [Tolerated<Channel>].self)?.compactMap(\.value) ?? []
         self.inputSchema = try spec.optional("input_schema", as: JSONSchema.Shorthand.self)?.schema
         self.outputSchema = try spec.optional("output_schema", as: JSONSchema.Shorthand.self)?.schema
         self.concurrencyMax = try spec.integer("max_concurrency", in: 1...4_096)
@@ -63,17 +65,6 @@ extension AgentSpec: Decodable {
                 "repeats '\(tool.name)'", at: ["spec", "tools", "\(index)", "name"], hint: "rename one tool")
         }
         return tools
-    }
-
-    private static func turnsMax(in memory: FieldReader?) throws -> Int? {
-        try memory?.refuseUnsupported("semantic", "episodic")
-        guard let conversational = try memory?.section("conversational") else { return nil }
-        _ = try conversational.choice("strategy", among: ["sliding_window"], unsupported: ["summary", "token_budget"])
-        try conversational.refuseUnsupported("ttl")
-        // Conversations are always stored in the mesh.
-        _ = try conversational.optional("backend", as: String.self)
-        _ = try conversational.optional("connection", as: JSONValue.self)
-        return try conversational.integer("max_turns", in: 0...10_000)
     }
 }
 

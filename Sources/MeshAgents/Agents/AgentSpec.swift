@@ -21,8 +21,9 @@ public struct AgentSpec: Sendable {
     /// Of a whole run.
     public var timeout: Duration?
     public var tools: [ToolSpec]
-    /// How much of a session's conversation the model sees.
-    public var turnsMax: Int
+    var permissions: ToolPermissions
+    var memory: MemorySpec
+    var channels: [Channel]
     public var inputSchema: JSONSchema?
     public var outputSchema: JSONSchema?
     public var concurrencyMax: Int?

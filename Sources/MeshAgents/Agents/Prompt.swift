@@ -2,15 +2,19 @@ internal import MeshAPI
 internal import MeshDocuments
 internal import MeshModels
 
-/// The messages that precede a run's input: the system prompt and the session's recent conversation.
+/// The messages that precede a run's input: the system prompt with what was recalled, and the recent conversation.
 struct Prompt {
     let spec: AgentSpec
 
     func messages(in run: RunContext) async throws -> [ChatMessage] {
+        let (recall, supplied) = (Recall.current, SuppliedConversation(in: run.variables))
         // An exchange is two turns: the user's, and the agent's with its tool calls.
-        let (exchanges, supplied) = ((self.spec.turnsMax + 1) / 2, SuppliedConversation(in: run.variables))
-        let history = try await run.conversation(lastExchanges: exchanges) + supplied.last(exchanges: exchanges)
-        var parts = [try self.spec.systemPrompt?.render(Self.variables(of: run, history: history)) ?? ""]
+        let exchanges = (self.spec.memory.turnsMax + 1) / 2
+        let stored = try await run.conversation(lastExchanges: recall.history == nil ? exchanges : 0)
+        var history = (recall.history ?? stored.filter { $0.role != .system }) + supplied.last(exchanges: exchanges)
+        if case .tokenBudget(let budget) = self.spec.memory.strategy { history = history.last(tokens: budget) }
+        var parts = [try self.spec.systemPrompt?.render(Self.variables(of: run, history: history, recall)) ?? ""]
+        parts += recall.sections(besides: self.spec.systemPrompt?.source ?? "")
         parts += supplied.instructions
         if let schema = self.spec.outputSchema {
             parts.append("Give your final answer as JSON only. It must match this JSON Schema: \(schema.json.json)")
@@ -20,14 +24,19 @@ struct Prompt {
     }
 
     /// The request's context wins over the members of an input object, and neither can replace the built-in names.
-    private static func variables(of run: RunContext, history: [ChatMessage]) -> [String: JSONValue] {
+    private static func variables(of run: RunContext, history: [ChatMessage], _ recall: Recall) -> [String: JSONValue] {
         let turns = history.filter { $0.role != .tool && !$0.content.isEmpty }.map { message -> JSONValue in
             ["role": .string(message.role.rawValue), "content": .string(message.content)]
         }
-        let builtIn: [String: JSONValue] = [
-            "input": run.input, "query": run.input["query"] ?? .string(run.input.text),
-            "session_id": .string(run.session ?? ""), "memory": ["conversation": .array(turns)],
+        let memory: JSONValue = [
+            "conversation": .array(turns), "conversation_summary": .string(recall.summary),
+            "semantic": JSONValue(encoding: recall.semantic), "episodic": JSONValue(encoding: recall.episodes),
         ]
+        var builtIn: [String: JSONValue] = [
+            "input": run.input, "query": run.input["query"] ?? .string(run.input.text),
+            "session_id": .string(run.session ?? ""), "memory": memory,
+        ]
+        if !recall.knowledge.isEmpty { builtIn["knowledge"] = .string(recall.knowledgeText) }
         return (run.input.object ?? [:]).merging(run.variables) { $1 }.merging(builtIn) { $1 }
     }
 }

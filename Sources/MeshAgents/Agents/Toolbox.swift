@@ -5,13 +5,29 @@ internal import MeshModels
 
 /// An agent's tools. Each call is a step, and whatever goes wrong with it goes back to the model as the result.
 struct Toolbox: Sendable {
-    let tools: [ToolSpec]
+    var tools: [ToolSpec]
     let environment: ToolEnvironment
-    /// Programs inherit its keys, and must not print them into the journal.
-    let model: ModelSpec
+    let permissions: ToolPermissions
+    /// Nil outside an agent. Programs inherit the keys of its models, and must not print them into the journal.
+    private let agent: (spec: AgentSpec, chat: any ChatModel)?
+
+    /// A run begins with `listed(in:)`.
+    init(_ spec: AgentSpec, environment: ToolEnvironment, chat: any ChatModel) {
+        (self.tools, self.environment, self.permissions) = (spec.tools, environment, spec.permissions)
+        self.agent = (spec, chat)
+    }
+
+    init(only tool: ToolSpec, environment: ToolEnvironment) {
+        (self.tools, self.environment, self.permissions, self.agent) = ([tool], environment, ToolPermissions(), nil)
+    }
+
+    private var permitted: [ToolSpec] { self.tools.filter { self.permissions.permits($0.name, $0.entry) } }
 
     var descriptions: [ToolDescription] {
-        self.tools.map { ToolDescription(name: $0.name, description: $0.description, parameters: $0.parameters.json) }
+        self.permitted.map {
+            ToolDescription(
+                name: $0.name, description: $0.description, parameters: $0.shownParameters ?? $0.parameters.json)
+        }
     }
 
     /// Throws only if the branch is canceled.
@@ -23,7 +39,7 @@ struct Toolbox: Sendable {
         }
     }
 
-    private func perform(_ call: ToolCall, key: String, in run: RunContext) async throws -> String {
+    func perform(_ call: ToolCall, key: String, in run: RunContext) async throws -> String {
         let checked: (tool: ToolSpec, arguments: JSONValue)
         do { checked = try self.check(call) } catch {
             // A step, so that the refusal shows in the run.
@@ -32,23 +48,61 @@ struct Toolbox: Sendable {
         }
         let (tool, arguments) = checked
         if tool.requiresApproval { try await self.approve(tool, arguments, key: key, in: run) }
+        if let limit = tool.rateLimit {
+            _ = try await run.step("rate_limit", name: tool.name, key: key + "/limit") { step in
+                try await limit.admit(
+                    step.idempotencyKey, to: tool.entry, name: digest(run.agent, tool.entry),
+                    using: self.environment.memory().actors)
+                return true
+            }
+        }
+        func step(_ body: (RunStep) async throws -> String) async throws -> String {
+            try await run.step("tool", name: tool.name, key: key, input: arguments, once: tool.once) { step in
+                let result = try await self.redactingKeys { try await body(step) }
+                return self.agent?.spec.model.redactingKeys(in: result) ?? result
+            }.value
+        }
         switch tool.action {
         case .external(let external):
-            return try await run.step("tool", name: tool.name, key: key, input: arguments, once: tool.once) { step in
-                do {
-                    let result = try await external.call(
-                        arguments, idempotencyKey: step.idempotencyKey, timeout: tool.timeout, using: self.environment)
-                    return self.model.redactingKeys(in: result)
-                } catch var error as AgentError {
-                    error.message = self.model.redactingKeys(in: error.message)
-                    throw error
-                }
-            }.value
+            return try await step {
+                try await external.call(
+                    arguments, idempotencyKey: $0.idempotencyKey, timeout: tool.timeout, using: self.environment)
+            }
+        case .builtin(let builtin):
+            return try await step {
+                try await builtin.call(tool.name, arguments, timeout: tool.timeout, in: self.context(of: $0, in: run))
+            }
+        case .client:
+            let start = StepStart(key: key, kind: "tool", name: tool.name, arguments: arguments)
+            let end = try await run.attempt.execute(start, mode: .lazy) { _ in #"{"ok":true}"# }
+            return end.result?.text ?? ""
+        case .function(let name, let wrapsInput):
+            let input = wrapsInput ? arguments["input"] ?? .null : arguments
+            let output = try await run.call(name, input, variables: run.variables, timeout: tool.timeout, key: key)
+            return ToolLimits.text(of: Array(output.text.utf8))
         case .agent(let name, let transform):
             let input = arguments.object?.count == 1 ? arguments["query"] ?? arguments : arguments
             let variables = try run.variables.merging(Self.context(transform, of: arguments)) { $1 }
             return try await run.call(name, input, variables: variables, timeout: tool.timeout, key: key).text
+        case .mcp: throw AgentError("unknown_tool", "\(tool.name) is an MCP server, not one of its tools")
         }
+    }
+
+    func redactingKeys<Value>(_ body: () async throws -> Value) async throws -> Value {
+        do { return try await body() } catch var error as AgentError {
+            error.message = self.agent?.spec.model.redactingKeys(in: error.message) ?? error.message
+            throw error
+        }
+    }
+
+    private func context(of step: RunStep, in run: RunContext) -> Builtin.Context {
+        var context = Builtin.Context(
+            environment: self.environment, agent: run.agent, session: run.session, idempotencyKey: step.idempotencyKey,
+            pipeline: self.agent?.spec.memory.knowledge?.pipeline)
+        if let chat = self.agent?.chat {
+            context.summarize = { try await chat.summary(of: $1, $0, step: step, in: run) }
+        }
+        return context
     }
 
     private func approve(_ tool: ToolSpec, _ arguments: JSONValue, key: String, in run: RunContext) async throws {
@@ -62,10 +116,13 @@ struct Toolbox: Sendable {
 
     private func check(_ call: ToolCall) throws(AgentError) -> (tool: ToolSpec, arguments: JSONValue) {
         guard let tool = self.tools.first(where: { $0.name == call.name }) else {
-            let names = self.tools.map(\.name).joined(separator: ", ")
+            let names = self.permitted.map(\.name).joined(separator: ", ")
             throw AgentError(
                 "unknown_tool", "there is no tool '\(call.name.prefix(64))'",
                 hint: names.isEmpty ? "answer without tools" : "the tools are: \(names)")
+        }
+        guard self.permissions.permits(tool.name, tool.entry) else {
+            throw AgentError("not_permitted", "the agent's permissions do not allow \(tool.name)")
         }
         let text = call.arguments.allSatisfy(\.isWhitespace) ? "{}" : call.arguments
         guard let arguments = try? JSON.decode(JSONValue.self, from: text.utf8),
@@ -73,12 +130,7 @@ struct Toolbox: Sendable {
         else {
             throw AgentError("invalid_arguments", "the arguments of \(tool.name) are not valid JSON")
         }
-        let violations = tool.parameters.violations(in: arguments)
-        guard violations.isEmpty else {
-            throw AgentError(
-                "invalid_arguments",
-                "the arguments of \(tool.name) are invalid: \(violations.prefix(8).joined(separator: "; "))")
-        }
+        try tool.check(arguments)
         return (tool, arguments)
     }
 

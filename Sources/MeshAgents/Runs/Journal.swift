@@ -29,6 +29,8 @@ struct StepStart: Codable, Sendable {
     var name: String?
     /// Of the step's input, to detect code that has diverged.
     var digest: String?
+    /// Of a `client` tool.
+    var arguments: JSONValue?
     /// The id of the run that is this step.
     var child: String?
     /// The run actor ends this step, so it outlives the attempt that began it.

@@ -89,7 +89,8 @@ public struct RunHistory: Sendable {
         }
         // A step that was in progress when the run ended is never recorded.
         return StepView(
-            key: step.start.key, kind: step.start.kind, name: step.start.name, node: step.node,
+            key: step.start.key, kind: step.start.kind, name: step.start.name, arguments: step.start.arguments,
+            node: step.node,
             started: wallTime(step.start.at), ended: (step.end?.at ?? self.end?.at).map(wallTime),
             usage: step.end?.usage ?? Usage(), child: step.start.child,
             error: step.end == nil && self.end != nil ? .canceled : step.end?.error, question: question, answer: answer)

@@ -37,6 +37,8 @@ public struct StepView: Codable, Sendable {
     public var kind: String
     /// Of a tool or an agent.
     @Nullable public var name: String?
+    /// Only of a `client` tool.
+    public var arguments: JSONValue?
     public var node: String
     public var started: String
     @Nullable public var ended: String?

@@ -18,6 +18,9 @@ struct GateActor: CommandActor {
         case listFiles
         /// Answers its `StoredBytes`, or null.
         case readFile(String)
+        /// What the run's agent keeps. The session is deleted if no run enters for `milliseconds` after this one.
+        case keep(run: String, milliseconds: UInt64?, episodes: Bool)
+        case expire
     }
 
     /// A stored format, like `JournalEntry`.
@@ -25,6 +28,8 @@ struct GateActor: CommandActor {
         var capacity = 1
         var running: [String] = []
         var waiting: [String] = []
+        var timeToLive: UInt64?
+        var hasEpisodes: Bool?
         /// One entry for each run: the `ChatMessage`s that it added.
         var conversation = SegmentedLog()
     }
@@ -59,6 +64,13 @@ struct GateActor: CommandActor {
             }
             gate.running.removeAll { $0 == run }
             gate.waiting.removeAll { $0 == run }
+        case .keep(let run, let milliseconds, let episodes):
+            guard gate.running.contains(run) else { return }
+            gate.timeToLive = milliseconds
+            if episodes { gate.hasEpisodes = true }
+        case .expire:
+            if gate.running.isEmpty, gate.timeToLive != nil { try self.handle(.clear, in: &turn) }
+            return
         case .clear:
             if let run = gate.running.first {
                 throw MeshError(
@@ -67,10 +79,16 @@ struct GateActor: CommandActor {
             }
             gate.conversation.removeSegments(in: &turn)
             for file in try FileTable.load(turn).files.values { turn.release(file.blob) }
+            if gate.hasEpisodes == true {
+                turn.tell(SystemPath.episodes(ofSession: turn.path), MemoryLogActor.Command.clear)
+            }
             turn.reply(gate.conversation.count > 0)
             return turn.removeState()
         }
         self.admit(&gate, in: &turn)
+        if gate.running.isEmpty, let milliseconds = gate.timeToLive {
+            turn.setTimer("expire", after: milliseconds, Command.expire)
+        }
         if gate.running.isEmpty, gate.conversation.count == 0, !FileTable.exists(in: turn) {
             turn.removeState()
         } else {
@@ -83,6 +101,8 @@ struct GateActor: CommandActor {
         let admitted = gate.waiting.prefix(min(256, max(0, gate.capacity - gate.running.count)))
         let command = RunActor.Command.admitted(gate: turn.path.description, history: gate.conversation.count)
         for run in admitted { turn.tell(SystemPath.run(run), command) }
+        // Each run sets the time to live again, since its definition may have none.
+        if !admitted.isEmpty, gate.timeToLive.take() != nil { turn.cancelTimer("expire") }
         gate.running += admitted
         gate.waiting.removeFirst(admitted.count)
     }

@@ -8,10 +8,12 @@ internal import MeshWorkers
 struct ExecTool: ExternalTool {
     private static let keyVariable = "MESHNODE_IDEMPOTENCY_KEY"
 
-    private let exec: ActorDefinition.Exec
+    let exec: ActorDefinition.Exec
 
     init(_ fields: FieldReader) throws {
-        let command: [String] = try fields.required("command")
+        let arguments: [String]? = try fields.optional("args")
+        let command: [String] =
+            try arguments.map { [try fields.required("command")] + $0 } ?? fields.required("command")
         guard command.first?.isEmpty == false, command.count <= ActorDefinition.argumentsMax,
             !command.contains(where: { $0.utf8.contains(0) })
         else {

@@ -1,5 +1,6 @@
 public import AsyncHTTPClient
 public import MeshAPI
+internal import MeshModels
 public import MeshWorkers
 
 /// A tool that acts outside the mesh.
@@ -15,13 +16,27 @@ public struct ToolEnvironment: Sendable {
     let http: HTTPClient
     let guardian: OrphanGuard?
     let programs: ProgramSlots
+    let servers: MCPPool
+    private let memoryService: MemoryService?
 
     /// `http` must not follow redirects, since a request may carry a key.
-    public init(http: HTTPClient, guardian: OrphanGuard?, programsMax: Int = 64) {
+    public init(http: HTTPClient, guardian: OrphanGuard?, memory: MemoryService? = nil, programsMax: Int = 64) {
         self.http = http
         self.guardian = guardian
         self.programs = ProgramSlots(count: programsMax)
+        self.servers = MCPPool(http: http, guardian: guardian)
+        self.memoryService = memory
     }
+
+    public func memory() throws(AgentError) -> MemoryService {
+        guard let service = self.memoryService else {
+            throw AgentError("unavailable", "this node has no shared memory")
+        }
+        return service
+    }
+
+    /// Ends the connections to MCP servers.
+    public func shutdown() async { await self.servers.closeAll() }
 }
 
 /// The limits that all external tools share.
@@ -43,20 +58,9 @@ enum ToolLimits {
     static func run(
         _ subject: String, within timeout: Duration, _ work: @escaping @Sendable () async throws -> String
     ) async throws -> String {
-        do {
-            return try await withThrowingTaskGroup { group in
-                group.addTask { try await work() }
-                group.addTask {
-                    try await Task.sleep(for: timeout)
-                    throw AgentError(
-                        "tool_timeout", "\(subject) did not finish within \(timeout)", hint: "raise the tool's timeout")
-                }
-                defer { group.cancelAll() }
-                return try await group.next() ?? ""
-            }
-        } catch {
-            try Task.checkCancellation()
-            throw error
+        do { return try await withTimeout(timeout, work) } catch is TimedOut {
+            throw AgentError(
+                "tool_timeout", "\(subject) did not finish within \(timeout)", hint: "raise the tool's timeout")
         }
     }
 }

@@ -6,7 +6,14 @@ public struct ToolSpec: Sendable {
     public enum Action: Sendable {
         /// A child run. The template gets the arguments as `data`, and renders the child's context as JSON.
         case agent(name: String, contextTransform: Template?)
+        /// A child run of a worker's function. With `wrapsInput` its input is the argument `input`.
+        case function(String, wrapsInput: Bool)
         case external(any ExternalTool)
+        case builtin(Builtin)
+        /// The call is only recorded, with its arguments, for the caller to act on.
+        case client
+        /// `Toolbox.listed` replaces it by the server's tools.
+        case mcp(MCPServer)
     }
 
     public var name: String
@@ -21,17 +28,43 @@ public struct ToolSpec: Sendable {
     public var action: Action
     /// Where an agent tool names its agent. Nil for other tools, and in a compiled definition.
     public var place: Document.Place?
+    /// The name in `spec.tools`. The tools of an MCP server share it, and with it their rate limit.
+    var entry: String
+    var rateLimit: RateLimit?
+    /// Whether the definition gives `parameters`.
+    var hasParameters: Bool
+    /// What the model sees, if that differs from `parameters`.
+    var shownParameters: JSONValue?
+
+    /// A built-in without a `config`. Nil if there is none with this name, or if it needs one.
+    static func builtin(named name: String) -> ToolSpec? {
+        try? Document(["name": .string(name), "type": "builtin"]).decode(ToolSpec.self)
+    }
+
+    func check(_ arguments: JSONValue) throws(AgentError) {
+        let violations = self.parameters.violations(in: arguments)
+        guard violations.isEmpty else {
+            throw AgentError(
+                "invalid_arguments",
+                "the arguments of \(self.name) are invalid: \(violations.prefix(8).joined(separator: "; "))")
+        }
+    }
 }
 
 extension ToolSpec: Decodable {
     private static let types: [String: @Sendable (FieldReader) throws -> Action] = [
         "agent": { try AgentTool.action($0) },
+        "builtin": { .builtin(try Builtin($0)) },
+        "client": { _ in .client },
         "exec": { .external(try ExecTool($0)) },
+        "function": { .function(try $0.agentName($0.has("function") ? "function" : "name"), wrapsInput: false) },
+        "mcp_http": { .mcp(try MCPServer($0, type: "mcp_http")) },
+        "mcp_sse": { .mcp(try MCPServer($0, type: "mcp_sse")) },
+        "mcp_stdio": { .mcp(try MCPServer($0, type: "mcp_stdio")) },
+        "rag": { .builtin(try Builtin(.ragQuery, config: $0)) },
         "webhook": { .external(try WebhookTool($0)) },
     ]
-    private static let unsupportedTypes = [
-        "internal", "builtin", "client", "rag", "integration", "api", "mcp", "mcp_stdio", "mcp_sse", "mcp_http",
-    ]
+    private static let unsupportedTypes = ["internal", "integration", "api", "a2a", "mcp"]
 
     public init(from decoder: any Decoder) throws {
         let fields = try FieldReader(decoder)
@@ -42,7 +75,9 @@ extension ToolSpec: Decodable {
         let type = try fields.requiredChoice(
             "type", among: Self.types.keys.sorted(), unsupported: Self.unsupportedTypes)
         guard let read = Self.types[type] else { preconditionFailure("an unlisted tool type") }
-        try fields.refuseUnsupported("rate_limit")
+        self.entry = self.name
+        self.rateLimit = try fields.section("rate_limit").map { try RateLimit($0) }
+        self.hasParameters = try fields.has("parameters")
         self.requiresApproval = try fields.optional("requires_approval") ?? false
         self.approvalTimeout = try fields.duration("approval_timeout", in: .milliseconds(1) ... .seconds(365 * 86400))
         self.action = try read(fields)
@@ -56,6 +91,9 @@ extension ToolSpec: Decodable {
         if case .agent(let agent, _) = self.action {
             (description, parameters) = ("Asks the agent \(agent).", AgentTool.parameters)
             self.place = fields.place(of: "agent")
+        }
+        if case .builtin(let builtin) = self.action {
+            (description, parameters) = (builtin.kind.description, builtin.kind.parameters)
         }
         self.description = try fields.optional("description") ?? description
         self.parameters =

@@ -8,13 +8,15 @@ internal import MeshWorkers
 
 extension Daemon {
     /// Installs the agent layer in the runtime, and lends it to `body`.
-    func withAgents(_ body: (AgentService, WorkerRegistry) async throws -> Void) async throws {
+    func withAgents(_ body: (AgentService, WorkerRegistry, ToolEnvironment) async throws -> Void) async throws {
         var settings = AgentSettings()
         settings.retention = self.configuration.runRetention
         // An executing run usually has a connection to a model.
         settings.activationsMax = min(self.configuration.maxRuns, max(1, Int(getdtablesize()) / 4))
         let models = ModelClient(connectionsMax: settings.activationsMax, served: self.serving)
-        let tools = ToolEnvironment(http: models.http, guardian: self.guardian)
+        let memory = MemoryService(mesh: self.runtime, models: models)
+        self.runtime.install(memory.meshExtension)
+        let tools = ToolEnvironment(http: models.http, guardian: self.guardian, memory: memory)
         let catalog = AgentCatalog([
             AgentDefinitions.kind: { compiled in
                 let spec = try AgentSpec(compiled: compiled)
@@ -30,10 +32,12 @@ extension Daemon {
             mesh: self.runtime, catalog: catalog, workers: hub, settings: settings, logger: Logger(label: "agents"))
         self.runtime.install(service.meshExtension)
         self.runtime.install(hub.meshExtension)
-        do { try await body(service, workers) } catch {
+        do { try await body(service, workers, tools) } catch {
+            await tools.shutdown()
             await models.shutdown()
             throw error
         }
+        await tools.shutdown()
         await models.shutdown()
     }
 }

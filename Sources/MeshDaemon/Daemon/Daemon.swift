@@ -69,7 +69,7 @@ package struct Daemon: Sendable {
         try await Self.checkPorts(of: configuration)
         let manager = ServiceManager(takingFrom: ProcessInfo.processInfo.environment)
         let daemon = try Daemon(configuration, folder, manager, journal, configure)
-        try await daemon.withServing { try await daemon.withAgents { try await daemon.serve($0, $1, metrics) } }
+        try await daemon.withServing { try await daemon.withAgents { try await daemon.serve($0, $1, $2, metrics) } }
         // First who could still write.
         await daemon.loops.close()
         daemon.storage.close()
@@ -140,7 +140,9 @@ package struct Daemon: Sendable {
 
     // MARK: life
 
-    private func serve(_ agents: AgentService, _ workers: WorkerRegistry, _ metrics: PrometheusRegistry) async throws {
+    private func serve(
+        _ agents: AgentService, _ workers: WorkerRegistry, _ tools: ToolEnvironment, _ metrics: PrometheusRegistry
+    ) async throws {
         let signals = await UnixSignalsSequence(trapping: .sigterm, .sigint)
         let reloads = await UnixSignalsSequence(trapping: .sighup)
         let shared = self.installSharedState(workers.hub)
@@ -150,7 +152,7 @@ package struct Daemon: Sendable {
         self.runtime.attach(self.network)
         let addresses = try await self.network.start(handler: self.runtime)
         try await self.refuseToRunAsCopy(at: addresses.advertised)
-        let gateway = try self.gateway(agents, workers, metrics, addresses, shared)
+        let gateway = try self.gateway(agents, workers, tools, metrics, addresses, shared)
         let (bound, whenBound) = AsyncStream.makeStream(of: [HTTPGateway.Address].self)
 
         // After the departure, the parts are stopped from the last to the first.
@@ -225,7 +227,7 @@ package struct Daemon: Sendable {
     // MARK: parts
 
     private func gateway(
-        _ agents: AgentService, _ workers: WorkerRegistry, _ metrics: PrometheusRegistry,
+        _ agents: AgentService, _ workers: WorkerRegistry, _ tools: ToolEnvironment, _ metrics: PrometheusRegistry,
         _ addresses: MeshNetwork.Addresses, _ shared: [any RouteGroup]
     )
         throws -> HTTPGateway
@@ -250,6 +252,7 @@ package struct Daemon: Sendable {
             control: service, listeners: listeners,
             definitions: MeshDefinitions(runtime: self.runtime, serving: self.serving).read,
             routes: [
+                MemoryRoutes(agents, tools), ChannelRoutes(agents, tools), AgentSocketRoutes(agents),
                 AgentRoutes(agents), RunRoutes(agents), FileRoutes(agents), WorkerRoutes(agents, workers),
                 OpenAIRoutes(agents, served: self.serving), ServingRoutes(self.serving), RecoveryRoutes(service),
             ] + shared, metrics: metrics,

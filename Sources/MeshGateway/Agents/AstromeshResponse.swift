@@ -43,7 +43,7 @@ private func toolSteps(of history: RunHistory) -> [JSONValue] {
     }
 }
 
-private func usage(of history: RunHistory) -> JSONValue {
+func usage(of history: RunHistory) -> JSONValue {
     let run = history.view
     let calls = Dictionary(grouping: run.steps.filter { $0.kind == "model" }) { step in
         ["provider", "model"].map { history.outcome(of: step.key).result?[$0]?.string ?? "" }

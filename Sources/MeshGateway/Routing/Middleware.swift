@@ -72,13 +72,15 @@ struct RequestLimits: RouterMiddleware {
     }
 }
 
-/// Requires the listener's token for any request but a health check.
+/// Requires the listener's token for any request but a health check, or a channel's signed one.
 struct Authentication: RouterMiddleware {
     let token: BearerToken
 
     @concurrent
     func handle(_ request: Request, context: GatewayContext, next: Next) async throws -> Response {
-        if !context.exchange.isHealthCheck { try self.token.check(request.headers) }
+        if !context.exchange.isHealthCheck, !ChannelRoutes.covers(context.exchange.path) {
+            try self.token.check(request.headers)
+        }
         return try await next(request, context)
     }
 }

@@ -70,8 +70,7 @@ public enum ProgramRun {
     }
 
     /// Reads to the end, so that the program never blocks, and keeps only what `keep` leaves.
-    private static func read(_ stream: SubprocessOutputSequence, keep: @Sendable ([UInt8]) -> [UInt8]) async -> [UInt8]
-    {
+    static func read(_ stream: SubprocessOutputSequence, keep: @Sendable ([UInt8]) -> [UInt8]) async -> [UInt8] {
         var bytes: [UInt8] = []
         var buffers = stream.makeAsyncIterator()
         while let buffer = try? await buffers.next() { bytes = keep(bytes + Data(buffer: buffer)) }

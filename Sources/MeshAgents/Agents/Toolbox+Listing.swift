@@ -1,0 +1,99 @@
+internal import MeshAPI
+internal import MeshCore
+internal import MeshDocuments
+
+/// A tool as an MCP server or a function's contract describes it. Steps record it.
+struct ListedTool: Codable, Sendable {
+    var name: String
+    var description: String
+    var parameters: JSONValue
+}
+
+extension Toolbox {
+    /// The toolbox for one run, with the tools of its MCP servers and the parameters of its functions. Each listing is a
+    /// step, so that a replay sees the same tools.
+    func listed(in run: RunContext) async throws -> Toolbox {
+        var toolbox = self
+        toolbox.tools = []
+        var names = Set(self.tools.filter { !$0.isServer }.map(\.name))
+        for entry in self.tools {
+            switch entry.action {
+            case .mcp(let server):
+                guard !self.permissions.denies([entry.name]) else { continue }
+                let listed = try await self.list(entry, in: run) {
+                    try await server.tools(timeout: entry.timeout, using: self.environment)
+                }
+                for found in listed {
+                    var tool = entry.described(as: found)
+                    // Models accept fewer characters in a name than MCP does.
+                    let name = String(
+                        found.name.map { String($0).isIdentifier(bytesMax: 1, punctuation: "-") ? $0 : "_" })
+                    let candidates = [name, "\(entry.name)_\(name)"].map { String($0.prefix(64)) }
+                    guard !self.permissions.denies([found.name, name]),
+                        let free = candidates.first(where: { names.insert($0).inserted })
+                    else { continue }
+                    (tool.name, tool.action) = (free, .external(MCPTool(server: server, name: found.name)))
+                    toolbox.tools.append(tool)
+                }
+            case .function(let name, _) where !entry.hasParameters && self.permissions.permits(entry.name):
+                let found = try await self.list(entry, in: run) { try Self.contract(of: name, in: run) }
+                var tool = entry.described(as: found)
+                if found.parameters["type"] != "object" {
+                    tool = entry.described(as: found.wrapped)
+                    tool.action = .function(name, wrapsInput: true)
+                }
+                if !entry.description.isEmpty { tool.description = entry.description }
+                toolbox.tools.append(tool)
+            default: toolbox.tools.append(entry)
+            }
+        }
+        return toolbox
+    }
+
+    private func list<Value: Codable & Sendable>(
+        _ entry: ToolSpec, in run: RunContext, _ body: () async throws -> Value
+    )
+        async throws -> Value
+    {
+        try await run.step("tools", name: entry.name, key: "tools/" + entry.name) { _ in
+            try await self.redactingKeys(body)
+        }.value
+    }
+
+    private static func contract(of function: String, in run: RunContext) throws -> ListedTool {
+        do {
+            let contract = try run.attempt.service.agent(function)
+            return ListedTool(name: function, description: contract.description, parameters: contract.inputSchema)
+        } catch let error as MeshError where error.code == .notFound {
+            throw AgentError(
+                "unknown_tool", "no worker has registered the function '\(function)'", hint: "start its worker")
+        }
+    }
+}
+
+extension ListedTool {
+    /// Models pass arguments by name, so any other input becomes the member `input`.
+    fileprivate var wrapped: ListedTool {
+        var (tool, input) = (self, self.parameters.object ?? [:])
+        var schema: [String: JSONValue] = ["type": "object", "required": ["input"]]
+        schema["$defs"] = input.removeValue(forKey: "$defs")
+        schema["properties"] = ["input": .object(input)]
+        tool.parameters = .object(schema)
+        return tool
+    }
+}
+
+extension ToolSpec {
+    fileprivate var isServer: Bool { if case .mcp = self.action { true } else { false } }
+
+    /// A schema that this node cannot check is still shown to the model, and left to the tool.
+    fileprivate func described(as listed: ListedTool) -> ToolSpec {
+        var (tool, schema) = (self, listed.parameters.object ?? [:])
+        // Some providers refuse an object schema without `properties`.
+        schema["properties"] = schema["properties"] ?? [:]
+        tool.description = listed.description
+        tool.shownParameters = .object(schema)
+        tool.parameters = (try? JSONSchema(listed.parameters)) ?? self.parameters
+        return tool
+    }
+}

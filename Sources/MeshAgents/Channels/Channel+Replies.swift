@@ -1,0 +1,61 @@
+internal import AsyncHTTPClient
+internal import MeshAPI
+internal import MeshModels
+internal import NIOCore
+internal import NIOHTTP1
+
+extension [Channel] {
+    /// Sends the answer of a run that a channel has started to its sender. Sending is a step, so it survives a crash.
+    func replying(to run: RunContext, using http: HTTPClient, _ answer: () async throws -> JSONValue) async throws
+        -> JSONValue
+    {
+        let output = try await answer()
+        guard let origin = run.variables["channel"],
+            let channel = self.first(where: { $0.kind.rawValue == origin.string(at: "type") }),
+            case (let id, let sender) = (origin.string(at: "id"), origin.string(at: "sender")),
+            run.id == digest(run.agent, channel.idempotencyKey(of: id, from: sender))
+        else { return output }
+        let reply: JSONValue = ["id": .string(id), "sender": .string(sender), "run": .string(run.id), "output": output]
+        let bodies =
+            channel.kind == .whatsapp
+            ? WhatsApp.bodies(of: output.text, to: sender) : channel.replyURL == nil ? [] : [reply]
+        for (index, body) in bodies.enumerated() {
+            _ = try await run.step("reply", name: channel.kind.rawValue, key: "reply/\(index)") { step in
+                try await channel.deliver(body, key: step.idempotencyKey, using: http)
+            }
+        }
+        return output
+    }
+}
+
+extension Channel {
+    private static let triesMax = 4
+
+    /// Returns the status. Only failures that may pass are retried.
+    fileprivate func deliver(_ body: JSONValue, key: String, using http: HTTPClient) async throws -> UInt {
+        guard let url = try self.whatsApp?.messagesURL() ?? self.replyURL else { return 0 }
+        let token = try self.whatsApp?.accessToken.read()
+        var request = HTTPClientRequest(posting: body, to: url, key: token, in: "Authorization")
+        request.headers.add(name: "Idempotency-Key", value: key)
+        if token == nil {
+            request.headers.add(name: "X-Hub-Signature-256", value: try self.signature(of: JSON.encode(body)))
+        }
+        var cause = ""
+        for attempt in 0..<Self.triesMax {
+            if attempt > 0 { try await Task.sleep(for: .milliseconds(250 << (2 * attempt - 2))) }
+            do {
+                let (status, answer) = try await withTimeout(.seconds(15)) { [request] in
+                    let response = try await http.execute(request, deadline: .distantFuture)
+                    return (response.status.code, try await response.body.first(bytes: 4_096))
+                }
+                if (200..<300).contains(status) { return status }
+                cause = "HTTP \(status): \(excerpt(of: answer, hiding: token))"
+                if status < 500, status != 429 { break }
+            } catch {
+                try Task.checkCancellation()
+                cause = error is TimedOut ? "it did not answer" : NetworkFailure(error, hiding: token).message
+            }
+        }
+        throw AgentError("channel_failed", "the answer could not be sent to \(url): \(cause)")
+    }
+}

@@ -1,0 +1,76 @@
+internal import CSodium
+internal import MeshAPI
+internal import MeshCore
+internal import MeshDocuments
+internal import MeshModels
+
+/// One element of an agent's `spec.channels`: a service that posts signed messages to the mesh, and gets the answers.
+struct Channel: Sendable, Decodable {
+    enum Kind: String, Sendable { case webhook, whatsapp }
+
+    struct Message: Sendable {
+        var id: String
+        var sender: String
+        var text: String
+    }
+
+    let kind: Kind
+    /// Signs the requests to the mesh, and a webhook's answers.
+    let secret: APIKey.Source
+    /// For each sender.
+    let limit: RateLimit
+    /// Where a webhook's answers go. Without it, they are the responses to its requests.
+    private(set) var replyURL: MeshModels.Endpoint?
+    private(set) var whatsApp: WhatsApp?
+
+    init(from decoder: any Decoder) throws {
+        let fields = try FieldReader(decoder)
+        self.kind =
+            try fields.requiredChoice("type", among: ["webhook", "whatsapp"]) == "webhook" ? .webhook : .whatsapp
+        self.limit =
+            try fields.section("rate_limit").map { try RateLimit($0) } ?? RateLimit(callsMax: 30, milliseconds: 60_000)
+        if self.kind == .webhook {
+            let config = try fields.requiredSection("config")
+            self.secret = try config.required("secret", as: SecretVariable.self).source
+            self.replyURL = try config.optional("reply_url")
+        } else {
+            let config = try fields.section("config")
+            self.secret = try WhatsApp.secret("app_secret", in: config)
+            self.whatsApp = try WhatsApp(config)
+        }
+    }
+
+    /// The value of `X-Hub-Signature-256` for a body.
+    func signature(of body: [UInt8]) throws -> String {
+        let key = Array(try self.secret.read().revealSecret().utf8)
+        var (state, code) = (crypto_auth_hmacsha256_state(), [UInt8](repeating: 0, count: 32))
+        // Each call gets its buffer's size, and the code has 32 bytes.
+        _ = unsafe crypto_auth_hmacsha256_init(&state, key, key.count)
+        _ = unsafe crypto_auth_hmacsha256_update(&state, body, UInt64(body.count))
+        _ = unsafe crypto_auth_hmacsha256_final(&state, &code)
+        return "sha256=" + code.map { ($0 < 16 ? "0" : "") + String($0, radix: 16) }.joined()
+    }
+
+    /// The time taken does not depend on where the texts differ.
+    static func isEqual(_ offered: String, _ expected: String) -> Bool {
+        let (offered, expected) = (Array(offered.utf8), Array(expected.utf8))
+        guard offered.count == expected.count else { return false }
+        // Both buffers have this size.
+        return unsafe sodium_memcmp(offered, expected, expected.count) == 0
+    }
+
+    func messages(in body: [UInt8]) throws(MeshError) -> [Message] {
+        let json = try? JSON.decode(JSONValue.self, from: body)
+        if let json, let whatsApp = self.whatsApp { return whatsApp.messages(in: json) }
+        guard let id = json?["id"]?.string, let sender = json?["sender"]?.string, let text = json?["text"]?.string
+        else {
+            throw MeshError(
+                .invalidArgument, "the body is not a message",
+                hint: #"send {"id": "1", "sender": "ann", "text": "Hello"}"#)
+        }
+        return [Message(id: id, sender: sender, text: text)]
+    }
+
+    /// The key of a message's run. No `Idempotency-Key` has a line feed, so only a channel can start such a run.
+    func idempotencyKey(of id: String, from sender: String) -> String { "\(self.kind)\n\(digest(sender, id))" }
+}

@@ -1,0 +1,58 @@
+internal import MeshAPI
+internal import MeshDocuments
+internal import MeshModels
+
+/// The formats of the WhatsApp Cloud API.
+struct WhatsApp: Sendable {
+    private static let textLengthMax = 4_096
+
+    let verifyToken: APIKey.Source
+    let accessToken: APIKey.Source
+    private let phoneNumber: APIKey.Source?
+    private let writtenPhoneNumber: String?
+    private let api: Endpoint
+
+    init(_ config: FieldReader?) throws {
+        self.verifyToken = try Self.secret("verify_token", in: config)
+        self.accessToken = try Self.secret("access_token", in: config)
+        let number: String? = try config?.optional("phone_number_id")
+        self.writtenPhoneNumber = number?.hasPrefix("${") == true ? nil : number
+        self.phoneNumber = self.writtenPhoneNumber == nil ? try Self.secret("phone_number_id", in: config) : nil
+        self.api = try config?.optional("api_url") ?? Endpoint("https://graph.facebook.com/v21.0")
+    }
+
+    /// Without the field, the variable is `WHATSAPP_` and the field's name.
+    static func secret(_ field: String, in config: FieldReader?) throws -> APIKey.Source {
+        try config?.optional(field, as: SecretVariable.self)?.source ?? .environment("WHATSAPP_" + field.uppercased())
+    }
+
+    private func phoneNumberID() throws -> String {
+        let id = try self.writtenPhoneNumber ?? self.phoneNumber?.read().revealSecret() ?? ""
+        guard id.isIdentifier(bytesMax: 64, punctuation: "") else {
+            throw AgentError("channel_failed", "phone_number_id must have only letters and digits")
+        }
+        return id
+    }
+
+    /// Texts, and the captions of media. Delivery reports, and messages to another number of the same app, are left out.
+    func messages(in body: JSONValue) -> [Channel.Message] {
+        let own = try? self.phoneNumberID()
+        let values = (body["entry"]?.array ?? []).flatMap { $0["changes"]?.array ?? [] }.compactMap { $0["value"] }
+        let addressed = values.filter { own == nil || $0["metadata"]?["phone_number_id"]?.string ?? own == own }
+        return addressed.flatMap { $0["messages"]?.array ?? [] }.compactMap { message in
+            guard let id = message["id"]?.string, let sender = message["from"]?.string else { return nil }
+            let content = message[message.string(at: "type")]
+            let text = (content?["body"] ?? content?["caption"] ?? content?["text"])?.string
+            return text.map { Channel.Message(id: id, sender: sender, text: $0) }
+        }
+    }
+
+    func messagesURL() throws -> Endpoint { self.api.appending("/\(try self.phoneNumberID())/messages") }
+
+    /// A long answer becomes several messages.
+    static func bodies(of text: String, to recipient: String) -> [JSONValue] {
+        Chunker(size: self.textLengthMax).chunks(of: text).map {
+            ["messaging_product": "whatsapp", "to": .string(recipient), "type": "text", "text": ["body": .string($0)]]
+        }
+    }
+}

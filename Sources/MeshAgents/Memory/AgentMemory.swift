@@ -1,0 +1,157 @@
+internal import MeshAPI
+internal import MeshCore
+internal import MeshModels
+internal import Synchronization
+
+/// An agent's memory during one run: it recalls before the pattern, and stores after it. Both are steps.
+struct AgentMemory: Sendable {
+    /// Of a query or a stored passage. Small embedding models read about 500 tokens.
+    private static let passageLength = 1_000
+    private static let passagesPerMessage = 8
+    private static let episodeTextLength = 2_000
+
+    let spec: MemorySpec
+    let model: any ChatModel
+    let environment: ToolEnvironment
+
+    func around(_ run: RunContext, _ pattern: () async throws -> JSONValue) async throws -> JSONValue {
+        let question = run.input["query"]?.string ?? run.input.text
+        let output: JSONValue
+        do {
+            try await self.prepareSession(in: run)
+            let recall = try await self.recall(question.clipped(to: Self.passageLength), in: run)
+            output = try await Recall.$current.withValue(recall) { try await pattern() }
+        } catch let error as AgentError {
+            try await self.recordEpisode("failed", question, error.message, in: run)
+            throw error
+        }
+        try await self.store(question, output.text, in: run)
+        try await self.recordEpisode("completed", question, output.text, in: run)
+        return output
+    }
+
+    /// Not a step: repeating it changes nothing.
+    private func prepareSession(in run: RunContext) async throws {
+        let (ttl, episodes) = (self.spec.timeToLive?.timerMilliseconds, self.spec.episodic != nil)
+        guard ttl != nil || episodes, let session = run.session else { return }
+        let path = try AgentService.path(ofSession: session, agent: run.agent)
+        let command = GateActor.Command.keep(run: run.id, milliseconds: ttl, episodes: episodes)
+        // A canceled run still replays its steps, so this must not throw for a cancellation.
+        _ = try await Task { try await run.attempt.actors.call(path, command, as: Bool.self).answer }.value
+    }
+
+    // MARK: Recalling
+
+    private func recall(_ query: String, in run: RunContext) async throws -> Recall {
+        var recall = Recall()
+        if case .summary(let kept, let after) = self.spec.strategy {
+            (recall.summary, recall.history) = try await self.summarize(keeping: kept, after: after, in: run)
+        }
+        if let semantic = self.spec.semantic {
+            recall.semantic = try await Self.step("recall", in: run) { _ in
+                let found = try await self.environment.memory().collection(semantic, of: run.agent).search(
+                    query, scope: semantic.scope(agent: run.agent, session: run.session), limit: 2 * semantic.resultsMax
+                )
+                var seen: Set<String> = []
+                let distinct = found.filter { $0.score >= semantic.threshold && seen.insert($0.content).inserted }
+                return Array(distinct.prefix(semantic.resultsMax))
+            }
+        }
+        if let episodic = self.spec.episodic, episodic.recalled > 0, run.session != nil || !episodic.isPerSession {
+            recall.episodes = try await Self.step("episodes", in: run) { _ -> [Episode] in
+                var query = EpisodeQuery(limit: episodic.recalled)
+                query.session = episodic.isPerSession ? run.session : nil
+                return try await self.environment.memory().episodes(of: run.agent, query).episodes.reversed()
+            }
+        }
+        if let knowledge = self.spec.knowledge {
+            recall.knowledge = try await Self.step("knowledge", in: run) { _ in
+                try await self.environment.memory().pipeline(knowledge.pipeline).query(
+                    query, limit: knowledge.resultsMax)
+            }
+        }
+        return recall
+    }
+
+    /// A summary is a system message in the conversation. It covers all but the last `kept` exchanges before it.
+    private func summarize(keeping kept: Int, after: Int, in run: RunContext) async throws -> (String, [ChatMessage]) {
+        let stored = try await run.conversation(lastExchanges: max(after + 1, (self.spec.turnsMax + 1) / 2))
+        var (summary, open) = ("", stored.exchanges)
+        if let index = stored.lastIndex(where: { $0.role == .system }) {
+            summary = stored[index].content
+            open = Array(open.suffix(kept + stored[index...].count { $0.role == .user }))
+        }
+        guard open.count > after else { return (summary, open.flatMap(\.self)) }
+        let turns = open.dropLast(kept).joined().filter { !$0.content.isEmpty }.map {
+            "\($0.role.rawValue): \($0.content.prefix(4_000))"
+        }
+        let text = ((summary.isEmpty ? [] : ["Summary so far: \(summary)"]) + turns).joined(separator: "\n")
+        summary = try await Self.step("summary", in: run) { step in
+            try await self.model.summary(
+                of: text, "Summarize this conversation in at most 300 words. Keep names, numbers and decisions.",
+                step: step, in: run)
+        }
+        run.remember(ChatMessage(.system, summary))
+        return (summary, open.suffix(kept).flatMap(\.self))
+    }
+
+    // MARK: Storing
+
+    private func store(_ question: String, _ answer: String, in run: RunContext) async throws {
+        guard let semantic = self.spec.semantic else { return }
+        try await Self.optionalStep("remember", in: run) {
+            let chunker = Chunker(size: Self.passageLength)
+            let passages = [("User", question), ("Assistant", answer)].flatMap { role, text in
+                chunker.chunks(of: text).prefix(Self.passagesPerMessage).map { "\(role): \($0)" }
+            }
+            try await self.environment.memory().collection(semantic, of: run.agent).store(
+                passages, source: run.id, scope: semantic.scope(agent: run.agent, session: run.session),
+                metadata: run.session.map { ["session": .string($0)] } ?? [:])
+        }
+    }
+
+    private func recordEpisode(_ type: String, _ input: String, _ output: String, in run: RunContext) async throws {
+        guard self.spec.episodic != nil else { return }
+        let calls = run.attempt.state.withLock { $0.exchange.messages }.flatMap { $0.toolCalls ?? [] }
+        try await Self.optionalStep("episode", in: run) {
+            let episode = Episode(
+                run: run.id, session: run.session, time: wallTime(wallClock()), type: type,
+                input: input.clipped(to: Self.episodeTextLength), output: output.clipped(to: Self.episodeTextLength),
+                tools: Array(Set(calls.map { $0.name.clipped(to: 64) }).sorted().prefix(64)))
+            try await self.environment.memory().record(episode, of: run.agent)
+        }
+    }
+
+    private static func step<Value: Codable & Sendable>(
+        _ name: String, in run: RunContext, _ body: (RunStep) async throws -> Value
+    ) async throws -> Value {
+        try await run.step("memory", name: name, key: "memory/" + name, body).value
+    }
+
+    /// Its error shows in the step, and does not cost the caller the answer.
+    private static func optionalStep(_ name: String, in run: RunContext, _ body: () async throws -> Void) async throws {
+        do {
+            _ = try await self.step(name, in: run) { _ in
+                try await body()
+                return true
+            }
+        } catch is AgentError {}
+    }
+}
+
+extension ChatModel {
+    /// Asks the models of the role `summarizer`, without streaming the answer to the run's readers.
+    func summary(of text: String, _ instruction: String, step: RunStep, in run: RunContext) async throws -> String {
+        var request = ChatRequest(messages: [ChatMessage(.system, instruction), ChatMessage(.user, text)])
+        request.role = "summarizer"
+        request.providerKey = try await run.providerKey()
+        let reply = try await self.chat(request) { _ in }
+        step.count(reply.usage)
+        return reply.text
+    }
+}
+
+extension String {
+    /// Counts Unicode scalars, since one character may have any number of bytes.
+    func clipped(to count: Int) -> String { String(String.UnicodeScalarView(self.unicodeScalars.prefix(count))) }
+}

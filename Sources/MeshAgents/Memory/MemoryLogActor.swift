@@ -1,0 +1,77 @@
+internal import MeshAPI
+internal import MeshCore
+
+/// An append-only list that belongs to no run: a collection of vectors, or a log of episodes.
+///
+/// An append that is repeated is stored twice, so readers ignore duplicates.
+struct MemoryLogActor: CommandActor {
+    enum Command: Codable, Sendable {
+        /// The entry follows. `generation` is used if the log is empty.
+        case append(generation: String)
+        /// Answers the `Record` and the entries from an index.
+        case read(from: Int?)
+        /// Replaces entries by `erased`.
+        case erase(generation: String, indexes: [Int])
+        case clear
+    }
+
+    /// A stored format, like `JournalEntry`.
+    struct Record: Codable, Sendable {
+        /// Differs after the log has been cleared.
+        var generation = ""
+        var log = SegmentedLog()
+    }
+
+    static let erased = Array("null".utf8)
+    /// Within the number of messages that a turn may send.
+    static let erasuresMax = 200
+    private static let key = "log"
+
+    func handle(_ command: Command, in turn: inout ActorTurn) throws(MeshError) {
+        var record = try turn.load(Self.key) ?? Record()
+        turn.reply(true)
+        switch command {
+        case .read(let index): turn.reply(record, entries: SegmentedLog.page(from: index, in: turn.state))
+        case .append(let generation):
+            guard let entry = turn.entries.first else { return }
+            if record.log.count == 0 { record.generation = generation }
+            record.log.append(entry, in: &turn)
+            turn.store(record, as: Self.key)
+        case .erase(let generation, let indexes):
+            guard generation == record.generation else { return }
+            for index in indexes.prefix(Self.erasuresMax) where (0..<record.log.count).contains(index) {
+                if let segment = record.log.segment(holding: index) {
+                    turn.tell(segment, SegmentActor.Command.put(index: index, blob: nil), entries: [Self.erased])
+                } else {
+                    turn.state[SegmentedLog.key(index)] = Self.erased
+                }
+            }
+        case .clear:
+            record.log.removeSegments(in: &turn)
+            turn.removeState()
+        }
+    }
+}
+
+/// The calls of one `MemoryLogActor`.
+struct MemoryLog: Sendable {
+    let actors: ActorClient
+    let path: ActorPath
+
+    func append(_ entry: some Encodable) async throws {
+        try await self.send(.append(generation: randomID()), entries: [JSON.encode(entry)])
+    }
+
+    func record() async throws -> MemoryLogActor.Record {
+        try await self.actors.call(self.path, MemoryLogActor.Command.read(from: nil)).answer
+    }
+
+    /// Some entries from `index` on. Empty only if the log has been cleared.
+    func page(from index: Int, of record: MemoryLogActor.Record) async throws -> [[UInt8]] {
+        Array(try await self.actors.page(of: record.log, at: self.path, from: index).prefix(record.log.count - index))
+    }
+
+    func send(_ command: MemoryLogActor.Command, entries: [[UInt8]] = []) async throws {
+        _ = try await self.actors.call(self.path, command, entries: entries, as: Ignored.self)
+    }
+}

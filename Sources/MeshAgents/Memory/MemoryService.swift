@@ -1,0 +1,59 @@
+public import MeshAPI
+internal import MeshCore
+public import MeshModels
+
+/// What agents keep beyond a session, as one node offers it: semantic and episodic memory, and RAG pipelines.
+public struct MemoryService: Sendable {
+    /// Of the node's mesh, also in an ephemeral run.
+    let actors: ActorClient
+    let models: ModelClient
+    let indexes = VectorIndexCache()
+
+    public init(mesh: any MeshClient, models: ModelClient) {
+        self.actors = ActorClient(mesh: mesh)
+        self.models = models
+    }
+
+    public var meshExtension: MeshExtension {
+        let actors: [SystemPath: any InlineActor] = [.memory: MemoryLogActor(), .tool: ToolStateActor()]
+        return MeshExtension(
+            handlers: actors.map {
+                HandlerKind(name: $0.rawValue, execution: .inline($1), mailboxLimit: 100_000, idleTimeout: .seconds(60))
+            })
+    }
+
+    /// The passages of an agent's semantic memory that are nearest to `query`, whatever their score.
+    public func search(_ query: String, ofAgent agent: String, session: String?, limit: Int) async throws -> [Passage] {
+        let semantic = try self.semantic(of: agent)
+        return try await self.collection(semantic, of: agent).search(
+            query, scope: semantic.scope(agent: agent, session: session), limit: limit)
+    }
+
+    /// Deletes what one run has added to an agent's semantic memory, or all of it.
+    public func forget(run: String?, ofAgent agent: String) async throws {
+        try await self.collection(self.semantic(of: agent), of: agent).remove(source: run)
+    }
+
+    func collection(_ semantic: MemorySpec.Semantic, of agent: String) -> VectorCollection {
+        VectorCollection(
+            set: "semantic", name: agent, embeddings: semantic.embeddings, external: semantic.store, service: self)
+    }
+
+    private func semantic(of agent: String) throws -> MemorySpec.Semantic {
+        guard let semantic = try self.spec(of: agent)?.memory.semantic else {
+            throw MeshError(
+                .notFound, "there is no agent '\(agent.prefix(64))' with semantic memory",
+                hint: "give it spec.memory.semantic")
+        }
+        return semantic
+    }
+
+    /// Nil unless the name belongs to a `kind: Agent`.
+    func spec(of agent: String) throws -> AgentSpec? {
+        guard
+            case .named(AgentDefinitions.kind, let compiled)? = self.actors.mesh.definition(
+                named: AgentCatalog.key(of: agent))?.handler
+        else { return nil }
+        return try AgentSpec(compiled: compiled)
+    }
+}

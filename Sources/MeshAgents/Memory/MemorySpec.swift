@@ -1,0 +1,98 @@
+internal import MeshAPI
+internal import MeshDocuments
+internal import MeshModels
+
+/// An agent's `spec.memory` and `spec.knowledge`.
+struct MemorySpec: Sendable {
+    enum Strategy: Equatable, Sendable {
+        case slidingWindow
+        /// Once more than `after` exchanges are not in the summary, all but the last `kept` go into it.
+        case summary(kept: Int, after: Int)
+        case tokenBudget(Int)
+    }
+
+    struct Semantic: Sendable, Decodable {
+        let embeddings: EmbeddingSpec
+        let store: (any ExternalVectorStore)?
+        let threshold: Double
+        let resultsMax: Int
+        private let isPerSession: Bool
+
+        init(from decoder: any Decoder) throws {
+            let fields = try FieldReader(decoder)
+            guard let embeddings = try fields.optional("embeddings", as: EmbeddingSpec.self) else {
+                throw fields.unsupported(
+                    "embeddings", "is missing", hint: "name a model, such as {provider: mesh, model: NAME}")
+            }
+            self.embeddings = embeddings
+            self.store = try VectorStores.read(fields)
+            self.threshold = try fields.similarityThreshold() ?? 0.75
+            self.resultsMax = try fields.integer("max_results", in: 1...50) ?? 10
+            self.isPerSession = try fields.choice("scope", among: ["agent", "session"]) == "session"
+        }
+
+        /// A run recalls only what runs with the same scope have stored.
+        func scope(agent: String, session: String?) -> String {
+            self.isPerSession ? "\(agent)/\(session ?? "")" : agent
+        }
+    }
+
+    /// How many turns of the conversation the model sees at most. An exchange is two turns.
+    var turnsMax = 50
+    var strategy = Strategy.slidingWindow
+    /// A session is deleted when it has had no run for so long.
+    var timeToLive: Duration?
+    var semantic: Semantic?
+    var episodic: (recalled: Int, isPerSession: Bool)?
+    /// The RAG pipeline that is asked before each run.
+    var knowledge: (pipeline: String, resultsMax: Int?)?
+
+    init(in spec: FieldReader) throws {
+        let memory = try spec.section("memory")
+        if let fields = try memory?.section("conversational") { try self.readConversational(fields) }
+        self.semantic = try memory?.optional("semantic", as: Tolerated<Semantic>.self)?.value
+        if let fields = try memory?.section("episodic") {
+            try fields.ignoreBackend()
+            self.episodic = (
+                try fields.integer("recall", in: 0...20) ?? 5,
+                try fields.choice("scope", among: ["agent", "session"]) != "agent"
+            )
+        }
+        if let fields = try spec.section("knowledge") {
+            try fields.ignoreUnsupported("bundle")
+            let resultsMax = try fields.integer("top_k", in: 1...RAGSpec.resultsMax)
+            if try fields.has("pipeline") { self.knowledge = (try fields.agentName("pipeline"), resultsMax) }
+        }
+    }
+
+    private mutating func readConversational(_ fields: FieldReader) throws {
+        try fields.ignoreBackend()
+        self.turnsMax = try fields.integer("max_turns", in: 0...10_000) ?? 50
+        self.timeToLive = try fields.duration("ttl", in: .milliseconds(1) ... .seconds(365 * 86_400))
+        switch try fields.choice("strategy", among: ["sliding_window", "summary", "token_budget"]) {
+        case "summary":
+            let kept = try fields.integer("keep_turns", in: 0...1_000) ?? 5
+            let after = try fields.integer("summarize_after", in: kept + 1...2_000) ?? max(10, 2 * kept)
+            self.strategy = .summary(kept: (kept + 1) / 2, after: (after + 1) / 2)
+        case "token_budget":
+            self.strategy = .tokenBudget(try fields.integer("max_tokens", in: 1...10_000_000) ?? 2_048)
+        default: break
+        }
+    }
+}
+
+extension FieldReader {
+    /// Accepts the backend that an Astromesh file names, and says that the mesh stores the data instead.
+    func ignoreBackend() throws {
+        if let backend = try self.optional("backend", as: String.self), backend != "mesh" {
+            self.warn("backend", "'\(backend.prefix(64))' is not used: the data is stored in the mesh")
+        }
+        _ = try self.optional("connection", as: JSONValue.self)
+    }
+
+    func similarityThreshold() throws -> Double? {
+        guard let value = try self.optional("similarity_threshold", as: Double.self) else { return nil }
+        guard (-1...1).contains(value) else { throw self.error("similarity_threshold", "must be from -1 to 1") }
+        return value
+    }
+}

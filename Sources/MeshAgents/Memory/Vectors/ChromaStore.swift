@@ -1,0 +1,79 @@
+internal import AsyncHTTPClient
+internal import MeshAPI
+internal import MeshDocuments
+internal import MeshModels
+internal import NIOHTTP1
+
+/// A collection of a Chroma server, through version 2 of its API.
+struct ChromaStore: ExternalVectorStore {
+    private static let collections = "/api/v2/tenants/default_tenant/databases/default_database/collections"
+
+    private let server: VectorServer
+    private let collection: String
+
+    init(_ fields: FieldReader, collection: String) throws {
+        let port = try fields.integer("port", in: 1...65_535) ?? 8_000
+        guard
+            let url: Endpoint = try fields.optional("url")
+                ?? (try? Endpoint("http://\(fields.required("host", as: String.self)):\(port)"))
+        else { throw fields.error("host", "is not a host name") }
+        self.server = VectorServer(
+            name: "Chroma", url: url, keySource: try APIKey.Source(in: fields), keyHeader: "X-Chroma-Token")
+        self.collection = collection
+    }
+
+    func upsert(_ points: [VectorPoint], using http: HTTPClient) async throws {
+        // Chroma's metadata holds only scalars.
+        let metadata = points.map { point in
+            point.metadata.mapValues { $0.bool != nil || $0.double != nil ? $0 : JSONValue.string($0.text) }
+        }
+        let body: JSONValue = [
+            "ids": .array(points.map { .string($0.id) }), "embeddings": .array(points.map(\.vector.json)),
+            "documents": .array(points.map { .string($0.content) }),
+            "metadatas": .array(metadata.map(JSONValue.object)),
+        ]
+        try await self.post("upsert", body, using: http)
+    }
+
+    func remove(matching filter: [String: String], keeping version: String?, using http: HTTPClient) async throws {
+        try await self.post("delete", ["where": Self.clause(filter, except: version)], using: http)
+    }
+
+    func search(_ vector: [Float], matching filter: [String: String], limit: Int, using http: HTTPClient) async throws
+        -> [Passage]
+    {
+        let body: JSONValue = [
+            "query_embeddings": [vector.json], "n_results": .integer(limit), "where": Self.clause(filter, except: nil),
+            "include": ["documents", "metadatas", "embeddings"],
+        ]
+        let answer = try await self.post("query", body, using: http)
+        let columns = ["ids", "documents", "metadatas", "embeddings"].map { answer?[$0]?.array?.first?.array ?? [] }
+        let passages = (0..<(columns.map(\.count).min() ?? 0)).map { row in
+            // An existing collection may measure another distance, so the cosine is computed here.
+            let stored = (columns[3][row].array ?? []).compactMap(\.double)
+            let product = zip(stored, vector).reduce(0.0) { $0 + $1.0 * Double($1.1) }
+            let length = stored.reduce(0.0) { $0 + $1 * $1 }.squareRoot()
+            return Passage(
+                id: columns[0][row].text, content: columns[1][row].string ?? "",
+                score: length.isNormal ? product / length : 0, metadata: columns[2][row].object ?? [:])
+        }
+        return passages.sorted { $0.score > $1.score }
+    }
+
+    @discardableResult
+    private func post(_ operation: String, _ body: JSONValue, using http: HTTPClient) async throws -> JSONValue? {
+        let settings: JSONValue = [
+            "name": .string(self.collection), "get_or_create": true, "metadata": ["hnsw:space": "cosine"],
+        ]
+        guard let id = try await self.server.send(.POST, Self.collections, settings, using: http)?["id"]?.string,
+            id.isIdentifier(bytesMax: 64, punctuation: "-")
+        else { throw AgentError("store_failed", "Chroma at \(self.server.url) did not name the collection's id") }
+        return try await self.server.send(.POST, "\(Self.collections)/\(id)/\(operation)", body, using: http)
+    }
+
+    private static func clause(_ filter: [String: String], except version: String?) -> JSONValue {
+        var conditions = filter.map { JSONValue.object([$0.key: ["$eq": .string($0.value)]]) }
+        if let version { conditions.append(.object([VectorPoint.versionKey: ["$ne": .string(version)]])) }
+        return conditions.count > 1 ? ["$and": .array(conditions)] : conditions.first ?? .null
+    }
+}

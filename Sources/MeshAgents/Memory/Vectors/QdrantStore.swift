@@ -1,0 +1,62 @@
+internal import AsyncHTTPClient
+internal import MeshAPI
+internal import MeshDocuments
+internal import MeshModels
+internal import NIOHTTP1
+
+/// A collection of Qdrant 1.10 or later. The text is the payload's `content`.
+struct QdrantStore: ExternalVectorStore {
+    private let server: VectorServer
+    private let path: String
+
+    init(_ fields: FieldReader, collection: String) throws {
+        self.server = VectorServer(
+            name: "Qdrant", url: try fields.optional("url") ?? Endpoint("http://localhost:6333"),
+            keySource: try APIKey.Source(in: fields), keyHeader: "api-key")
+        self.path = "/collections/" + collection
+    }
+
+    func upsert(_ points: [VectorPoint], using http: HTTPClient) async throws {
+        let list = points.map { point -> JSONValue in
+            let payload = point.metadata.merging(["content": .string(point.content)]) { $1 }
+            return ["id": .string(point.id), "vector": point.vector.json, "payload": .object(payload)]
+        }
+        let (path, body): (String, JSONValue) = (self.path + "/points?wait=true", ["points": .array(list)])
+        guard try await self.server.send(.PUT, path, body, mayBeMissing: true, using: http) == nil else { return }
+        let settings: JSONValue = ["vectors": ["size": .integer(points[0].vector.count), "distance": "Cosine"]]
+        do { try await self.server.send(.PUT, self.path, settings, using: http) } catch {
+            // Another writer may have created it.
+            guard try await self.server.send(.GET, self.path, mayBeMissing: true, using: http) != nil else {
+                throw error
+            }
+        }
+        try await self.server.send(.PUT, path, body, using: http)
+    }
+
+    func remove(matching filter: [String: String], keeping version: String?, using http: HTTPClient) async throws {
+        let kept = version.map { [VectorPoint.versionKey: $0] } ?? [:]
+        let body: JSONValue = ["filter": ["must": Self.conditions(filter), "must_not": Self.conditions(kept)]]
+        try await self.server.send(.POST, self.path + "/points/delete?wait=true", body, mayBeMissing: true, using: http)
+    }
+
+    func search(_ vector: [Float], matching filter: [String: String], limit: Int, using http: HTTPClient) async throws
+        -> [Passage]
+    {
+        let body: JSONValue = [
+            "query": vector.json, "limit": .integer(limit), "with_payload": true,
+            "filter": ["must": Self.conditions(filter)],
+        ]
+        let answer = try await self.server.send(
+            .POST, self.path + "/points/query", body, mayBeMissing: true, using: http)
+        return (answer?["result"]?["points"]?.array ?? []).map {
+            Passage(
+                id: $0["id"]?.text ?? "", content: $0["payload"]?["content"]?.text ?? "",
+                score: $0["score"]?.double ?? 0,
+                metadata: $0["payload"]?.object ?? [:])
+        }
+    }
+
+    private static func conditions(_ filter: [String: String]) -> JSONValue {
+        .array(filter.map { ["key": .string($0.key), "match": ["value": .string($0.value)]] })
+    }
+}

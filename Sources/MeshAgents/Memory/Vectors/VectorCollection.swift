@@ -1,0 +1,105 @@
+internal import MeshAPI
+internal import MeshCore
+internal import MeshModels
+
+/// The passages of one semantic memory or one RAG pipeline, in the mesh or in an external store.
+struct VectorCollection: Sendable {
+    /// Of the texts and vectors of one entry of the log, or of one request to an external store.
+    private static let batchBytesMax = 256 << 10
+
+    /// `semantic` or `rag`.
+    let set: String
+    let name: String
+    let embeddings: EmbeddingSpec
+    let external: (any ExternalVectorStore)?
+    let service: MemoryService
+
+    private var log: MemoryLog { MemoryLog(actors: self.service.actors, path: SystemPath.memory(self.set, self.name)) }
+    private var owner: String { "\(self.set)/\(self.name)" }
+
+    /// Replaces the passages of `source`. Returns false if the mesh already had exactly these.
+    @discardableResult
+    func store(_ texts: [String], source: String, scope: String?, metadata: [String: JSONValue]) async throws -> Bool {
+        guard !texts.isEmpty else {
+            try await self.remove(source: source)
+            return true
+        }
+        let content: JSONValue = [.array(texts.map(JSONValue.string)), .object(metadata)]
+        let version = digest(self.embeddings.model, scope ?? "", content.json)
+        var dimension: Int?
+        if self.external == nil {
+            let index = try await self.service.indexes.current(of: self.log)
+            guard !index.contains(source, version: version) else { return false }
+            guard index.bytes < VectorIndexCache.collectionBytesMax else {
+                throw AgentError(
+                    "too_large", "\(self.owner) has reached \(VectorIndexCache.collectionBytesMax >> 20) MiB",
+                    hint: "delete documents, or use the backend pgvector, qdrant or chroma")
+            }
+            dimension = index.dimension
+        }
+        // Everything is embedded first, so that a failure of the model leaves the old version whole.
+        let vectors = try await self.service.models.embed(texts, with: self.embeddings)
+        try self.check(vectors[0], fits: dimension)
+        let empty = VectorBatch(source: source, version: version, scope: scope, metadata: metadata, total: texts.count)
+        for range in Self.ranges(of: texts, vectorBytes: 4 * vectors[0].count) {
+            if let external = self.external {
+                let points = range.map { VectorPoint(texts[$0], vectors[$0], chunk: $0, of: empty, owner: self.owner) }
+                try await external.upsert(points, using: self.service.models.http)
+            } else {
+                var batch = empty
+                batch.first = range.lowerBound
+                for index in range { batch.append(texts[index], vectors[index]) }
+                try await self.log.append(batch)
+            }
+        }
+        try await self.removeReplaced(source: source, keeping: version)
+        return true
+    }
+
+    /// Without a source, removes all passages. In an external store, those that others have written stay.
+    func remove(source: String?) async throws {
+        if self.external == nil {
+            guard let source else { return try await self.log.send(.clear) }
+            try await self.log.append(VectorBatch(source: source))
+        }
+        try await self.removeReplaced(source: source, keeping: nil)
+    }
+
+    func search(_ query: String, scope: String?, limit: Int) async throws -> [Passage] {
+        guard !query.allSatisfy(\.isWhitespace) else { return [] }
+        let vector = try await self.service.models.embed([query], with: self.embeddings)[0]
+        if let external = self.external {
+            let filter = scope.map { [VectorPoint.scopeKey: $0] } ?? [:]
+            return try await external.search(vector, matching: filter, limit: limit, using: self.service.models.http)
+        }
+        let index = try await self.service.indexes.current(of: self.log)
+        try self.check(vector, fits: index.dimension)
+        return index.nearest(to: vector, scope: scope, limit: limit)
+    }
+
+    private func removeReplaced(source: String?, keeping version: String?) async throws {
+        guard let external = self.external else { return try await self.service.indexes.collectGarbage(in: self.log) }
+        var filter = [VectorPoint.ownerKey: self.owner]
+        filter["source"] = source
+        try await external.remove(matching: filter, keeping: version, using: self.service.models.http)
+    }
+
+    private func check(_ vector: [Float], fits dimension: Int?) throws {
+        guard let dimension, dimension != vector.count else { return }
+        throw AgentError(
+            "dimension_mismatch",
+            "\(self.owner) holds vectors of \(dimension) numbers, and '\(self.embeddings.model)' makes \(vector.count)",
+            hint: "use the earlier embedding model, or delete the stored passages and add them again")
+    }
+
+    private static func ranges(of texts: [String], vectorBytes: Int) -> [Range<Int>] {
+        var (ranges, start, bytes) = ([Range<Int>](), 0, 0)
+        for (index, text) in texts.enumerated() {
+            bytes += JSON.encode(text).count + vectorBytes
+            guard bytes >= self.batchBytesMax || index == texts.count - 1 else { continue }
+            ranges.append(start..<index + 1)
+            (start, bytes) = (index + 1, 0)
+        }
+        return ranges
+    }
+}

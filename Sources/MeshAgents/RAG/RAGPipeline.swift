@@ -1,0 +1,78 @@
+public import MeshAPI
+internal import MeshCore
+
+/// A RAG pipeline: it cuts documents into passages, stores their vectors, and finds the passages for a question.
+public struct RAGPipeline: Sendable {
+    /// What an ingest has done.
+    public struct Ingested: Codable, Sendable {
+        public var pipeline: String
+        public var source: String
+        public var chunks: Int
+        /// False if the pipeline had this version already.
+        public var changed: Bool
+    }
+
+    private static let sourceBytesMax = 1_024
+    private static let metadataBytesMax = 8 << 10
+
+    let spec: RAGSpec
+    let collection: VectorCollection
+
+    /// Replaces the document with this source. Without a source, the text's digest stands for it.
+    public func ingest(_ text: String, source: String?, metadata: [String: JSONValue]) async throws -> Ingested {
+        guard Self.isText(text) else {
+            throw MeshError(.invalidArgument, "the document is not text", hint: "extract its text first")
+        }
+        let source = source ?? metadata["source"]?.string ?? "doc-" + digest(text).prefix(16)
+        guard (1...Self.sourceBytesMax).contains(source.utf8.count),
+            JSON.encode(metadata).count <= Self.metadataBytesMax,
+            JSONValue.object(metadata).depth <= 16
+        else {
+            throw MeshError(
+                .invalidArgument,
+                "a source has 1 to \(Self.sourceBytesMax) bytes, and metadata at most \(Self.metadataBytesMax >> 10) KiB in 16 levels"
+            )
+        }
+        let chunks = self.spec.chunker.chunks(of: text)
+        let changed = try await self.collection.store(chunks, source: source, scope: nil, metadata: metadata)
+        return Ingested(pipeline: self.spec.name, source: source, chunks: chunks.count, changed: changed)
+    }
+
+    /// The best first. `limit` replaces `retrieval.top_k`.
+    public func query(_ text: String, limit: Int?) async throws -> [Passage] {
+        try await self.collection.search(text, scope: nil, limit: limit ?? self.spec.results).filter {
+            $0.score >= self.spec.threshold
+        }
+    }
+
+    /// Removes one document, or all.
+    public func remove(source: String?) async throws { try await self.collection.remove(source: source) }
+
+    /// Binary data that was decoded as text has NUL, or many control and replacement characters.
+    public static func isText(_ text: String) -> Bool {
+        let odd = text.unicodeScalars.count { $0.value == 0xFFFD || $0.value < 0x20 && !$0.properties.isWhitespace }
+        return !text.utf8.contains(0) && odd <= text.utf8.count / 50
+    }
+}
+
+extension MemoryService {
+    public func pipeline(_ name: String) throws -> RAGPipeline {
+        guard let spec = try self.actors.mesh.definition(named: RAGSpec.key(of: name)).flatMap(RAGSpec.read)
+        else {
+            throw MeshError(
+                .notFound, "there is no RAG pipeline '\(name.prefix(64))'",
+                hint: "apply a definition of kind: RAGPipeline")
+        }
+        let collection = VectorCollection(
+            set: "rag", name: spec.name, embeddings: spec.embeddings, external: spec.store, service: self)
+        return RAGPipeline(spec: spec, collection: collection)
+    }
+
+    /// The definitions as JSON, by name.
+    public func pipelines() -> [String: JSONValue] {
+        self.actors.mesh.definitions(ofKind: RAGSpec.kind).reduce(into: [:]) { pipelines, definition in
+            guard case .named(_, let compiled) = definition.handler else { return }
+            pipelines[ActorDefinition.name(inKey: definition.name)] = try? JSON.decode(from: compiled)
+        }
+    }
+}

@@ -1,0 +1,135 @@
+internal import MeshAPI
+internal import MeshCore
+internal import MeshDocuments
+
+// The built-ins that compute, or use the mesh or a database.
+extension Builtin.Kind {
+    static let dateTime = Self(
+        "Returns the current date and time.",
+        ["timezone?": ["type": "string", "description": "An IANA name such as Europe/Berlin. The default is UTC."]]
+    ) { _ in
+        { arguments, _ in
+            let (name, now) = (arguments["timezone"]?.string ?? "UTC", wallClock())
+            let offset = try await ZoneOffset.seconds(in: name, at: Int(now / 1_000))
+            func padded(_ value: Int) -> String { (value < 10 ? "0" : "") + String(value) }
+            let local = wallTime(UInt64(Int(now) + 1_000 * offset)).prefix(19)
+            let suffix = "\(offset < 0 ? "-" : "+")\(padded(abs(offset) / 3_600)):\(padded(abs(offset) / 60 % 60))"
+            return ["datetime": "\(local)\(suffix)", "timezone": .string(name), "unix": .integer(Int(now / 1_000))]
+        }
+    }
+
+    static let jsonTransform = Self(
+        "Renders a Jinja template that sees the JSON value as `data`.", ["data": [:], "template": "string"]
+    ) { _ in
+        { arguments, _ in
+            let template: Template
+            do throws(TemplateSyntaxError) { template = try Template(parsing: arguments.string(at: "template")) } catch
+            {
+                throw AgentError("invalid_arguments", "the template has a syntax error: \(error.message)")
+            }
+            return .string(try template.render(["data": arguments["data"] ?? .null]))
+        }
+    }
+
+    static let cache = Self(
+        "Keeps values by key between tool calls.",
+        ["action": ["type": "string", "enum": ["get", "set", "delete"]], "key": "string", "value?": [:]]
+    ) { config in
+        let ttl = try config?.duration("ttl", in: .milliseconds(1) ... .seconds(365 * 86_400)) ?? .seconds(86_400)
+        return { arguments, context in
+            let name = digest(context.agent, context.session ?? "", arguments.string(at: "key"))
+            let command: ToolStateActor.Command =
+                switch arguments.string(at: "action") {
+                case "set": .write(arguments["value"] ?? .null, milliseconds: ttl.wholeMilliseconds)
+                case "delete": .remove
+                default: .read
+                }
+            guard JSON.encode(arguments).count <= 256 << 10 else {
+                throw AgentError("too_large", "a cached value has at most 256 KiB")
+            }
+            let answer = try await context.environment.memory().actors.call(
+                SystemPath.tool("cache", name), command, as: JSONValue.self
+            ).answer
+            return arguments["action"] == "get" ? ["value": answer] : ["ok": true]
+        }
+    }
+
+    static let summarize = Self(
+        "Summarizes a text.",
+        ["text": "string", "max_length?": ["type": "integer", "minimum": 1, "description": "In words."]]
+    ) { _ in
+        { arguments, context in
+            guard let summarize = context.summarize else {
+                throw AgentError("tool_unavailable", "text_summarize needs the model of an agent")
+            }
+            let words = arguments["max_length"]?.integer ?? 200
+            return .string(
+                try await summarize("Summarize the text in at most \(words) words.", arguments.string(at: "text")))
+        }
+    }
+
+    static let ragQuery = Self(
+        "Searches the knowledge base, and returns passages with their sources.",
+        ["query": "string", "top_k?": ["type": "integer", "minimum": 1, "maximum": .integer(RAGSpec.resultsMax)]]
+    ) { config in
+        let name: String? = try config?.optional("pipeline")
+        return { arguments, context in
+            let pipeline = try context.pipeline(named: name)
+            return JSONValue(
+                encoding: try await pipeline.query(arguments.string(at: "query"), limit: arguments["top_k"]?.integer))
+        }
+    }
+
+    static let ragIngest = Self(
+        "Adds a document to the knowledge base.", ["document": "string", "metadata?": "object"]
+    ) {
+        config in
+        let name: String? = try config?.optional("pipeline")
+        return { arguments, context in
+            // The text's digest is the source, so that a model cannot replace a document.
+            let text = arguments.string(at: "document")
+            let ingested = try await context.pipeline(named: name).ingest(
+                text, source: "doc-" + digest(text).prefix(16), metadata: arguments["metadata"]?.object ?? [:])
+            return JSONValue(encoding: ingested)
+        }
+    }
+
+    static let sqlQuery = Self(
+        "Runs one SQL statement.", ["query": "string", "params?": ["type": "array", "items": [:]]]
+    ) { config in
+        guard let config else { throw AgentError("config", "must name a database in connection_string") }
+        let readOnly: Bool = try config.optional("read_only") ?? true
+        let rowsMax = try config.integer("max_rows", in: 1...100_000) ?? 1_000
+        let run: @Sendable (SQLStatement) async throws -> SQLResult
+        if let url = try config.optional("connection_string", as: String.self), !url.hasPrefix("postgres") {
+            let path = url.hasPrefix("sqlite:///") ? String(url.dropFirst(10)) : url
+            guard path.hasPrefix("/") else {
+                throw config.unsupported(
+                    "connection_string", "must be a PostgreSQL URL, or the absolute path of a SQLite file")
+            }
+            run = { try await SQLiteDatabase(path: path).run($0, readOnly: readOnly, rowsMax: rowsMax) }
+        } else {
+            let database = try PostgresDatabase(config, urlField: "connection_string")
+            run = { try await database.run([$0], readOnly: readOnly, rowsMax: rowsMax, timeout: .seconds(600)) }
+        }
+        return { arguments, _ in
+            let result = try await run(SQLStatement(arguments.string(at: "query"), arguments["params"]?.array ?? []))
+            return [
+                "columns": .array(result.columns.map(JSONValue.string)),
+                "rows": .array(result.rows.map(JSONValue.array)),
+                "truncated": .bool(result.isTruncated),
+            ]
+        }
+    }
+}
+
+extension Builtin.Context {
+    fileprivate func pipeline(named name: String?) throws -> RAGPipeline {
+        guard let name = name ?? self.pipeline else {
+            throw AgentError(
+                "tool_unavailable", "the tool has no RAG pipeline",
+                hint: "set its config.pipeline, or knowledge.pipeline")
+        }
+        return try self.environment.memory().pipeline(name)
+    }
+}

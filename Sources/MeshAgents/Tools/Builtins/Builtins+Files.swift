@@ -1,0 +1,98 @@
+internal import Glibc
+internal import MeshAPI
+internal import MeshDocuments
+
+// The built-ins that read and write files of the node that executes the run.
+extension Builtin.Kind {
+    static let readFile = Self("Returns the text of a file.", ["path": "string"]) { config in
+        let files = try FileAccess(config)
+        return { arguments, _ in
+            .string(try await BlockingWork.run { _ in try files.read(arguments.string(at: "path")) })
+        }
+    }
+
+    static let writeFile = Self("Creates or replaces a text file.", ["path": "string", "content": "string"]) { config in
+        let files = try FileAccess(config)
+        return { arguments, _ in
+            let bytes = Array(arguments.string(at: "content").utf8)
+            try await BlockingWork.run { _ in try files.write(bytes, to: arguments.string(at: "path")) }
+            return ["bytes_written": .integer(bytes.count)]
+        }
+    }
+}
+
+/// The regular files below some directories. A relative path begins in the first.
+private struct FileAccess: Sendable {
+    private let roots: [String]
+
+    init(_ config: FieldReader?) throws {
+        let directory: String? = try config?.optional("directory")
+        let others: [String] = try config?.optional("allowed_paths") ?? []
+        self.roots = (directory.map { [$0] } ?? []) + others
+        guard !self.roots.isEmpty, self.roots.allSatisfy({ $0.hasPrefix("/") && !$0.utf8.contains(0) }) else {
+            throw AgentError(
+                "config", "must name the directory that the tool may use", hint: "set directory to an absolute path")
+        }
+    }
+
+    func read(_ path: String) throws -> String {
+        let file = try self.open(path, flags: O_RDONLY)
+        defer { close(file) }
+        var bytes = [UInt8](repeating: 0, count: ToolLimits.resultBytesMax + 4)
+        // The call gets the buffer's size.
+        let count = unsafe Glibc.read(file, &bytes, bytes.count)
+        guard count >= 0 else { throw Self.failure(path) }
+        guard !bytes[..<count].contains(0) else { throw AgentError("tool_failed", "\(path) is not text") }
+        return String(decoding: bytes[..<count], as: UTF8.self)
+    }
+
+    func write(_ bytes: [UInt8], to path: String) throws {
+        let file = try self.open(path, flags: O_WRONLY | O_CREAT | O_TRUNC)
+        defer { close(file) }
+        // The call gets the buffer's size.
+        guard unsafe Glibc.write(file, bytes, bytes.count) == bytes.count, fsync(file) == 0 else {
+            throw Self.failure(path)
+        }
+    }
+
+    /// Opens one name at a time and follows no link, so that no path and no concurrent change leads outside.
+    private func open(_ path: String, flags: Int32) throws -> Int32 {
+        func names(_ path: String) -> [String] {
+            path.utf8.split(separator: UInt8(ascii: "/")).map { String(decoding: $0, as: UTF8.self) }.filter {
+                $0 != "."
+            }
+        }
+        let whole = names(path.utf8.first == UInt8(ascii: "/") ? path : self.roots[0] + "/" + path)
+        guard let root = self.roots.first(where: { whole.starts(with: names($0)) }), !path.utf8.contains(0),
+            case let below = Array(whole.dropFirst(names(root).count)), !below.isEmpty, !below.contains("..")
+        else {
+            throw AgentError(
+                "path_refused", "'\(path.prefix(200))' is not a file inside \(self.roots.joined(separator: " or "))")
+        }
+        // The calls copy their strings, and `status` outlives `fstat`.
+        var file = unsafe Glibc.open(root, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
+        for (index, name) in below.enumerated() where file >= 0 {
+            let (parent, isLast) = (file, index == below.count - 1)
+            if !isLast, flags & O_CREAT != 0 { _ = unsafe mkdirat(parent, name, 0o755) }
+            let mode = (isLast ? flags : O_RDONLY | O_DIRECTORY) | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC
+            file = unsafe openat(parent, name, mode, 0o644)
+            close(parent)
+        }
+        guard file >= 0 else { throw Self.failure(path) }
+        var status = stat()
+        guard unsafe fstat(file, &status) == 0, status.st_mode & S_IFMT == S_IFREG else {
+            close(file)
+            throw AgentError("tool_failed", "\(path) is not a regular file")
+        }
+        return file
+    }
+
+    private static func failure(_ path: String) -> AgentError {
+        let code = errno
+        // `strerror` returns a string that stays valid.
+        let reason = unsafe String(cString: strerror(code))
+        return AgentError(
+            "tool_failed", "\(path.prefix(200)): \(reason)",
+            hint: code == ELOOP || code == ENOTDIR ? "symbolic links are not followed" : "")
+    }
+}

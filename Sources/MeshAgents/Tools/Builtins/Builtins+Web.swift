@@ -1,0 +1,164 @@
+internal import AsyncHTTPClient
+internal import MeshAPI
+internal import MeshDocuments
+internal import MeshModels
+internal import NIOCore
+internal import NIOHTTP1
+
+// The built-ins that make HTTP requests. The model chooses the URL, so all go through `AddressGuard`.
+extension Builtin.Kind {
+    static let httpRequest = Self(
+        "Sends an HTTP request, and returns the status and the body.",
+        [
+            "method": ["type": "string", "enum": ["GET", "HEAD", "POST", "PUT", "PATCH", "DELETE"]], "url": "string",
+            "headers?": "object", "body?": [:],
+        ]
+    ) { config in
+        let web = try WebAccess(config)
+        return { arguments, context in
+            try await web.send(
+                HTTPMethod(rawValue: arguments.string(at: "method")), arguments.string(at: "url"),
+                headers: arguments["headers"], body: arguments["body"], key: context.idempotencyKey
+            ).json
+        }
+    }
+
+    static let graphQL = Self(
+        "Sends a GraphQL query.",
+        ["endpoint": "string", "query": "string", "variables?": "object", "headers?": "object"]
+    ) { config in
+        let web = try WebAccess(config)
+        return { arguments, context in
+            let body: JSONValue = ["query": arguments["query"] ?? "", "variables": arguments["variables"] ?? [:]]
+            return try await web.send(
+                .POST, arguments.string(at: "endpoint"), headers: arguments["headers"], body: body,
+                key: context.idempotencyKey
+            ).json
+        }
+    }
+
+    static let sendWebhook = Self("Posts JSON to a URL.", ["url": "string", "payload": [:], "headers?": "object"]) {
+        config in
+        let web = try WebAccess(config)
+        return { arguments, context in
+            try await web.send(
+                .POST, arguments.string(at: "url"), headers: arguments["headers"], body: arguments["payload"],
+                key: context.idempotencyKey
+            ).json
+        }
+    }
+
+    static let webScrape = Self(
+        "Returns the text of a web page.", ["url": "string", "max_length?": ["type": "integer", "minimum": 1]]
+    ) { config in
+        let web = try WebAccess(config)
+        return { arguments, _ in
+            let page = try await web.send(.GET, arguments.string(at: "url")).successful()
+            guard !page.body.contains(0) else { throw AgentError("tool_failed", "the page is not text") }
+            let text =
+                page.contentType.contains("html") ? HTMLText.of(page.body) : String(decoding: page.body, as: UTF8.self)
+            return .string(text.clipped(to: arguments["max_length"]?.integer ?? 10_000))
+        }
+    }
+
+    static let wikipedia = Self(
+        "Returns the summary of a Wikipedia article.", ["topic": "string", "language?": "string"]
+    ) { config in
+        let web = try WebAccess(config)
+        let mirror: Endpoint? = try config?.optional("endpoint")
+        return { arguments, _ in
+            let language = arguments["language"]?.string ?? "en"
+            guard language.isIdentifier(bytesMax: 16, punctuation: "-") else {
+                throw AgentError("invalid_arguments", "language must be a code such as en")
+            }
+            let title = arguments.string(at: "topic").utf8.map { byte -> String in
+                let character = byte == 0x20 ? "_" : String(Unicode.Scalar(byte))
+                return character.isIdentifier(bytesMax: 1, punctuation: "_-")
+                    ? character : (byte < 16 ? "%0" : "%") + String(byte, radix: 16, uppercase: true)
+            }
+            let site = try mirror ?? Endpoint("https://\(language).wikipedia.org")
+            let url = site.appending("/api/rest_v1/page/summary/" + title.joined()).url
+            let page = try await web.send(.GET, url).successful().json["content"]
+            return [
+                "title": page?["title"] ?? .null, "summary": page?["extract"] ?? .null,
+                "url": page?["content_urls"]?["desktop"]?["page"] ?? .null,
+            ]
+        }
+    }
+}
+
+/// The `config` that these built-ins share.
+private struct WebAccess: Sendable {
+    private static let managedHeaders = ["host", "content-length", "transfer-encoding", "connection"]
+
+    private let addresses: AddressGuard
+    private let bytesMax: Int
+
+    init(_ config: FieldReader?) throws {
+        self.addresses = AddressGuard(
+            allowing: try config?.optional("allowed_hosts") ?? [],
+            loopback: try config?.optional("allow_localhost") ?? false)
+        self.bytesMax = try config?.integer("max_response_bytes", in: 1...16 << 20) ?? 1 << 20
+    }
+
+    /// A body that is no string is sent as JSON.
+    func send(
+        _ method: HTTPMethod, _ url: String, headers: JSONValue? = nil, body: JSONValue? = nil, key: String? = nil
+    ) async throws -> AddressGuard.Answer {
+        var request = HTTPClientRequest(url: url)
+        request.method = method
+        if let body, body != .null {
+            request.body = .bytes(ByteBuffer(string: body.text))
+            request.headers.add(name: "Content-Type", value: body.string == nil ? "application/json" : "text/plain")
+        }
+        if let key, method != .GET { request.headers.add(name: "Idempotency-Key", value: key) }
+        for (name, value) in headers?.object ?? [:] {
+            guard name.isIdentifier(bytesMax: 128, punctuation: "-_."), !Self.managedHeaders.contains(name.lowercased())
+            else { throw AgentError("invalid_arguments", "the header '\(name.prefix(64))' cannot be set") }
+            request.headers.replaceOrAdd(name: name, value: value.text)
+        }
+        return try await self.addresses.send(request, bodyBytesMax: self.bytesMax)
+    }
+}
+
+extension AddressGuard.Answer {
+    fileprivate var json: JSONValue {
+        let parsed = (try? JSON.decode(JSONValue.self, from: self.body)).flatMap { $0.depth <= 32 ? $0 : nil }
+        // A result that is too long loses its end, so the status must come first, and keys are sorted.
+        let body = parsed ?? .string(String(decoding: self.body, as: UTF8.self))
+        return ["code": .integer(self.status), "content": body]
+    }
+
+    fileprivate func successful() throws -> Self {
+        guard (200..<300).contains(self.status) else {
+            throw AgentError("tool_failed", "the server answered HTTP \(self.status)")
+        }
+        return self
+    }
+}
+
+/// The visible text of an HTML page, in one pass.
+enum HTMLText {
+    private static let entities = [
+        ("&lt;", "<"), ("&gt;", ">"), ("&quot;", "\""), ("&#39;", "'"), ("&nbsp;", " "), ("&amp;", "&"),
+    ]
+
+    static func of(_ html: [UInt8]) -> String {
+        var (text, rest) = ([UInt8](), html[...])
+        var hiddenUntil: String?
+        while let byte = rest.popFirst() {
+            let name = byte == UInt8(ascii: "<") ? String(decoding: rest.prefix(7), as: UTF8.self).lowercased() : nil
+            if let name, hiddenUntil.map({ name.hasPrefix($0) }) ?? true {
+                hiddenUntil = ["script", "style"].first { name.hasPrefix($0) }.map { "/" + $0 }
+                rest = rest.drop { $0 != UInt8(ascii: ">") }.dropFirst()
+                text.append(0x20)
+            } else if hiddenUntil == nil {
+                let entity =
+                    byte == UInt8(ascii: "&") ? self.entities.first { rest.starts(with: $0.0.utf8.dropFirst()) } : nil
+                text += entity.map { Array($0.1.utf8) } ?? [byte]
+                rest = rest.dropFirst((entity?.0.utf8.count ?? 1) - 1)
+            }
+        }
+        return String(decoding: Array(text.split { $0 <= 0x20 }.joined(separator: [0x20])), as: UTF8.self)
+    }
+}

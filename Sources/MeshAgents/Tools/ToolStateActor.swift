@@ -1,0 +1,75 @@
+internal import MeshAPI
+internal import MeshCore
+internal import MeshDocuments
+
+/// One value that all nodes share and that expires: the recent calls under a rate limit, or an entry of `cache_store`.
+struct ToolStateActor: CommandActor {
+    enum Command: Codable, Sendable {
+        /// Answers 0 if the call may go ahead, and otherwise the milliseconds until one may. A repeat counts once.
+        case admit(call: String, limit: RateLimit)
+        case read
+        case write(JSONValue, milliseconds: UInt64)
+        case remove
+        case expire
+    }
+
+    private static let (valueKey, endKey) = ("value", "end")
+
+    func handle(_ command: Command, in turn: inout ActorTurn) throws(MeshError) {
+        turn.reply(true)
+        switch command {
+        case .admit(let call, let limit):
+            let now = turn.now
+            var calls = (try turn.load(Self.valueKey, as: [String: UInt64].self) ?? [:]).filter { $0.value > now }
+            guard calls[call] == nil else { return turn.reply(0) }
+            guard calls.count < limit.callsMax else { return turn.reply((calls.values.min() ?? now) - now) }
+            calls[call] = now + limit.milliseconds
+            self.keep(calls, for: limit.milliseconds, in: &turn)
+            turn.reply(0)
+        case .read: turn.reply(try turn.load(Self.valueKey, as: JSONValue.self))
+        case .write(let value, let milliseconds): self.keep(value, for: milliseconds, in: &turn)
+        case .remove:
+            turn.removeState()
+            turn.cancelTimer(Self.endKey)
+        case .expire:
+            // A write may have overtaken the timer's message.
+            guard let end = try turn.load(Self.endKey, as: UInt64.self), end > turn.now else {
+                return turn.removeState()
+            }
+            turn.setTimer(Self.endKey, after: end - turn.now, Command.expire)
+        }
+    }
+
+    private func keep(_ value: some Encodable, for milliseconds: UInt64, in turn: inout ActorTurn) {
+        turn.store(value, as: Self.valueKey)
+        turn.store(turn.now + milliseconds, as: Self.endKey)
+        turn.setTimer(Self.endKey, after: milliseconds, Command.expire)
+    }
+}
+
+/// At most so many calls in any window of this length, in the whole mesh.
+struct RateLimit: Codable, Sendable {
+    var callsMax: Int
+    var milliseconds: UInt64
+
+    /// Throws `rate_limited` if the calls counted under `name` have reached the limit.
+    func admit(_ call: String, to subject: String, name: String, using actors: ActorClient) async throws {
+        let command = ToolStateActor.Command.admit(call: String(digest(call).prefix(12)), limit: self)
+        let wait = try await actors.call(SystemPath.tool("limit", name), command, as: UInt64.self).answer
+        guard wait > 0 else { return }
+        throw AgentError(
+            "rate_limited",
+            "\(subject) is limited to \(self.callsMax) calls in \(Duration.milliseconds(self.milliseconds))",
+            hint: "the next call is possible in \((wait + 999) / 1_000) s")
+    }
+}
+
+extension RateLimit {
+    init(_ fields: FieldReader) throws {
+        let range = Duration.milliseconds(1) ... .seconds(31 * 86_400)
+        let window = try fields.duration("window_seconds", in: range) ?? fields.duration("window", in: range)
+        self.init(
+            callsMax: try fields.integer("max_calls", in: 1...10_000) ?? 10,
+            milliseconds: window?.wholeMilliseconds ?? 60_000)
+    }
+}

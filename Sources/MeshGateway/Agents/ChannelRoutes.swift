@@ -1,0 +1,58 @@
+internal import HTTPTypes
+internal import HummingbirdCore
+internal import MeshAPI
+public import MeshAgents
+internal import MeshCore
+
+/// The webhooks of agents' channels. They need no token: a signature or a verify token authenticates each request.
+public struct ChannelRoutes: RouteGroup {
+    private static let sharedPath = "/v1/channels/whatsapp/webhook"
+    /// WhatsApp sends each parameter under two names.
+    private static let subscription = ["mode", "verify_token", "challenge"].flatMap { ["hub." + $0, "hub_" + $0] }
+
+    let service: AgentService
+    let tools: ToolEnvironment
+
+    public init(_ service: AgentService, _ tools: ToolEnvironment) { (self.service, self.tools) = (service, tools) }
+
+    /// Whether a path can match only these routes.
+    static func covers(_ path: String) -> Bool {
+        let parts = path.utf8.split(separator: UInt8(ascii: "/"), omittingEmptySubsequences: false).map {
+            String(decoding: $0, as: UTF8.self)
+        }
+        return path == self.sharedPath
+            || parts.count == 7 && [0, 1, 2, 4, 6].map { parts[$0] } == ["", "v1", "agents", "channels", "webhook"]
+    }
+
+    public func register(in routes: inout Routes) {
+        for path in [Self.sharedPath, "/v1/agents/{name}/channels/{type}/webhook"] {
+            let inbox: @Sendable (RoutedRequest) throws -> ChannelInbox = { request in
+                let (type, agent): (String, String?) =
+                    path == Self.sharedPath ? ("whatsapp", nil) : (request["type"], request["name"])
+                return try ChannelInbox(type, of: agent, service: self.service, memory: self.tools.memory())
+            }
+            routes.add(.get, path, label: "channels", query: Self.subscription) { request in
+                guard request.query["hub.mode"] == "subscribe",
+                    try inbox(request).acceptsSubscription(token: String(request.query["hub.verify_token"] ?? ""))
+                else { throw HTTPFailure(.forbidden, "forbidden", "the verify token is wrong") }
+                return .text(String(request.query["hub.challenge"] ?? ""))
+            }
+            routes.add(.post, path, label: "channels", options: .body, on: self.service) {
+                try await self.receive($0, in: inbox($0))
+            }
+        }
+    }
+
+    private func receive(_ request: RoutedRequest, in inbox: ChannelInbox) async throws -> Response {
+        let signature = HTTPField.Name("X-Hub-Signature-256").flatMap { request.headers[$0] }
+        let runs = try await inbox.receive(request.body, signature: signature ?? "")
+        guard inbox.answersInline, let id = runs.first else {
+            return .json(["status": "ok", "runs": .array(runs.map(JSONValue.string))] as JSONValue)
+        }
+        let run = try await self.service.endOrQuestion(of: id).view
+        let body: JSONValue = [
+            "run": .string(id), "status": .string(run.status.rawValue), "output": run.output ?? .null,
+        ]
+        return .json(body)
+    }
+}

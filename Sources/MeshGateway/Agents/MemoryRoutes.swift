@@ -1,0 +1,182 @@
+internal import HTTPTypes
+internal import HummingbirdCore
+internal import MeshAPI
+public import MeshAgents
+internal import MeshCore
+internal import MeshModels
+
+/// Memory, RAG and the built-in tools, with Astromesh's paths and fields.
+public struct MemoryRoutes: RouteGroup {
+    private typealias Handler = @Sendable (RoutedRequest, MemoryService) async throws -> Response
+
+    let service: AgentService
+    let tools: ToolEnvironment
+
+    public init(_ service: AgentService, _ tools: ToolEnvironment) { (self.service, self.tools) = (service, tools) }
+
+    public func register(in routes: inout Routes) {
+        func add(_ method: HTTPRequest.Method, _ path: String, query: [String] = [], _ handler: @escaping Handler) {
+            let label = String(path.dropFirst(4).prefix { $0 != "/" })
+            routes.add(
+                method, path, label: label, query: query, options: method == .post ? .body : [], on: self.service
+            ) {
+                do { return try await handler($0, self.tools.memory()) } catch let error as AgentError {
+                    throw HTTPFailure(.badGateway, error.code, error.message, hint: error.hint)
+                }
+            }
+        }
+        let (history, semantic, episodic) = (
+            "/v1/memory/{name}/history/{session}", "/v1/memory/{name}/semantic", "/v1/memory/{name}/episodic"
+        )
+        add(.get, history, query: ["limit"]) { request, _ in try await self.history(request) }
+        add(.delete, history) { request, _ in try await self.clearHistory(request) }
+        add(.get, semantic, query: ["query", "top_k", "session"], Self.search)
+        add(.delete, semantic, query: ["run"]) {
+            try await $1.forget(run: $0.value("run"), ofAgent: $0["name"])
+            return Response(status: .noContent)
+        }
+        add(.get, episodic, query: ["session", "type", "since", "text", "before", "limit"], Self.episodes)
+        add(.delete, episodic, query: ["session"]) {
+            try await $1.clearEpisodes(of: $0["name"], session: $0.value("session"))
+            return Response(status: .noContent)
+        }
+        add(.post, "/v1/rag/ingest", Self.ingest)
+        add(.post, "/v1/rag/query", Self.query)
+        add(.get, "/v1/rag/pipelines") {
+            .json(["pipelines": $1.pipelines().keys.sorted().map { ["name": $0] }])
+        }
+        add(.get, "/v1/rag/pipelines/{name}") {
+            _ = try $1.pipeline($0["name"])
+            return .json($1.pipelines()[$0["name"]])
+        }
+        add(.delete, "/v1/rag/pipelines/{name}/documents", query: ["source"]) {
+            try await $1.pipeline($0["name"]).remove(source: $0.value("source"))
+            return Response(status: .noContent)
+        }
+        for path in ["/v1/tools", "/v1/tools/builtin"] {
+            add(.get, path) { _, _ in
+                .json(["tools": .array(Builtin.catalog), "count": .integer(Builtin.catalog.count)] as JSONValue)
+            }
+        }
+        add(.post, "/v1/tools/execute") { request, _ in try await self.execute(request) }
+    }
+
+    private func history(_ request: RoutedRequest) async throws -> Response {
+        let (agent, session) = (request["name"], request["session"])
+        let limit = try request.number("limit", in: 1...10_000) ?? 50
+        var (turns, next): ([ChatMessage], String?) = ([], "0")
+        while let cursor = next {
+            do {
+                let page = try await self.service.session(session, of: agent, after: cursor)
+                let said = page.messages.filter { [.user, .assistant].contains($0.role) && $0.toolCalls == nil }
+                (turns, next) = ((turns + said).suffix(limit), page.next)
+            } catch let error as MeshError where error.code == .notFound {
+                _ = try self.service.agent(agent)
+                break
+            }
+        }
+        let history = turns.map { ["role": .string($0.role.rawValue), "content": .string($0.content)] as JSONValue }
+        let body: JSONValue = [
+            "agent": .string(agent), "session_id": .string(session), "history": .array(history),
+            "limit": .integer(limit),
+        ]
+        return .json(body)
+    }
+
+    private func clearHistory(_ request: RoutedRequest) async throws -> Response {
+        let (agent, session) = (request["name"], request["session"])
+        do { try await self.service.deleteSession(session, of: agent) } catch let error as MeshError
+            where error.code == .notFound
+        {
+            _ = try self.service.agent(agent)
+        }
+        return .json(["status": "cleared", "agent": agent, "session_id": session])
+    }
+
+    @Sendable private static func search(_ request: RoutedRequest, _ memory: MemoryService) async throws -> Response {
+        let (query, limit) = (request.value("query") ?? "", try request.number("top_k", in: 1...100) ?? 10)
+        let results = try await memory.search(
+            query, ofAgent: request["name"], session: request.value("session"), limit: limit)
+        return .json(Found(agent: request["name"], query: query, results: results, topK: limit))
+    }
+
+    @Sendable private static func episodes(_ request: RoutedRequest, _ memory: MemoryService) async throws -> Response {
+        var query = EpisodeQuery(limit: try request.number("limit", in: 1...1_000) ?? 20)
+        (query.session, query.type, query.text) = (
+            request.value("session"), request.value("type"), request.value("text")
+        )
+        (query.since, query.before) = (request.value("since"), try request.number("before", in: 0...Int.max))
+        guard query.since?.allSatisfy({ "0123456789-T:.Z".contains($0) }) ?? true else {
+            throw MeshError(.invalidArgument, "since is a time in UTC, such as 2026-03-01 or 2026-03-01T12:00:00")
+        }
+        return .json(try await memory.episodes(of: request["name"], query))
+    }
+
+    @Sendable private static func ingest(_ request: RoutedRequest, _ memory: MemoryService) async throws -> Response {
+        struct Body: Decodable {
+            var pipeline: String
+            var document: String
+            var source: String?
+            var metadata: [String: JSONValue]?
+        }
+        let body: Body = try request.json(like: #"{"pipeline": "docs", "document": "…", "source": "a.md"}"#)
+        let pipeline = try memory.pipeline(body.pipeline)
+        return .json(try await pipeline.ingest(body.document, source: body.source, metadata: body.metadata ?? [:]))
+    }
+
+    @Sendable private static func query(_ request: RoutedRequest, _ memory: MemoryService) async throws -> Response {
+        let body: JSONValue = try request.json(like: #"{"pipeline": "docs", "query": "…"}"#)
+        let limit = body["top_k"]?.integer
+        guard let name = body["pipeline"]?.string, let query = body["query"]?.string,
+            body["top_k"] ?? .null == .null || (1...RAGSpec.resultsMax).contains(limit ?? 0)
+        else {
+            throw MeshError(
+                .invalidArgument,
+                "the body needs 'pipeline' and 'query', and 'top_k' is from 1 to \(RAGSpec.resultsMax)")
+        }
+        let results = try await memory.pipeline(name).query(query, limit: limit)
+        return .json(Found(query: query, results: results, topK: limit ?? results.count))
+    }
+
+    private func execute(_ request: RoutedRequest) async throws -> Response {
+        let example = #"{"tool_name": "datetime_now", "arguments": {}}"#
+        let body: JSONValue = try request.json(like: example)
+        guard let name = body["tool_name"]?.string, body.depth <= AgentLimits.valueDepthMax else {
+            throw MeshError(
+                .invalidArgument, "the body lacks 'tool_name', or is nested too deeply", hint: "send \(example)")
+        }
+        let text = try await Builtin.execute(name, body["arguments"] ?? [:], using: self.tools)
+        let result = (try? JSON.decode(JSONValue.self, from: text.utf8)).flatMap { $0.depth < 128 ? $0 : nil }
+        return .json(["tool": .string(name), "result": result ?? .string(text), "status": "ok"] as JSONValue)
+    }
+}
+
+private struct Found: Encodable {
+    var agent: String?
+    var query: String
+    var results: [Passage]
+    var topK: Int
+
+    private enum CodingKeys: String, CodingKey {
+        case agent, query, results
+        case topK = "top_k"
+    }
+}
+
+extension RoutedRequest {
+    fileprivate func value(_ name: String) -> String? { self.query[name].map(String.init) }
+
+    fileprivate func number(_ name: String, in range: ClosedRange<Int>) throws(MeshError) -> Int? {
+        guard let text = self.query[name] else { return nil }
+        guard let number = Int(text), range.contains(number) else {
+            throw MeshError(.invalidArgument, "\(name) must be from \(range.lowerBound) to \(range.upperBound)")
+        }
+        return number
+    }
+
+    fileprivate func json<Body: Decodable>(like example: String) throws(MeshError) -> Body {
+        do { return try JSON.decode(from: self.body) } catch {
+            throw MeshError(.invalidArgument, "the body is not the expected JSON in UTF-8", hint: "send \(example)")
+        }
+    }
+}

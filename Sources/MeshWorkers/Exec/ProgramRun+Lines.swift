@@ -1,0 +1,64 @@
+public import MeshAPI
+public import MeshCore
+internal import Subprocess
+
+extension ProgramRun {
+    /// Runs a program that exchanges lines, until it closes its output or the task is cancelled. Returns how it ended.
+    ///
+    /// The messages of `input` go to its standard input as they are, and the end of `input` closes that.
+    public static func exchangeLines(
+        with exec: ActorDefinition.Exec, input: MessageQueue, lineBytesMax: Int, guardian: OrphanGuard?,
+        receive: @escaping @Sendable (LineSplitter.Line) -> Void
+    ) async -> Outcome {
+        do {
+            let result = try await Subprocess.run(
+                ExecHandlers.configuration(of: exec), input: .inputWriter, output: .sequence, error: .sequence
+            ) { execution in
+                await self.relay(execution, input, lineBytesMax, guardian, receive)
+            }
+            return switch result.terminationStatus {
+            case .exited(let code): .failed(status: "exited with status \(code)", lastOutput: result.closureResult)
+            case .signaled(let signal):
+                .failed(status: "was killed by signal \(signal)", lastOutput: result.closureResult)
+            }
+        } catch let error as SubprocessError {
+            return .notStarted(reason: ExecHandlers.startError(error, exec).message)
+        } catch {
+            return .notStarted(reason: "\(error)")
+        }
+    }
+
+    /// Returns the end of the program's standard error.
+    private static func relay(
+        _ execution: ExecProcess.Running, _ input: MessageQueue, _ lineBytesMax: Int, _ guardian: OrphanGuard?,
+        _ receive: @Sendable (LineSplitter.Line) -> Void
+    ) async -> [UInt8] {
+        let group = execution.processIdentifier.value
+        let kill: @Sendable () -> Void = { try? execution.send(signal: .kill, toProcessGroup: true) }
+        guardian?.add(group)
+        defer { guardian?.remove(group) }
+        return await withTaskCancellationHandler {
+            async let written: Void = self.write(input, to: execution)
+            async let errors = self.read(execution.standardError) { $0.suffix(1_024) }
+            var lines = LineSplitter(lineBytesMax: lineBytesMax)
+            var buffers = execution.standardOutput.makeAsyncIterator()
+            while let buffer = try? await buffers.next() {
+                for line in lines.add(buffer.bytes) { receive(line) }
+            }
+            input.finish()
+            _ = await ExitStatus.awaited(of: group)
+            kill()
+            await written
+            return await errors
+        } onCancel: {
+            kill()
+        }
+    }
+
+    private static func write(_ input: MessageQueue, to execution: ExecProcess.Running) async {
+        while let message = try? await input.receive(countMax: 1).first {
+            guard (try? await execution.standardInputWriter.write(message)) != nil else { break }
+        }
+        try? await execution.standardInputWriter.finish()
+    }
+}

@@ -1,0 +1,89 @@
+"""Test cases for memory and tools: scripted embeddings, pipelines, and calls of one tool."""
+
+import json
+import re
+import zlib
+
+from agent_support import NUMBERS, AgentCase
+from scripted import Call, Status, echo
+
+
+def word_vector(text):
+    """Texts are similar if they share words."""
+    vector = [0.001] * 64
+    for word in re.findall(r"[a-z]+", text.lower()):
+        vector[zlib.crc32(word.encode()) % 64] += 1
+    return vector
+
+
+def embed(request):
+    vectors = [word_vector(text) for text in request.body.get("input") or request.body["inputs"]]
+    bodies = {
+        "/v1/embeddings": {"data": [{"index": index, "embedding": each} for index, each in enumerate(vectors)][::-1]},
+        "/api/embed": {"embeddings": vectors},
+        "/embed": vectors,
+    }
+    return [Status(200, bodies[request.path])]
+
+
+def call_or_echo(request):
+    """A model that makes the call which the user's message spells as JSON, and then repeats the result."""
+    message = request.body["messages"][-1]
+    return [Call(*json.loads(message["content"]))] if message["role"] == "user" else echo(request)
+
+
+class MemoryCase(AgentCase):
+    def embeddings(self, provider="openai_compat"):
+        return {"provider": provider, "endpoint": self.webhook(embed).url, "model": "words"}
+
+    def pipeline(self, **spec):
+        name = f"docs_{next(NUMBERS)}"
+        spec = {"embeddings": self.embeddings(), **spec}
+        document = {"apiVersion": "meshnode/v1", "kind": "RAGPipeline", "metadata": {"name": name}, "spec": spec}
+        self.request("POST", "/v1/definitions", document)
+        for node in self.nodes:
+            node.wait_until(name, lambda node=node: node.request("GET", f"/v1/rag/pipelines/{name}").status == 200)
+        return name
+
+    def ingest(self, pipeline, source, document, status=200, **fields):
+        body = {"pipeline": pipeline, "source": source, "document": document, **fields}
+        return self.request("POST", "/v1/rag/ingest", body, status=status)
+
+    def search(self, pipeline, query, node=None, **fields):
+        body = {"pipeline": pipeline, "query": query, **fields}
+        return self.request("POST", "/v1/rag/query", body, node=node)["results"]
+
+    def agent_with(self, *tools, **spec):
+        self.tool_model = self.model(call_or_echo)
+        return self.agent(self.tool_model, tools=tools, **spec)
+
+    def use(self, agent, tool, session=None, **arguments):
+        """What the model gets as the result of one call."""
+        return self.ask(agent, json.dumps([tool, arguments]), session=session)["output"].removeprefix("re: ")
+
+    def check_vector_store(self, store):
+        """What every backend must do, for a pipeline and for semantic memory in one collection."""
+        name = self.pipeline(vector_store=store, chunking={"chunk_size": 24, "overlap": 0})
+        self.assertEqual(self.search(name, "anything"), [])
+        text = "red apples grow here\n\nblue whales swim deep"
+        self.assertEqual(self.ingest(name, "a.md", text, metadata={"year": 2020})["chunks"], 2)
+        self.ingest(name, "b.md", "green frogs jump")
+        best = self.search(name, "blue whales swim deep")[0]
+        self.assertAlmostEqual(best.pop("score"), 1, places=3)
+        expected = {"content": "blue whales swim deep", "source": "a.md", "chunk": 1, "metadata": {"year": 2020}}
+        self.assertEqual(best, expected)
+        self.ingest(name, "a.md", "red pears")
+        self.assertEqual([each["content"] for each in self.search(name, "red")], ["red pears", "green frogs jump"])
+        self.request("DELETE", f"/v1/rag/pipelines/{name}/documents?source=a.md", status=204)
+
+        model = self.model(["Noted."])
+        semantic = {**store, "embeddings": self.embeddings(), "similarity_threshold": 0.4}
+        agent = self.agent(model, memory={"semantic": semantic})
+        self.ask(agent, "my frogs are green", session="first")
+        self.ask(agent, "are my frogs green", session="second")
+        self.assertEqual(
+            model.requests[1].contents("system"), ["From earlier conversations:\n- User: my frogs are green"]
+        )
+        self.request("DELETE", f"/v1/memory/{agent}/semantic", status=204)
+        self.assertEqual(self.get(f"/v1/memory/{agent}/semantic?query=frogs")["results"], [])
+        self.assertEqual([each["source"] for each in self.search(name, "red")], ["b.md"])
