@@ -156,6 +156,7 @@ let package = Package(
         .systemLibrary(name: "CSodium", pkgConfig: "libsodium", providers: [.apt(["libsodium-dev"])]),
         .systemLibrary(name: "CLZ4", pkgConfig: "liblz4", providers: [.apt(["liblz4-dev"])]),
         .systemLibrary(name: "CYAML", pkgConfig: "yaml-0.1", providers: [.apt(["libyaml-dev"])]),
+        .systemLibrary(name: "CPCRE2", pkgConfig: "libpcre2-8", providers: [.apt(["libpcre2-dev"])]),
         .systemLibrary(name: "CRocksDB", pkgConfig: "rocksdb", providers: [.apt(["librocksdb-dev"])]),
         // Types of NVIDIA's management library, which is opened at run time.
         .systemLibrary(name: "CNVML"),
@@ -168,7 +169,7 @@ let package = Package(
         module("MeshTransport", ["MeshCore", "CDatagrams", "CSodium", "CLZ4", logging, metrics] + nio),
         module("MeshStorage", ["MeshCore", "CRocksDB", logging, metrics] + collections),
         module("MeshAPI", ["MeshCore", logging] + collections),
-        module("MeshDocuments", ["MeshAPI", "MeshCore", "CYAML"]),
+        module("MeshDocuments", ["MeshAPI", "MeshCore", "CYAML", "CPCRE2"]),
         module("MeshRuntime", ["MeshAPI", "MeshCore", logging, metrics] + collections),
         module("MeshWorkers", ["MeshAPI", "MeshCore", logging, subprocess, systemPackage] + collections),
         module("MeshModels", ["MeshAPI", "MeshCore", "MeshDocuments", httpClient, http1] + nio),

@@ -11,7 +11,7 @@ ARG BINARY=build
 
 FROM ${BUILD_IMAGE} AS build
 RUN apt-get update -qq \
-    && apt-get install -y -qq --no-install-recommends librocksdb-dev libsodium-dev liblz4-dev libyaml-dev pkg-config \
+    && apt-get install -y -qq --no-install-recommends librocksdb-dev libsodium-dev liblz4-dev libyaml-dev libpcre2-dev pkg-config \
     && rm -rf /var/lib/apt/lists/*
 WORKDIR /source
 COPY . .
@@ -26,7 +26,7 @@ FROM ${BINARY} AS binary
 FROM ${RUN_IMAGE} AS base
 # What the daemon is linked against, and the interpreter of the example actors. An image that has all of it needs no
 # package archive.
-ARG RUN_PACKAGES="librocksdb7.8 libsodium23 liblz4-1 libstdc++6 libyaml-0-2 python3"
+ARG RUN_PACKAGES="librocksdb7.8 libsodium23 liblz4-1 libstdc++6 libyaml-0-2 libpcre2-8-0 python3"
 RUN dpkg -s ${RUN_PACKAGES} >/dev/null 2>&1 \
     || { apt-get update -qq && apt-get install -y -qq --no-install-recommends ${RUN_PACKAGES} \
     && rm -rf /var/lib/apt/lists/*; }

@@ -21,15 +21,15 @@ public struct ModelSpec: Sendable, Decodable {
 
     public init(from decoder: any Decoder) throws {
         let fields = try FieldReader(decoder)
-        try fields.refuseUnsupported("extra")
+        try fields.ignoreUnsupported("extra")
         if let group = try fields.optional("default", as: ModelGroup.self) {
             for key in ["primary", "fallback", "routing"] where try fields.has(key) {
                 throw fields.error(key, "cannot be combined with 'default'", hint: "keep one of the two forms")
             }
             self.standard = group
         } else {
-            let candidates: [ModelCandidate?] = [
-                try fields.required("primary", as: ModelCandidate.self), try fields.optional("fallback"),
+            let candidates: [Tolerated<ModelCandidate>?] = [
+                try fields.required("primary", as: Tolerated<ModelCandidate>.self), try fields.optional("fallback"),
             ]
             let routing = try fields.section("routing")
             self.standard = try ModelGroup(candidates.compactMap { $0 }, strategyIn: routing)
@@ -52,8 +52,13 @@ struct ModelGroup: Sendable, Decodable {
     let candidates: [ModelCandidate]
     let strategy: RoutingStrategy
 
-    init(_ candidates: [ModelCandidate], strategyIn fields: FieldReader?) throws {
-        self.candidates = candidates
+    init(_ listed: [Tolerated<ModelCandidate>], strategyIn fields: FieldReader?) throws {
+        self.candidates = listed.compactMap(\.value)
+        do { if self.candidates.isEmpty { _ = try listed.first?.get() } } catch {
+            var failure = DocumentError(error.message, at: nil, hint: error.hint)
+            failure.isUnsupported = true
+            throw failure
+        }
         let name = try fields?.choice("strategy", among: RoutingStrategy.allCases.map(\.rawValue))
         self.strategy = name.flatMap(RoutingStrategy.init) ?? .qualityFirst
     }
@@ -87,7 +92,8 @@ struct ModelCandidate: Sendable, Decodable {
 
     init(from decoder: any Decoder) throws {
         let fields = try FieldReader(decoder)
-        try fields.refuseUnsupported("providerRef", "context_window")
+        try fields.refuseUnsupported("providerRef")
+        try fields.ignoreUnsupported("context_window")
         let names = Providers.all.keys.sorted()
         self.providerName =
             try fields.choice("provider", among: names, unsupported: Providers.unsupported)

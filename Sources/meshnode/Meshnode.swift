@@ -18,6 +18,7 @@ struct Meshnode: AsyncParsableCommand {
                     RAGCommand.self,
                     ApplyCommand.self, GetCommand.self, DeleteCommand.self, StatusCommand.self,
                     LogsCommand.self, ModelsCommand.self, WorkerCommand.self, WorkersCommand.self,
+                    NewCommand.self, FlowCommand.self,
                 ]),
             CommandGroup(
                 name: "Actor",

@@ -65,7 +65,8 @@ final class TestMesh: MeshClient, ActorHandlers, ActorHandler {
     ) async throws {
         let mesh = TestMesh(seed: seed, faults: faults)
         let catalog = AgentCatalog([
-            "Test": { name in try #require(agents.first { Array($0.contract.name.utf8) == name }) }
+            "Test": { name in try #require(agents.first { Array($0.contract.name.utf8) == name }) },
+            FlowSpec.kind: { Agent(try FlowSpec(compiled: $0)) },
         ])
         let logger = Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }
         let service = AgentService(mesh: mesh, catalog: catalog, settings: settings, logger: logger)

@@ -5,23 +5,43 @@ public import MeshModels
 extension Agent {
     /// The agent that a `kind: Agent` definition describes.
     public init(_ spec: AgentSpec, model: any ChatModel, tools: ToolEnvironment) {
-        var contract = AgentContract(name: spec.name)
-        contract.description = spec.description
-        contract.namespace = spec.namespace
-        contract.labels = spec.labels
-        contract.version = spec.version
-        contract.inputSchema = spec.inputSchema?.json ?? [:]
-        contract.outputSchema = spec.outputSchema?.json ?? ["type": "string"]
-        contract.tools = spec.tools.map(\.name)
         let toolbox = Toolbox(spec, environment: tools, chat: model)
         let memory = AgentMemory(spec: spec.memory, model: model, environment: tools)
-        self.init(contract, inputSchema: spec.inputSchema, timeout: spec.timeout, concurrencyMax: spec.concurrencyMax) {
-            run in
-            try await spec.channels.replying(to: run, using: tools.http) {
-                try await memory.around(run) {
-                    try await ReAct(spec: spec, model: model, toolbox: toolbox.listed(in: run)).run(run)
+        self.init(
+            spec.contract, inputSchema: spec.inputSchema, timeout: spec.timeout, concurrencyMax: spec.concurrencyMax
+        ) { original in
+            try await spec.channels.replying(to: original, using: tools.http) {
+                let run = try await spec.guardrails.input(of: original)
+                let output = try await memory.around(run) {
+                    try await Pattern(spec: spec, model: model, toolbox: toolbox.listed(in: run)).run(run)
                 }
+                try await spec.chain?.run(after: output, in: run)
+                return output
             }
         }
+    }
+
+    /// A flow whose `tool` nodes call built-in tools, and otherwise agents.
+    public init(_ spec: FlowSpec, tools: ToolEnvironment) {
+        self.init(spec) { name, arguments, run in
+            guard let tool = ToolSpec.builtin(named: name) else { return try await run.call(name, arguments) }
+            let call = ToolCall(id: "", name: name, arguments: arguments.json)
+            let text = try await Toolbox(only: tool, environment: tools).perform(call, key: run.key("tool"), in: run)
+            return (try? JSON.decode(JSONValue.self, from: text.utf8)) ?? .string(text)
+        }
+    }
+}
+
+extension AgentSpec {
+    var contract: AgentContract {
+        var contract = AgentContract(name: self.name)
+        contract.description = self.description
+        contract.namespace = self.namespace
+        contract.labels = self.labels
+        contract.version = self.version
+        contract.inputSchema = self.inputSchema?.json ?? [:]
+        contract.outputSchema = self.outputSchema?.json ?? ["type": "string"]
+        contract.tools = self.tools.map(\.name)
+        return contract
     }
 }

@@ -1,5 +1,6 @@
 internal import MeshAPI
 internal import MeshCore
+internal import MeshDocuments
 internal import Synchronization
 
 /// The copy of a definition that a run keeps. A stored format, like `JournalEntry`.
@@ -44,7 +45,14 @@ public final class AgentCatalog: Sendable {
         guard let loader = self.loaders[stored.kind] else {
             throw AgentError("unknown_kind", "this node cannot run the kind \(stored.kind)", hint: "upgrade it")
         }
-        let agent = try loader(Array(stored.spec.utf8))
+        let agent: Agent
+        do { agent = try loader(Array(stored.spec.utf8)) } catch let error as AgentError
+            where error.code == AgentError.unsupportedCode
+        {
+            // An Astromesh file that was applied with a warning.
+            let name = try JSON.decode(JSONValue.self, from: stored.spec.utf8)["metadata"]?["name"]?.text
+            agent = Agent(AgentContract(name: name ?? "")) { _ in throw error }
+        }
         self.cache.withLock { cache in
             if cache.count >= Self.cachedMax { cache.removeAll() }
             cache[stored] = agent

@@ -23,40 +23,36 @@ public enum AgentDefinitions {
         return try self.read(files, kinds, refusing: cycle)
     }
 
-    /// For each of `definitions`, in order: the agents that it calls and that do not exist.
-    public static func warnings(for definitions: [ActorDefinition], beside applied: [ActorDefinition]) -> [[String]] {
-        let known = Set((applied + definitions).map(\.name))
-        return definitions.map { definition in
-            RAGSpec.warnings(for: definition)
-                + self.callees(of: [definition]).values.joined().filter { !known.contains(AgentCatalog.key(of: $0)) }
-                .map {
-                    "it calls the agent '\($0)', which does not exist; such a call fails until that agent is applied"
-                }
-        }
+    /// The contracts of the agents and flows among `definitions`, by name.
+    public static func contracts(of definitions: [ActorDefinition]) -> [String: AgentContract] {
+        let contracts = definitions.compactMap { AgentSpec($0)?.contract ?? FlowSpec($0)?.contract }
+        return Dictionary(contracts.map { ($0.name, $0) }) { $1 }
     }
 
     private static func read(
         _ files: DefinitionFiles, _ kinds: [String: DefinitionReader.KindReader], refusing cycle: [String]
     ) throws(MeshError) -> [ActorDefinition] {
         let reader: DefinitionReader.KindReader = { part throws(DocumentError) in
-            let (spec, compiled, placement) = try AgentReader.read(part)
-            if cycle.first == spec.name, let tool = spec.tools.first(where: { $0.agent == cycle[1] }) {
+            let (tolerated, json) = try part.document.compile(Tolerated<AgentSpec>.self)
+            // An unsupported field is found only after the name has been checked.
+            guard let name = tolerated.value?.name ?? json["metadata"]?["name"]?.string, AgentSpec.isName(name) else {
+                throw DocumentError("metadata.name is not a valid name", at: part.document.place)
+            }
+            if cycle.first == name {
+                let tool = tolerated.value?.tools.first { $0.agent == cycle[1] }
                 throw DocumentError(
-                    "agent tools form a cycle: \(cycle.joined(separator: " -> "))",
-                    at: tool.place ?? part.document.place,
-                    hint: "remove one of these tools")
+                    "\(tool == nil ? "agents" : "agent tools") form a cycle: \(cycle.joined(separator: " -> "))",
+                    at: tool?.place ?? part.document.place,
+                    hint: "remove one of these \(tool == nil ? "calls" : "tools")")
             }
-            let key = AgentCatalog.key(of: spec.name)
-            guard let path = try? PathPattern("/meshnode/" + key) else {
-                preconditionFailure("not a name: \(spec.name)")
-            }
-            return ActorDefinition(
-                name: key, path: path, handler: .named(kind: self.kind, spec: compiled), placement: placement,
-                source: part.text)
+            return try ActorDefinition(agent: name, kind: self.kind, compiled: json, from: part)
         }
+        let flows: DefinitionReader.KindReader = { part throws(DocumentError) in try FlowSpec.definition(part) }
+        let own: [String: DefinitionReader.KindReader] = [
+            self.kind: reader, FlowSpec.kind: flows, FlowSpec.workflowKind: flows, RAGSpec.kind: RAGSpec.definition,
+        ]
         return try files.definitions { bytes throws(MeshError) in
-            try DefinitionReader.read(
-                bytes, kinds: kinds.merging([self.kind: reader, RAGSpec.kind: RAGSpec.definition]) { $1 })
+            try DefinitionReader.read(bytes, kinds: kinds.merging(own) { $1 })
         }
     }
 
@@ -66,12 +62,12 @@ public enum AgentDefinitions {
             guard case .named(self.kind, let compiled) = definition.handler,
                 let spec = try? AgentSpec(compiled: compiled)
             else { return }
-            callees[spec.name] = spec.tools.compactMap(\.agent)
+            callees[spec.name] = spec.callees
         }
     }
 
     /// A shortest chain of calls that leads from `start` back to it.
-    private static func cycle(through start: String, in callees: [String: [String]]) -> [String]? {
+    static func cycle(through start: String, in callees: [String: [String]]) -> [String]? {
         var (paths, visited) = ([[start]][...], Set<String>())
         while let path = paths.popFirst() {
             for callee in callees[path[path.count - 1]] ?? [] {
@@ -84,5 +80,5 @@ public enum AgentDefinitions {
 }
 
 extension ToolSpec {
-    fileprivate var agent: String? { if case .agent(let name, _) = self.action { name } else { nil } }
+    var agent: String? { if case .agent(let name, _) = self.action { name } else { nil } }
 }

@@ -18,21 +18,27 @@ extension AgentSpec: Decodable {
         let summary = try metadata.optional("description", as: String.self)
 
         let spec = try top.requiredSection("spec")
-        try spec.refuseUnsupported("guardrails", "chain", "program", "prefetch")
+        try spec.refuseUnsupported("program", "prefetch")
         let identity = try spec.section("identity")
         self.description = try identity?.optional("description") ?? summary ?? ""
         for key in ["display_name", "avatar"] { _ = try identity?.optional(key, as: String.self) }
         self.model = try spec.required("model")
+        self.guardrails = try spec.optional("guardrails") ?? Guardrails()
+        self.chain = try spec.optional("chain")
 
         let prompts = try spec.section("prompts")
-        try prompts?.refuseUnsupported("templates")
+        try prompts?.ignoreUnsupported("templates")
         self.systemPrompt = try prompts?.optional("system")
 
         let orchestration = try spec.section("orchestration")
-        _ = try orchestration?.choice(
-            "pattern", among: ["react"],
-            unsupported: ["plan_and_execute", "parallel_fan_out", "pipeline", "supervisor", "swarm", "glyph"])
-        try orchestration?.refuseUnsupported("narrate", "stages")
+        let pattern = try orchestration?.choice(
+            "pattern", among: Pattern.Kind.allCases.map(\.rawValue), unsupported: ["glyph"])
+        self.pattern = pattern.flatMap(Pattern.Kind.init) ?? .react
+        self.stages = try orchestration?.optional("stages") ?? Pattern.stagesDefault
+        guard 1...32 ~= self.stages.count else {
+            throw decoder.error("must list 1 to 32 stages", at: ["spec", "orchestration", "stages"])
+        }
+        try orchestration?.ignoreUnsupported("narrate")
         self.roleMap = try orchestration?.optional("role_map") ?? [:]
         for (role, target) in self.roleMap.sorted(by: <) where !self.model.hasRole(target) {
             throw decoder.error(

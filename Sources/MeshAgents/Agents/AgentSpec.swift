@@ -13,6 +13,11 @@ public struct AgentSpec: Sendable {
     public var model: ModelSpec
     /// From the role that a pattern asks for to a role of `model`.
     public var roleMap: [String: String]
+    var pattern: Pattern.Kind
+    /// Of the pattern `pipeline`.
+    var stages: [String]
+    var guardrails: Guardrails
+    var chain: Chain?
     public var systemPrompt: Template?
     /// How often the model is asked in one run.
     public var maxIterations: Int
@@ -30,11 +35,14 @@ public struct AgentSpec: Sendable {
 
     /// Reads what `AgentReader` has compiled. Runs store these bytes, so every later version must accept them.
     public init(compiled: [UInt8]) throws(AgentError) {
-        do { self = try Document(JSON.decode(JSONValue.self, from: compiled)).decode(AgentSpec.self) } catch {
+        let spec: Tolerated<AgentSpec>
+        do { spec = try Document(JSON.decode(JSONValue.self, from: compiled)).decode(Tolerated<AgentSpec>.self) } catch
+        {
             throw AgentError(
                 "invalid_definition", "this node cannot read the agent's definition: \(error)",
                 hint: "upgrade the node if a newer version applied the definition, or apply it again")
         }
+        self = try spec.get()
     }
 
     /// Up to 63 letters, digits, `_`, `.` and `-`, beginning with a letter or digit.

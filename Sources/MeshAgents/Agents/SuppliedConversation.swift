@@ -6,7 +6,7 @@ public import MeshModels
 public struct SuppliedConversation: Sendable {
     private static let variable = "_conversation"
 
-    private let messages: [ChatMessage]
+    let messages: [ChatMessage]
 
     /// Keeps only text: tool calls in such a conversation belong to the caller, and not to the agent.
     public init(_ messages: [ChatMessage]) {

@@ -41,6 +41,8 @@ final class Attempt: Sendable {
         var shouldYield = false
         /// Children whose chunks the function is reading.
         var streams = 0
+        /// Children are left out of the run's events.
+        var hidesChildren = false
         var stall: String?
         /// Nothing more may be recorded.
         var isOver = false

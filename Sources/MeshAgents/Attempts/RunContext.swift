@@ -30,10 +30,10 @@ public final class RunContext: Sendable {
     private let scope: String
     private let counts = Mutex<[String: Int]>([:])
 
-    init(_ attempt: Attempt, scope: String = "") {
+    init(_ attempt: Attempt, scope: String = "", input: JSONValue? = nil, variables: [String: JSONValue]? = nil) {
         let history = attempt.state.withLock { $0.history }
         (self.id, self.agent, self.session) = (history.id, history.record.agent, history.record.session)
-        (self.input, self.variables) = (history.input, history.variables)
+        (self.input, self.variables) = (input ?? history.input, variables ?? history.variables)
         self.attempt = attempt
         self.scope = scope
     }
@@ -64,7 +64,8 @@ public final class RunContext: Sendable {
         _ agent: String, _ input: JSONValue, variables: [String: JSONValue] = [:], session: String? = nil,
         timeout: Duration? = nil, budget: Budget? = nil, key: String? = nil
     ) async throws -> JSONValue {
-        let start = self.start("agent", name: agent, key: key, input: input)
+        var start = self.start("agent", name: agent, key: key, input: input)
+        if self.attempt.state.withLock({ $0.hidesChildren }) { start.isHidden = true }
         let end = try await self.attempt.wait(start) {
             var request = try self.attempt.service.request(
                 for: RunStart(agent: agent, input: input, variables: variables, session: session))
@@ -200,7 +201,12 @@ public final class RunContext: Sendable {
         }
     }
 
-    private func branch() -> RunContext { RunContext(self.attempt, scope: "\(self.scope)\(self.count(""))/") }
+    /// The key that this branch's next step of a kind would get.
+    func key(_ kind: String) -> String { self.start(kind).key }
+
+    private func branch() -> RunContext {
+        RunContext(self.attempt, scope: "\(self.scope)\(self.count(""))/", input: self.input, variables: self.variables)
+    }
 
     private func start(_ kind: String, name: String? = nil, key: String? = nil, input: JSONValue? = nil) -> StepStart {
         StepStart(

@@ -146,12 +146,12 @@ struct EventReader {
     }
 
     private static func openChildren(of history: RunHistory) -> [String] {
-        history.openSteps.compactMap { history.steps[$0]?.start.child }
+        history.openSteps.compactMap { history.steps[$0]?.start.visibleChild }
     }
 
     private static func children(endedBy entry: JournalEntry, in history: RunHistory) -> [String] {
         switch entry {
-        case .ended(let end): history.steps[end.key]?.start.child.map { [$0] } ?? []
+        case .ended(let end): history.steps[end.key]?.start.visibleChild.map { [$0] } ?? []
         case .finished: self.openChildren(of: history)
         default: []
         }
@@ -175,4 +175,8 @@ struct EventReader {
             self.cursor.remove(child)
         }
     }
+}
+
+extension StepStart {
+    fileprivate var visibleChild: String? { self.isHidden == true ? nil : self.child }
 }

@@ -33,6 +33,8 @@ struct StepStart: Codable, Sendable {
     var arguments: JSONValue?
     /// The id of the run that is this step.
     var child: String?
+    /// The child is left out of this run's events.
+    var isHidden: Bool?
     /// The run actor ends this step, so it outlives the attempt that began it.
     var isWait: Bool?
     /// The node of the worker that executes it.

@@ -219,7 +219,7 @@ struct RunMachine {
         }
         for (index, gate) in open.gates.prefix(open.admitted + 1).enumerated() {
             let keeps = index == 0 && self.record.session != nil && end.status != .failed
-            self.turn.leave(gate, exchange: keeps ? exchange : [], files: keeps ? files : nil)
+            self.turn.leave(gate, exchange: keeps ? exchange : [], files: keeps ? files : nil, usage: open.usage)
         }
         if let questions = open.questions { self.tellParent(.settled(questions: questions)) }
         self.tellParent(of: end, usage: open.usage)

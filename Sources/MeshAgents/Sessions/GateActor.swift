@@ -9,7 +9,7 @@ struct GateActor: CommandActor {
     enum Command: Codable, Sendable {
         case enter(run: String, capacity: Int)
         /// The run's exchange follows as an entry, if it adds one to the conversation.
-        case leave(run: String, files: [FileChange]? = nil)
+        case leave(run: String, files: [FileChange]? = nil, usage: Usage? = nil)
         /// Answers the `Record` and the conversation from an index.
         case read(from: Int?)
         case clear
@@ -32,6 +32,8 @@ struct GateActor: CommandActor {
         var hasEpisodes: Bool?
         /// One entry for each run: the `ChatMessage`s that it added.
         var conversation = SegmentedLog()
+        /// Of the runs that have left.
+        var usage: Usage?
     }
 
     static let waitingMax = 4_096
@@ -57,7 +59,8 @@ struct GateActor: CommandActor {
         case .listFiles: return turn.reply(try FileTable.load(turn))
         case .readFile(let path): return turn.reply(try FileTable.load(turn).content(of: path, in: turn))
         case .writeFiles(let changes): return try FileTable.apply(changes, in: &turn)
-        case .leave(let run, let files):
+        case .leave(let run, let files, let usage):
+            if gate.running.contains(run), let usage { gate.usage = (gate.usage ?? Usage()) + usage }
             if gate.running.contains(run), let files { try FileTable.apply(files, in: &turn) }
             if gate.running.contains(run), let exchange = turn.entries.first {
                 gate.conversation.append(exchange, in: &turn)

@@ -22,6 +22,8 @@ extension Daemon {
                 let spec = try AgentSpec(compiled: compiled)
                 return Agent(spec, model: models.model(for: spec.model), tools: tools)
             },
+            FlowSpec.kind: { Agent(try FlowSpec(compiled: $0), tools: tools) },
+            FlowSpec.workflowKind: { Agent(try FlowSpec(compiled: $0), tools: tools) },
             WorkerRegistry.kind: { try WorkerRegistry.agent(from: $0) },
         ])
         // The runs of an agent without workers must leave room for those of other agents.

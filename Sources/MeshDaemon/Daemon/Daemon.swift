@@ -255,6 +255,9 @@ package struct Daemon: Sendable {
                 MemoryRoutes(agents, tools), ChannelRoutes(agents, tools), AgentSocketRoutes(agents),
                 AgentRoutes(agents), RunRoutes(agents), FileRoutes(agents), WorkerRoutes(agents, workers),
                 OpenAIRoutes(agents, served: self.serving), ServingRoutes(self.serving), RecoveryRoutes(service),
+                WorkflowRoutes(agents) { [runtime = self.runtime, serving = self.serving] files in
+                    _ = try await runtime.apply(MeshDefinitions(runtime: runtime, serving: serving).read(files))
+                },
             ] + shared, metrics: metrics,
             limits: limits, logger: Logger(label: "http"))
     }

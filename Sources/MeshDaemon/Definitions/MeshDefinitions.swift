@@ -9,7 +9,7 @@ struct MeshDefinitions: Sendable {
     let runtime: Runtime
     let serving: ServingService
 
-    private var agents: [ActorDefinition] { self.runtime.definitions(ofKind: AgentDefinitions.kind) }
+    private var agents: [ActorDefinition] { AgentDefinitions.kinds.flatMap { self.runtime.definitions(ofKind: $0) } }
 
     func read(_ files: DefinitionFiles) throws(MeshError) -> [ActorDefinition] {
         try AgentDefinitions.read(files, beside: self.agents, kinds: ServingDefinitions.readers)

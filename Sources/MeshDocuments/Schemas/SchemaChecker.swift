@@ -85,7 +85,7 @@ struct SchemaChecker {
                     hint: type == .null ? "write \"null\" in quotes" : suggestion(for: type.text, among: Self.types))
             }
         case .reference: try self.check(reference: value.string ?? "", at: path)
-        case .pattern: try require(value.string.flatMap { try? Regex($0) } != nil, "a valid regular expression")
+        case .pattern: try require(value.string.flatMap { try? BoundedRegex($0) } != nil, "a valid regular expression")
         case .number: try require(value.double != nil, "a number")
         case .positive: try require(value.double ?? 0 > 0, "a number above 0")
         case .count: try require(value.normalized.integer ?? -1 >= 0, "a whole number, at least 0")

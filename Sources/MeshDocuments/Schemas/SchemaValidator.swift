@@ -8,13 +8,18 @@ struct SchemaValidator {
     private let root: JSONValue
     private var stepsLeft = 500_000
     private var depth = 0
-    private var patterns: [String: Regex<AnyRegexOutput>] = [:]
+    private var patterns: [String: BoundedRegex] = [:]
+    private var allowance = BoundedRegex.Allowance()
+    private var slowPattern: String?
     private var found: [String] = []
 
     init(root: JSONValue) { self.root = root.normalized }
 
     mutating func violations(in value: JSONValue) -> [String] {
         self.check(value.normalized, self.root, at: "")
+        if let pattern = self.slowPattern {
+            return ["/: takes too many steps to check against \(pattern.prefix(256)) (pattern)"]
+        }
         return self.stepsLeft < 0 ? ["/: is too large or too deeply nested to check against the schema"] : self.found
     }
 
@@ -170,9 +175,13 @@ struct SchemaValidator {
     }
 
     private mutating func matches(_ text: String, _ pattern: String) -> Bool {
-        if self.patterns[pattern] == nil {
-            self.patterns[pattern] = try? Regex(pattern).matchingSemantics(.unicodeScalar).asciiOnlyDigits()
+        guard self.slowPattern == nil, let regex = self.patterns[pattern] ?? (try? BoundedRegex(pattern)) else {
+            return false
         }
-        return (try? self.patterns[pattern]?.firstMatch(in: text)) != nil
+        self.patterns[pattern] = regex
+        do { return try regex.firstMatch(in: text, within: &self.allowance) != nil } catch {
+            self.slowPattern = pattern
+            return false
+        }
     }
 }

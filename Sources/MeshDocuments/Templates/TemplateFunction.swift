@@ -35,6 +35,12 @@ struct TemplateFunction: Sendable {
 
     private static let valueFilters: [String: Self] = [
         "default": fallback, "d": fallback, "tojson": toJSON,
+        "combine": Self(["other"], required: 1) { value, arguments in
+            guard let first = value?.object, let second = arguments[0]?.object else {
+                throw AgentError.template("cannot combine \(value.kindName) with \(arguments[0].kindName)")
+            }
+            return .object(first.merging(second) { $1 })
+        },
         "int": Self(["default"]) { value, arguments in
             let whole = value?.integer ?? number(value).flatMap { Int(exactly: $0.rounded(.towardZero)) }
             return whole.map(JSONValue.integer) ?? arguments[0] ?? .integer(0)

@@ -61,7 +61,7 @@ struct DefinitionRoutes: RouteGroup {
 extension RoutedRequest {
     /// Actors and agents have separate sets of names. Without `kind`, a request is about actors.
     fileprivate func kind() throws(MeshError) -> String {
-        let kinds = [ActorDefinition.actorKind, AgentDefinitions.kind, WorkerRegistry.kind] + ServingDefinitions.kinds
+        let kinds = [ActorDefinition.actorKind] + AgentDefinitions.kinds + ServingDefinitions.kinds
         guard let kind = kinds.first(where: { $0.lowercased() == (self.query["kind"] ?? "actor").lowercased() }) else {
             throw MeshError(.invalidArgument, "kind is one of \(kinds.joined(separator: ", "))")
         }

@@ -20,7 +20,7 @@ extension Response {
         let body: JSONValue = [
             "run": .string(run.id), "answer": .string(output.text), "data": output.string == nil ? output : .null,
             "steps": .array(toolSteps(of: history) + [["result": .string(output.text)]]), "usage": usage(of: history),
-            "trace": .null, "chain": .null,
+            "trace": .null, "chain": history.astromeshChain,
         ]
         return .json(body)
     }
@@ -46,12 +46,14 @@ private func toolSteps(of history: RunHistory) -> [JSONValue] {
 func usage(of history: RunHistory) -> JSONValue {
     let run = history.view
     let calls = Dictionary(grouping: run.steps.filter { $0.kind == "model" }) { step in
-        ["provider", "model"].map { history.outcome(of: step.key).result?[$0]?.string ?? "" }
+        ["provider", "model"].map { history.outcome(of: step.key).result?[$0]?.string ?? "" } + [
+            step.name ?? "reasoner"
+        ]
     }
     let models = calls.sorted { $0.key.lexicographicallyPrecedes($1.key) }.map { names, steps -> JSONValue in
         let usage = steps.reduce(Usage()) { $0 + $1.usage }
         return [
-            "provider": .string(names[0]), "model": .string(names[1]), "role": "reasoner",
+            "provider": .string(names[0]), "model": .string(names[1]), "role": .string(names[2]),
             "calls": .integer(steps.count),
             "tokens_in": .integer(usage.tokensIn), "tokens_out": .integer(usage.tokensOut), "cost": .number(usage.cost),
         ]

@@ -35,7 +35,7 @@ struct AnswerPrinter {
             self.say("question \(event.data["id"]?.text ?? ""): \(event.data["prompt"]?.text ?? "")")
         case .step where event.data["kind"] == "question": break
         case .reset where isOwn && event.step == self.step: self.confirmed = 0
-        case .step where event.data["kind"] == "model" || event.data["kind"] == "body":
+        case .step where ["model", "body", "answer"].contains(event.data["kind"]?.string ?? ""):
             if isOwn, event.step == self.step, event.data["ended"] != .null { self.dropWithdrawn() }
         case .step:
             let name = "\(prefix)\(event.data["kind"]?.text ?? "") \(event.data["name"]?.string ?? event.step ?? "")"

@@ -1,0 +1,54 @@
+internal import MeshAPI
+public import MeshCore
+internal import MeshDocuments
+
+extension AgentDefinitions {
+    /// The kinds that share the names of agents.
+    public static let kinds = [kind, FlowSpec.kind, FlowSpec.workflowKind, WorkerRegistry.kind]
+
+    /// For each of `definitions`, in order: what it asks for and we lack, and the agents that it calls and that do not exist.
+    public static func warnings(for definitions: [ActorDefinition], beside applied: [ActorDefinition]) -> [[String]] {
+        let known = Dictionary((applied + definitions).map { ($0.name, $0) }) { $1 }
+        return definitions.map { definition in
+            guard case .named(let kind, let compiled) = definition.handler,
+                let json = try? JSON.decode(JSONValue.self, from: compiled)
+            else { return [] }
+            let (spec, flow) = (AgentSpec(definition), FlowSpec(definition))
+            var warnings = RAGSpec.warnings(for: definition)
+            if kind == self.kind { warnings = Document(json).warnings(decoding: Tolerated<AgentSpec>.self) }
+            if flow != nil { warnings = Document(json).warnings(decoding: FlowSpec.self) }
+            if let chain = spec?.chain, self.isDeeper(chain, than: chain.depthMax, among: known) {
+                warnings.append("its chain is deeper than spec.chain.max_depth, and runs to its end all the same")
+            }
+            let callees = spec?.callees ?? flow?.flow.callees ?? []
+            return warnings
+                + callees.filter { known[AgentCatalog.key(of: $0)] == nil }.map {
+                    "it calls the agent '\($0)', which does not exist; such a call fails until that agent is applied"
+                }
+        }
+    }
+
+    private static func isDeeper(_ chain: Chain, than depth: Int, among known: [String: ActorDefinition]) -> Bool {
+        var level = [chain]
+        for _ in 0..<min(depth, AgentLimits.callDepthMax) {
+            level = Set(level.flatMap(\.links).map(\.step.name)).compactMap { name in
+                known[AgentCatalog.key(of: name)].flatMap { AgentSpec($0) }?.chain
+            }
+        }
+        return !level.isEmpty
+    }
+}
+
+extension AgentSpec {
+    /// Nil for a definition of another kind, and for one that this version cannot run.
+    init?(_ definition: ActorDefinition) {
+        guard case .named(AgentDefinitions.kind, let compiled) = definition.handler,
+            let spec = try? AgentSpec(compiled: compiled)
+        else { return nil }
+        self = spec
+    }
+
+    var callees: [String] {
+        self.tools.compactMap(\.agent) + (self.chain?.flow.callees ?? []) + self.guardrails.classifiers
+    }
+}

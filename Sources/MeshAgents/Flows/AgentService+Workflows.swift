@@ -1,0 +1,58 @@
+public import MeshAPI
+internal import MeshCore
+
+// What Astromesh's routes show of workflows and chains.
+extension AgentService {
+    /// Of a workflow or a flow.
+    public func workflow(_ name: String) throws -> JSONValue {
+        guard let spec = self.actors.mesh.definition(named: AgentCatalog.key(of: name)).flatMap({ FlowSpec($0) }) else {
+            throw MeshError(
+                .notFound, "there is no workflow '\(name.prefix(64))'", hint: "GET /v1/workflows lists them")
+        }
+        let steps = (spec.workflow?.steps ?? []).map { step -> JSONValue in
+            ["name": .string(step.name), "type": .string(step.type)]
+        }
+        let timeout = spec.timeout.map { JSONValue.integer(Int($0.components.seconds)) }
+        return [
+            "name": .string(name), "version": .string(spec.contract.version ?? "0.1.0"),
+            "namespace": .string(spec.contract.namespace ?? "default"), "trigger": "api",
+            "description": .string(spec.contract.description), "timeout_seconds": timeout ?? .null,
+            "steps": .array(steps),
+        ]
+    }
+
+    /// The links of an agent's chain, and of the chains of those agents.
+    public func chain(of name: String) throws -> JSONValue {
+        func chain(of name: String) -> Chain? {
+            self.actors.mesh.definition(named: AgentCatalog.key(of: name)).flatMap { AgentSpec($0) }?.chain
+        }
+        guard let root = chain(of: name) else {
+            throw MeshError(.notFound, "there is no agent '\(name.prefix(64))' with a chain")
+        }
+        var (links, visited) = ([JSONValue](), Set([name]))
+        func add(_ parent: Chain, via: JSONValue, depth: Int) {
+            for link in parent.links {
+                let (agent, when) = (link.step.name, link.step.when.map { JSONValue.string($0.source) })
+                links.append([
+                    "agent": .string(agent), "depth": .integer(depth), "via": via, "when": when ?? .null,
+                    "default": .bool(link.isDefault),
+                ])
+                guard visited.insert(agent).inserted, let next = chain(of: agent) else { continue }
+                add(next, via: .string(agent), depth: depth + 1)
+            }
+        }
+        add(root, via: .null, depth: 1)
+        return [
+            "agent": .string(name), "mode": .string(root.mode), "max_depth": .integer(root.depthMax),
+            "links": .array(links),
+        ]
+    }
+}
+
+extension RunHistory {
+    /// Once a workflow or a chain has ended: its `status`, and in `steps` the `status`, `output` and `error` of each.
+    public var workflowSummary: JSONValue? { self.outcome(of: Workflow.summaryKey).result }
+
+    /// Of a run that has ended.
+    public var milliseconds: Int? { self.end.map { Int(clamping: $0.at - min($0.at, self.record.created)) } }
+}

@@ -1,0 +1,83 @@
+internal import MeshAPI
+public import MeshDocuments
+
+/// An expression of the template language or, if it contains `{{` or `{%`, a template that gives a string.
+public struct FlowExpression: Sendable {
+    private enum Form {
+        case expression(TemplateExpression)
+        case template(Template)
+    }
+
+    public let source: String
+    private let form: Form
+
+    public init(parsing source: String) throws(TemplateSyntaxError) {
+        if source.contains("{{") || source.contains("{%") {
+            try self.init(text: source)
+        } else {
+            self.init(source, .expression(try TemplateExpression(parsing: source, hasBareKeys: true)))
+        }
+    }
+
+    /// A template, also if it has no tags.
+    public init(text source: String) throws(TemplateSyntaxError) {
+        self.init(source, .template(try Template(parsing: source)))
+    }
+
+    private init(_ source: String, _ form: Form) {
+        self.source = source
+        self.form = form
+    }
+
+    var isTemplate: Bool { if case .template = self.form { true } else { false } }
+
+    /// A source from which `init(parsing:)` gives the same values.
+    var taggedSource: String {
+        self.isTemplate && !self.source.contains("{{") && !self.source.contains("{%")
+            ? "{{ '' }}" + self.source : self.source
+    }
+
+    func value(_ variables: [String: JSONValue]) throws(AgentError) -> JSONValue {
+        do throws(AgentError) {
+            switch self.form {
+            case .expression(let expression): return try expression.evaluate(variables) ?? .null
+            case .template(let template): return .string(try template.render(variables))
+            }
+        } catch { throw self.quoted(in: error) }
+    }
+
+    func holds(_ variables: [String: JSONValue]) throws(AgentError) -> Bool {
+        guard case .expression(let expression) = self.form else { return try self.value(variables).isYes }
+        do { return try expression.holds(for: variables) } catch { throw self.quoted(in: error) }
+    }
+
+    private func quoted(in error: AgentError) -> AgentError {
+        AgentError(error.code, "\(error.message), in: \(self.source.prefix(200))", hint: error.hint)
+    }
+}
+
+extension FlowExpression: Hashable, Decodable {
+    public static func == (left: Self, right: Self) -> Bool { left.source == right.source }
+    public func hash(into hasher: inout Hasher) { hasher.combine(self.source) }
+
+    public init(from decoder: any Decoder) throws {
+        let source = try decoder.singleValueContainer().decode(String.self)
+        do { try self.init(parsing: source) } catch { throw error.located(in: decoder) }
+    }
+
+    /// Decodes a template, also if it has no tags.
+    struct Text: Decodable {
+        let expression: FlowExpression
+
+        init(from decoder: any Decoder) throws {
+            let template = try Template(from: decoder)
+            self.expression = FlowExpression(template.source, .template(template))
+        }
+    }
+}
+
+extension JSONValue {
+    /// The text in lower case, without white space and punctuation.
+    var word: String { self.text.lowercased().filter { !$0.isWhitespace && !$0.isPunctuation } }
+    var isYes: Bool { ["true", "yes", "1"].contains(self.word) }
+}

@@ -1,0 +1,256 @@
+public import MeshAPI
+internal import Synchronization
+
+/// Runs a flow in a run. Calls, sleeps, questions and caught errors are steps; expressions are evaluated again by a replay.
+public struct FlowInterpreter: Sendable {
+    public typealias ToolCaller =
+        @Sendable (_ name: String, _ arguments: JSONValue, RunContext) async throws -> JSONValue
+
+    /// Nested loops of expressions take no steps, so nothing else would end them.
+    private final class Counter: Sendable {
+        static let nodesMax = 1_000_000
+        let nodes = Atomic(0)
+    }
+
+    static let timeoutDefault = Duration.seconds(30)
+
+    private let callTool: ToolCaller
+    private let counter = Counter()
+    private var timeout = Self.timeoutDefault
+
+    /// An interpreter serves one execution of one run.
+    public init(callTool: @escaping ToolCaller = { try await $2.call($0, $1) }) { self.callTool = callTool }
+
+    public func run(_ flow: Flow, _ input: JSONValue, in run: RunContext) async throws -> JSONValue {
+        try await self.count(in: run)
+        switch flow {
+        case .agent(let name, let timeout):
+            return try await run.call(name, input, variables: run.variables, timeout: timeout ?? self.timeout)
+        case .subflow(let name): return try await run.call(name, input, variables: run.variables)
+        case .tool(let name): return try await self.callTool(name, input, run)
+        case .map(let expression): return try expression.value(run.scope(of: input))
+        case .steps(let flows):
+            var value = input
+            for flow in flows { value = try await self.run(flow, value, in: run) }
+            return value
+        case .zip(let flows):
+            guard let inputs = input.array, inputs.count == flows.count else {
+                throw AgentError.flow("zip takes a list of \(flows.count) values", got: input)
+            }
+            return .array(try await run.all(Array(flows.indices)) { try await self.run(flows[$0], inputs[$0], in: $1) })
+        case .all(let flows): return .array(try await run.all(flows) { try await self.run($0, input, in: $1) })
+        case .fields(let flows):
+            let values = try await run.all(flow.parts) { try await self.run($0, input, in: $1) }
+            return .object(Dictionary(uniqueKeysWithValues: Swift.zip(flows.keys.sorted(), values)))
+        case .each(let body, let concurrency): return try await self.each(body, input, lanes: concurrency, in: run)
+        case .race(let flows): return try await run.race(flows) { try await self.run($0, input, in: $1) }
+        case .atLeast(let count, let flows): return .object(try await self.quorum(count, flows, input, in: run).members)
+        case .branch(let cases, let key, let otherwise):
+            let name = try key?.value(run.scope(of: input)).text ?? input["type"]?.string ?? input.kindName
+            guard let chosen = cases[name] ?? otherwise else {
+                throw AgentError(
+                    "no_branch", "branch has no case '\(name.prefix(64))'",
+                    hint: "add 'otherwise'; the cases are: \(cases.keys.sorted().joined(separator: ", "))")
+            }
+            return try await self.run(chosen, input, in: run)
+        case .branchOn(let test, let then, let otherwise):
+            let chosen = try await self.holds(test, input, in: run) ? then : otherwise
+            return try await self.run(chosen ?? .steps([]), input, in: run)
+        case .filter(let test):
+            if try await self.holds(test, input, in: run) { return input }
+            throw AgentError("filter_rejected", "the filter rejected \(input.json.prefix(200))")
+        case .recover(let body, let other), .fallback(let body, let other):
+            switch try await self.outcome(of: body, input, in: run) {
+            case .success(let value): return value
+            case .failure(let error):
+                let next = if case .recover = flow { error.json } else { input }
+                return try await self.run(other, next, in: run)
+            }
+        case .retry(let body, let retry):
+            for attempt in 0..<max(0, retry.attempts - 1) {
+                if case .success(let value) = try await self.outcome(of: body, input, in: run) { return value }
+                try await run.sleep(for: retry.delay * (retry.isExponential ? 1 << min(attempt, 20) : 1))
+            }
+            return try await self.run(body, input, in: run)
+        case .divert(let side, let test):
+            if let test, try await !self.holds(test, input, in: run) { return input }
+            try await run.detach(side, input)
+        case .andThen(let effect): _ = try await self.run(effect, input, in: run)
+        case .loop(let body, let limit, let state):
+            return try await self.loop(body, input, state: state, limit: limit, in: run)
+        case .mixture(let layers): return try await self.mixture(layers, input, in: run)
+        case .sleep(let duration): try await run.sleep(for: duration)
+        case .approval(let prompt, let timeout):
+            let answer = try await run.ask(
+                prompt.value(run.scope(of: input)).text, schema: ["type": "boolean"], timeout: timeout)
+            guard answer.input == true else {
+                let reason = answer.comment.map { ": \($0)" } ?? ""
+                throw AgentError("rejected", "\(answer.by ?? "a person") did not approve\(reason)")
+            }
+        case .ask(let prompt, let schema, let timeout):
+            return JSONValue(
+                encoding: try await run.ask(prompt.value(run.scope(of: input)).text, schema: schema, timeout: timeout))
+        case .fail(let message): throw AgentError("flow_failed", try message.value(run.scope(of: input)).text)
+        }
+        return input
+    }
+
+    private func count(in run: RunContext) async throws {
+        let nodes = self.counter.nodes.add(1, ordering: .relaxed).newValue
+        guard nodes <= Counter.nodesMax else {
+            throw AgentError("too_many_steps", "a run evaluates at most \(Counter.nodesMax) nodes of its flow")
+        }
+        // The task's own cancellation does not count: a canceled branch must still replay up to its recorded error.
+        if run.attempt.isStopping || run.attempt.state.withLock({ $0.isOver }) { throw CancellationError() }
+        if nodes.isMultiple(of: 64) { await Task.yield() }
+    }
+
+    /// The error is recorded, because which of several concurrent branches fails first may differ in a replay.
+    private func outcome(of flow: Flow, _ input: JSONValue, in run: RunContext) async throws
+        -> Result<JSONValue, AgentError>
+    {
+        do { return .success(try await self.run(flow, input, in: run)) } catch let error as AgentError {
+            let caught = AgentError(error.code, String(error.message.prefix(4_096)), hint: error.hint)
+            return .failure(try await run.step("recover", name: error.code) { _ in caught }.value)
+        }
+    }
+
+    private func holds(_ test: Flow.Predicate, _ input: JSONValue, in run: RunContext) async throws -> Bool {
+        switch test {
+        case .expression(let expression): return try expression.holds(run.scope(of: input))
+        case .agent(let name):
+            let answer = try await self.run(.agent(name), input, in: run)
+            guard answer.isYes || ["false", "no", "0"].contains(answer.word) else {
+                throw AgentError.flow("\(name) is used as a condition, and must answer true or false", got: answer)
+            }
+            return answer.isYes
+        }
+    }
+
+    /// Each lane takes fixed elements, so that their steps have the same keys in a replay.
+    private func each(_ body: Flow, _ input: JSONValue, lanes: Int, in run: RunContext) async throws -> JSONValue {
+        guard let items = input.array else { throw AgentError.flow("each takes a list", got: input) }
+        let lanes = max(1, min(lanes, items.count))
+        let outputs: [[JSONValue]] = try await run.all(Array(0..<lanes)) { lane, branch in
+            var values: [JSONValue] = []
+            for index in stride(from: lane, to: items.count, by: lanes) {
+                values.append(try await self.run(body, items[index], in: branch))
+            }
+            return values
+        }
+        return .array(items.indices.map { outputs[$0 % lanes][$0 / lanes] })
+    }
+
+    private func loop(_ body: Flow, _ input: JSONValue, state: JSONValue?, limit: Int, in run: RunContext) async throws
+        -> JSONValue
+    {
+        var (value, state) = (input, state)
+        for _ in 0..<max(0, limit) {
+            var control = try await self.run(body, state.map { JSONValue.array([value, $0]) } ?? value, in: run)
+            if state != nil {
+                guard let pair = control.array, pair.count == 2 else {
+                    throw AgentError.flow("the body of loop_with_state must return [control, state]", got: control)
+                }
+                (control, state) = (pair[0], pair[1])
+            }
+            guard control.object?.count == 1, let next = control["done"] ?? control["continue"] else {
+                throw AgentError.flow("the body of a loop must return {continue: VALUE} or {done: VALUE}", got: control)
+            }
+            if control["done"] != nil { return next }
+            value = next
+        }
+        throw AgentError("max_iterations", "the loop was not done after \(limit) iterations", hint: "raise max_iter")
+    }
+
+    /// `references` lists the outputs as numbered lines, for a prompt.
+    private func quorum(_ count: Int, _ flows: [Flow], _ input: JSONValue, in run: RunContext) async throws
+        -> (members: [String: JSONValue], references: String)
+    {
+        var (succeeded, failed, lines) = ([JSONValue](), [AgentError](), [String]())
+        let outcomes = try await run.all(flows) { try await self.outcome(of: $0, input, in: $1) }
+        for (index, outcome) in outcomes.enumerated() {
+            switch outcome {
+            case .success(let value):
+                succeeded.append(value)
+                lines.append("\(index + 1). \(value.text)")
+            case .failure(let error): failed.append(error)
+            }
+        }
+        guard succeeded.count >= count else {
+            throw AgentError(
+                "quorum_failed",
+                "\(succeeded.count) succeeded, \(count) required: \(failed.map(\.message).joined(separator: "; "))")
+        }
+        return (["succeeded": .array(succeeded), "failed": .array(failed.map(\.json))], lines.joined(separator: "\n"))
+    }
+
+    private func mixture(_ layers: [Flow.Layer], _ input: JSONValue, in run: RunContext) async throws -> JSONValue {
+        var (value, directive) = (input, JSONValue.null)
+        for layer in layers {
+            var proposing = self
+            proposing.timeout = layer.timeout ?? Self.timeoutDefault
+            let task: JSONValue = directive == .null ? value : ["input": value, "directive": directive]
+            let quorum = try await proposing.quorum(layer.quorum, layer.proposers, task, in: run)
+            var members = quorum.members
+            members["input"] = value
+            members["references"] = .string(quorum.references)
+            let output = try await self.run(layer.aggregator, .object(members), in: run)
+            let isDirected = output.object?.keys.sorted() == ["directive", "result"]
+            value = isDirected ? output["result"] ?? .null : output
+            directive = isDirected ? output["directive"] ?? .null : .null
+        }
+        return value
+    }
+}
+
+extension RunContext {
+    /// What an expression sees. As in a prompt, the members of an input object cannot replace the built-in names.
+    fileprivate func scope(of input: JSONValue) -> [String: JSONValue] {
+        (input.object ?? [:]).merging(["input": input, "flow_input": self.input, "context": .object(self.variables)]) {
+            $1
+        }
+    }
+
+    /// Starts a run without a parent, under this run's agent name, whose definition is `flow`.
+    fileprivate func detach(_ flow: Flow, _ input: JSONValue) async throws {
+        let service = self.attempt.service
+        _ = try await self.step("divert", input: input) { step -> String in
+            let value = JSONValue.array([input, .object(self.variables)])
+            try value.checkSize(as: "the input of divert_to")
+            // The request travels in one message, and not as a blob.
+            guard JSON.encode(value).count <= 256 << 10 else {
+                throw AgentError("too_large", "the input of divert_to has at most 256 KiB, with the context")
+            }
+            let request = RunRequest(
+                agent: self.agent, input: input, variables: self.variables.isEmpty ? nil : self.variables,
+                definition: StoredAgent(kind: FlowSpec.kind, spec: FlowSpec.document(self.agent, flow).json),
+                gates: [], retention: service.settings.retention.wholeMilliseconds)
+            let (id, start) = (step.idempotencyKey, RunActor.Command.start(request))
+            _ = try await self.attempt.actors.call(SystemPath.run(id), start, as: Ignored.self)
+            return id
+        }
+    }
+}
+
+extension AgentError {
+    fileprivate static func flow(_ rule: String, got value: JSONValue) -> AgentError {
+        AgentError("invalid_flow_value", "\(rule), not \(value.json.prefix(200))", hint: "convert it with a map step")
+    }
+
+    fileprivate var json: JSONValue {
+        ["code": .string(self.code), "message": .string(self.message), "hint": .string(self.hint)]
+    }
+}
+
+extension JSONValue {
+    fileprivate var kindName: String {
+        switch self {
+        case .null: "null"
+        case .bool: "boolean"
+        case .integer, .number: "number"
+        case .string: "string"
+        case .array: "array"
+        case .object: "object"
+        }
+    }
+}

@@ -1,0 +1,109 @@
+public import MeshAPI
+public import MeshCore
+public import MeshDocuments
+internal import MeshModels
+
+/// A definition of `kind: Flow`, or Astromesh's `kind: Workflow`.
+public struct FlowSpec: Sendable, Decodable {
+    public static let kind = "Flow"
+    public static let workflowKind = "Workflow"
+
+    public var contract: AgentContract
+    public var flow: Flow
+    var inputSchema: JSONSchema?
+    var outputSchema: JSONSchema?
+    var timeout: Duration?
+    var concurrencyMax: Int?
+    /// Of a workflow: what `flow` was made from.
+    var workflow: Workflow?
+
+    public init(from decoder: any Decoder) throws {
+        let top = try FieldReader(decoder)
+        _ = try top.requiredChoice("apiVersion", among: ["meshnode/v1", "astromesh/v1"])
+        let metadata = try top.requiredSection("metadata")
+        self.contract = AgentContract(name: try metadata.agentName("name"))
+        self.contract.kind = try top.requiredChoice("kind", among: [Self.kind, Self.workflowKind])
+        self.contract.namespace = try metadata.optional("namespace")
+        self.contract.labels = try metadata.optional("labels") ?? [:]
+        self.contract.version = try metadata.optional("version")
+        let summary = try metadata.optional("description", as: String.self)
+
+        let spec = try top.requiredSection("spec")
+        self.contract.description = try spec.optional("description") ?? summary ?? ""
+        self.timeout = try spec.duration("timeout_seconds", in: .milliseconds(1) ... .seconds(365 * 86_400))
+        if self.contract.kind == Self.workflowKind {
+            let workflow = try Workflow(spec)
+            self.workflow = workflow
+            self.flow = workflow.flow(from: "{trigger: input if input is mapping else {query: input} }")
+            self.timeout = self.timeout ?? .seconds(300)
+        } else {
+            self.flow = try spec.required("flow")
+        }
+        self.inputSchema = try spec.optional("input_schema", as: JSONSchema.Shorthand.self)?.schema
+        self.outputSchema = try spec.optional("output_schema", as: JSONSchema.Shorthand.self)?.schema
+        self.contract.inputSchema = self.inputSchema?.json ?? [:]
+        self.contract.outputSchema = self.outputSchema?.json ?? [:]
+        self.concurrencyMax = try spec.integer("max_concurrency", in: 1...4_096)
+        // `definition` reads these into the placement.
+        for key in ["requires", "prefers"] { _ = try spec.has(key) }
+    }
+
+    /// Reads what `definition` has compiled. Runs store these bytes, so every later version must accept them.
+    public init(compiled: [UInt8]) throws(AgentError) {
+        do { self = try Document(JSON.decode(JSONValue.self, from: compiled)).decode(FlowSpec.self) } catch {
+            throw AgentError(
+                "invalid_definition", "this node cannot read the flow's definition: \(error)",
+                hint: "upgrade the node if a newer version applied the definition, or apply it again")
+        }
+    }
+
+    /// Nil for a definition of another kind.
+    public init?(_ definition: ActorDefinition) {
+        guard case .named(let kind, let compiled) = definition.handler, [Self.kind, Self.workflowKind].contains(kind),
+            let spec = try? FlowSpec(compiled: compiled)
+        else { return nil }
+        self = spec
+    }
+
+    /// A `DefinitionReader.KindReader`.
+    public static func definition(_ part: DocumentParser.Part) throws(DocumentError) -> ActorDefinition {
+        let (spec, json) = try part.document.compile(FlowSpec.self)
+        return try ActorDefinition(agent: spec.contract.name, kind: spec.contract.kind, compiled: json, from: part)
+    }
+
+    public static func document(_ name: String, _ flow: Flow) -> JSONValue {
+        [
+            "apiVersion": "meshnode/v1", "kind": .string(self.kind), "metadata": ["name": .string(name)],
+            "spec": ["flow": flow.json],
+        ]
+    }
+}
+
+extension Agent {
+    public init(_ spec: FlowSpec, callTool: @escaping FlowInterpreter.ToolCaller = { try await $2.call($0, $1) }) {
+        self.init(
+            spec.contract, inputSchema: spec.inputSchema, timeout: spec.timeout, concurrencyMax: spec.concurrencyMax
+        ) { run in
+            run.remember(ChatMessage(.user, run.input.text))
+            var output = try await FlowInterpreter(callTool: callTool).run(spec.flow, run.input, in: run)
+            if spec.workflow != nil { output = try await Workflow.output(of: output, in: run) }
+            if let violations = spec.outputSchema?.violations(in: output), !violations.isEmpty {
+                throw AgentError(
+                    "invalid_output",
+                    "the flow's output does not match output_schema: \(violations.prefix(8).joined(separator: "; "))")
+            }
+            run.remember(ChatMessage(.assistant, output.text))
+            return output
+        }
+    }
+}
+
+extension ActorDefinition {
+    init(agent name: String, kind: String, compiled: JSONValue, from part: DocumentParser.Part) throws(DocumentError) {
+        let key = AgentCatalog.key(of: name)
+        guard let path = try? PathPattern("/meshnode/" + key) else { preconditionFailure("not a name: \(name)") }
+        self.init(
+            name: key, path: path, handler: .named(kind: kind, spec: JSON.encode(compiled)),
+            placement: try part.placement(), source: part.text)
+    }
+}

@@ -1,0 +1,137 @@
+internal import MeshAPI
+internal import MeshDocuments
+
+/// Finds one kind of text that a guardrail objects to.
+struct Detector: Sendable {
+    /// A range of UTF-8 offsets.
+    struct Match {
+        var range: Range<Int>
+        var replacement: String
+    }
+
+    static let phraseBytesMax = 128
+
+    let regex: BoundedRegex
+    /// For messages, which must not quote the match.
+    let finding: String
+    let replacement: String
+    /// In lower case, the names that have several words.
+    var phrases: [String] = []
+    /// Gets the letters and digits of a match.
+    var isValid: (@Sendable ([UInt8]) -> Bool)?
+
+    func matches(in text: String, from start: Int = 0) throws(AgentError) -> [Match] {
+        var (found, position, allowance) = ([Match](), start, BoundedRegex.Allowance())
+        let bytes = text.utf8
+        func index(_ offset: Int) -> String.Index { bytes.index(bytes.startIndex, offsetBy: offset) }
+        while position < bytes.count {
+            let next: Range<Int>?
+            do { next = try self.regex.firstMatch(in: text, from: position, within: &allowance) } catch {
+                throw AgentError(
+                    "guardrail_failed",
+                    "the pattern \(self.regex.pattern.prefix(200)) takes too many steps on this text",
+                    hint: "avoid nested repetition such as (a+)+")
+            }
+            guard let range = next, range.lowerBound < bytes.count else { break }
+            let length = self.validLength(of: Array(bytes[index(range.lowerBound)..<index(range.upperBound)]))
+            if length > 0 {
+                found.append(Match(range: range.lowerBound..<range.lowerBound + length, replacement: self.replacement))
+            }
+            position = max(position + 1, range.lowerBound + length, range.lowerBound + 1)
+            while position < bytes.count, UTF8.isContinuation(bytes[index(position)]) { position += 1 }
+        }
+        return found
+    }
+
+    /// A number may be followed by another group of digits, so shorter runs of whole groups are tried too.
+    private func validLength(of match: [UInt8]) -> Int {
+        guard let isValid = self.isValid else { return match.count }
+        let isSeparator = { (byte: UInt8) in byte == UInt8(ascii: " ") || byte == UInt8(ascii: "-") }
+        let ends = [match.count] + match.indices.reversed().filter { isSeparator(match[$0]) }
+        return ends.first { isValid(match[..<$0].filter { !isSeparator($0) }) } ?? 0
+    }
+
+    /// The part of `text` in `range`, with the matches replaced. Matches that overlap become one.
+    static func redact(_ text: String, _ matches: [Match], in range: Range<Int>) -> String {
+        let all = text.utf8
+        let bytes = Array(all.dropFirst(range.lowerBound).prefix(range.count))
+        var (output, position) = ([UInt8](), 0)
+        let ordered = matches.sorted { ($0.range.lowerBound, $1.range.count) < ($1.range.lowerBound, $0.range.count) }
+        for match in ordered where match.range.lowerBound < range.upperBound {
+            let start = match.range.lowerBound - range.lowerBound
+            if start >= position { output += Array(bytes[position..<start]) + Array(match.replacement.utf8) }
+            position = max(position, start + match.range.count)
+        }
+        return String(decoding: output + bytes.dropFirst(position), as: UTF8.self)
+    }
+}
+
+extension Detector {
+    /// Finds any of the phrases, in any case, and also inside words.
+    init(phrases: [String], finding: String) throws {
+        let pattern = "(?i)" + phrases.map(BoundedRegex.escape).joined(separator: "|")
+        self.init(regex: try BoundedRegex(pattern, isUnicode: true), finding: finding, replacement: "[FILTERED]")
+    }
+
+    /// Finds whole words, in any case.
+    static func names(_ names: [String]) throws -> [Detector] {
+        try Set(names).sorted().map { name in
+            // Scripts without case mostly have no spaces between words.
+            let (before, after) = (
+                name.first?.isCased == true ? #"(?<!\w)"# : "", name.last?.isCased == true ? #"(?!\w)"# : ""
+            )
+            return Detector(
+                regex: try BoundedRegex("(?i)" + before + BoundedRegex.escape(name) + after, isUnicode: true),
+                finding: "a name", replacement: "[REDACTED_NAME]",
+                phrases: name.contains(where: \.isWhitespace) ? [name.lowercased()] : [])
+        }
+    }
+
+    /// Personal data with a fixed form. No match is longer than `GuardedStream.matchBytesMax`.
+    enum Entity: String, CaseIterable, Decodable {
+        case email, phone, ssn, card, iban
+
+        var detector: Detector {
+            switch self {
+            case .email:
+                Self.detector(#"[\p{L}\d._%+-]{1,64}+@[\p{L}\d.-]{1,160}\.\p{L}{2,24}"#, "an e-mail address", "EMAIL")
+            case .phone:
+                Self.detector(
+                    #"(?<![\w+])(?:\+\d(?:[ .()-]{0,2}\d){7,14}|(?:1[ .-]?)?(?:\(\d{3}\)|\d{3})[ .-]?\d{3}[ .-]?\d{4})(?!\d)"#,
+                    "a phone number", "PHONE")
+            case .ssn: Self.detector(#"(?<!\d)\d{3}-\d{2}-\d{4}(?!\d)"#, "a social security number", "SSN")
+            case .card: Self.detector(#"(?<!\d)\d(?:[ -]?\d){12,18}(?!\d)"#, "a card number", "CC") { passesLuhn($0) }
+            case .iban:
+                Self.detector(#"(?i)(?<![a-z\d])[a-z]{2}\d{2}(?: ?[a-z\d]){11,30}(?![a-z\d])"#, "an IBAN", "IBAN") {
+                    isIBAN($0)
+                }
+            }
+        }
+
+        private static func detector(
+            _ pattern: String, _ finding: String, _ tag: String, isValid: (@Sendable ([UInt8]) -> Bool)? = nil
+        ) -> Detector {
+            guard let regex = try? BoundedRegex(pattern) else { preconditionFailure("invalid: \(pattern)") }
+            return Detector(regex: regex, finding: finding, replacement: "[REDACTED_\(tag)]", isValid: isValid)
+        }
+    }
+}
+
+private func passesLuhn(_ digits: [UInt8]) -> Bool {
+    var sum = 0
+    for (index, byte) in digits.reversed().enumerated() {
+        let value = (Int(byte) - 48) << (index % 2)
+        sum += value / 10 + value % 10
+    }
+    return digits.count >= 13 && sum.isMultiple(of: 10)
+}
+
+/// The check of ISO 13616: the rotated text, read as a number, leaves 1 when divided by 97.
+private func isIBAN(_ text: [UInt8]) -> Bool {
+    var rest = 0
+    for byte in Array(text.dropFirst(4)) + Array(text.prefix(4)) {
+        let value = byte <= 57 ? Int(byte) - 48 : Int(byte | 0x20) - 87
+        rest = (rest * (value < 10 ? 10 : 100) + value) % 97
+    }
+    return text.count >= 15 && rest == 1
+}

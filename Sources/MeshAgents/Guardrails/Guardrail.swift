@@ -1,0 +1,110 @@
+internal import MeshAPI
+internal import MeshDocuments
+
+/// One rule of an agent's `spec.guardrails`.
+struct Guardrail: Sendable, Decodable {
+    enum Action: String, Sendable { case warn, redact, block }
+
+    /// Limits on what a run, and its session with it, may use.
+    struct CostLimit: Sendable {
+        var turn: Budget
+        var session: Budget
+    }
+
+    private static let types = ["pii_detection", "topic_filter", "content_filter", "max_length", "cost_limit"]
+    private static let listMax = 1_000
+
+    let type: String
+    let action: Action
+    /// Replaces the error's text when the rule blocks.
+    let message: String?
+    /// What the text must not contain.
+    private(set) var detectors: [Detector] = []
+    /// The text must contain one of these.
+    private(set) var allowed: Detector?
+    private(set) var allowedTopics: [String] = []
+    private(set) var blockedTopics: [String] = []
+    /// An agent that lists the names or the topics in the text.
+    private(set) var classifier: String?
+    private(set) var length = LengthLimit()
+    private(set) var cost: CostLimit?
+
+    init(from decoder: any Decoder) throws {
+        let fields = try FieldReader(decoder)
+        func list(_ keys: String...) throws -> [String] {
+            try keys.flatMap { key in
+                let entries: [String] = try fields.optional(key) ?? []
+                guard entries.count <= Self.listMax,
+                    entries.allSatisfy({ 1...Detector.phraseBytesMax ~= $0.utf8.count })
+                else {
+                    throw fields.error(
+                        key, "must list at most \(Self.listMax) texts of 1 to \(Detector.phraseBytesMax) bytes")
+                }
+                return entries
+            }
+        }
+        func classifier() throws -> String? { try fields.has("classifier") ? fields.agentName("classifier") : nil }
+
+        self.type = try fields.requiredChoice("type", among: Self.types)
+        self.message = try fields.optional("message")
+        let word = try fields.choice("action", among: ["warn", "redact", "block", "truncate", "reject"])
+        let chosen: Action? = word.map { Action(rawValue: $0) ?? ($0 == "reject" ? .block : .redact) }
+        var standard = Action.redact
+        switch self.type {
+        case "pii_detection":
+            let entities = try fields.optional("entities", as: [Detector.Entity].self) ?? Detector.Entity.allCases
+            self.detectors = try entities.map(\.detector) + Detector.names(list("names"))
+            self.classifier = try classifier()
+        case "topic_filter":
+            standard = .warn
+            self.blockedTopics = try list("blocked_topics", "forbidden_topics")
+            self.allowedTopics = try list("allowed_topics")
+            self.classifier = try classifier()
+            guard self.classifier == nil else { break }
+            self.detectors = try self.blockedTopics.map {
+                try Detector(phrases: [$0], finding: "the blocked topic '\($0)'")
+            }
+            self.allowed = self.allowedTopics.isEmpty ? nil : try Detector(phrases: self.allowedTopics, finding: "")
+        case "content_filter":
+            let patterns: [String] = try fields.optional("blocked_patterns") ?? []
+            for (index, pattern) in patterns.enumerated() {
+                do throws(InvalidValue) {
+                    let regex = try BoundedRegex(pattern, isUnicode: true)
+                    self.detectors.append(Detector(regex: regex, finding: "blocked content", replacement: "[FILTERED]"))
+                } catch {
+                    throw decoder.error("is not a regular expression: \(error)", at: ["blocked_patterns", "\(index)"])
+                }
+            }
+            self.detectors += try list("forbidden_keywords").map {
+                try Detector(phrases: [$0], finding: "blocked content")
+            }
+        case "max_length":
+            self.length.characters =
+                try fields.integer("max_chars", in: 1...Int.max) ?? fields.integer("max_characters", in: 1...Int.max)
+                ?? 10_000
+        default:
+            let limit = CostLimit(
+                turn: Budget(cost: try fields.optional("max_cost_per_turn")),
+                session: Budget(
+                    tokens: try fields.integer("max_tokens_per_session", in: 1...Int.max),
+                    cost: try fields.optional("max_cost_per_session")))
+            self.cost = limit.turn == Budget() && limit.session == Budget() ? nil : limit
+            let tokens =
+                try fields.integer("max_tokens_per_turn", in: 1...1_000_000_000) ?? (self.cost == nil ? 500 : nil)
+            self.length.words = tokens.map { $0 * 10 / 13 }
+        }
+        self.action = chosen ?? standard
+    }
+
+    /// Whether the rule can be applied to a text that is still growing. A free pattern has no bound on its length.
+    var allowsStreaming: Bool {
+        if self.action == .warn { return true }
+        guard self.cost?.turn.cost == nil, self.classifier == nil, self.allowed == nil else { return false }
+        if self.detectors.isEmpty, self.length.isUnlimited { return true }
+        return self.action == .redact && (self.type == "pii_detection" || self.detectors.isEmpty)
+    }
+
+    func blocked(_ reason: String) -> AgentError {
+        AgentError("guardrail_blocked", self.message ?? "the guardrail \(self.type) has blocked the run: \(reason)")
+    }
+}

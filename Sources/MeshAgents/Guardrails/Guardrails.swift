@@ -1,0 +1,185 @@
+internal import MeshAPI
+internal import MeshDocuments
+internal import MeshModels
+internal import Synchronization
+
+/// An agent's `spec.guardrails`. A rule that cannot be checked fails the run, whatever its action.
+struct Guardrails: Sendable {
+    private static let classifierTimeout = Duration.seconds(120)
+
+    var inputRules: [Guardrail] = []
+    var outputRules: [Guardrail] = []
+
+    var classifiers: [String] { (self.inputRules + self.outputRules).compactMap(\.classifier) }
+
+    /// The run as the pattern sees it: with the input, and a conversation that the caller keeps, redacted.
+    func input(of run: RunContext) async throws -> RunContext {
+        // A child's events would show what the rules remove from the answer.
+        if self.outputRules.contains(where: { $0.action != .warn && (!$0.detectors.isEmpty || $0.classifier != nil) }) {
+            run.attempt.state.withLock { $0.hidesChildren = true }
+        }
+        guard !self.inputRules.isEmpty else { return run }
+        let (input, detectors) = try await self.apply(self.inputRules, to: run.input, side: "input", in: run)
+        let earlier = try SuppliedConversation(in: run.variables).messages.map { message in
+            message.role == .user ? ChatMessage(.user, try Self.redact(message.content, detectors)) : message
+        }
+        let variables = run.variables.merging(SuppliedConversation(earlier).variables) { $1 }
+        return RunContext(run.attempt, input: input, variables: variables)
+    }
+
+    func output(_ value: JSONValue, in run: RunContext) async throws -> JSONValue {
+        for (index, rule) in (self.inputRules + self.outputRules).enumerated() where rule.cost != nil {
+            let key = "guardrail/cost/\(index)"
+            do {
+                _ = try await run.step("guardrail", name: rule.type, key: key) { _ -> Bool in
+                    try await Self.checkCost(rule, of: run, withSession: rule.action == .warn)
+                    return true
+                }
+            } catch is AgentError where rule.action == .warn {}
+        }
+        return try await self.apply(self.outputRules, to: value, side: "output", in: run).value
+    }
+
+    /// Nil if the whole answer must be checked first. JSON can hide text in escapes.
+    func stream(isStructured: Bool) -> GuardedStream? {
+        guard self.outputRules.allSatisfy(\.allowsStreaming),
+            !self.inputRules.contains(where: { $0.action != .warn && $0.cost?.turn.cost != nil })
+        else { return nil }
+        let rules = self.outputRules.filter { $0.action == .redact }
+        let (detectors, limit) = (rules.flatMap(\.detectors), Self.limit(of: rules))
+        return isStructured && !(detectors.isEmpty && limit.isUnlimited)
+            ? nil : GuardedStream(detectors: detectors, limit: limit)
+    }
+
+    /// Call it inside a step: usage depends on timing.
+    func checkCost(of run: RunContext) async throws {
+        for rule in self.inputRules + self.outputRules where rule.action != .warn {
+            try await Self.checkCost(rule, of: run, withSession: true)
+        }
+    }
+
+    private static func checkCost(_ rule: Guardrail, of run: RunContext, withSession: Bool) async throws {
+        guard let limit = rule.cost, let open = try await run.attempt.service.record(of: run.id)?.open else { return }
+        var excess = limit.turn.error(for: open.usage)?.message
+        if withSession, limit.session != Budget() {
+            var total = open.usage
+            if run.session != nil, let path = open.gates.first?.actor {
+                let read = GateActor.Command.read(from: nil)
+                total =
+                    try await total
+                    + (run.attempt.actors.call(path, read, as: GateActor.Record.self).answer.usage ?? Usage())
+            }
+            excess = excess ?? limit.session.error(for: total).map { "with its session, \($0.message)" }
+        }
+        guard let excess else { return }
+        throw rule.action == .warn ? AgentError("guardrail_warning", excess) : rule.blocked(excess)
+    }
+
+    /// All rules judge the original text. Then matches are replaced, and then the text is cut.
+    private func apply(_ rules: [Guardrail], to value: JSONValue, side: String, in run: RunContext) async throws
+        -> (value: JSONValue, detectors: [Detector])
+    {
+        guard !rules.isEmpty else { return (value, []) }
+        let text = value.strings.joined(separator: "\n")
+        var redacting: [Detector] = []
+        for (index, rule) in rules.enumerated() {
+            let key = "guardrail/\(side)/\(index)"
+            let found = try await Self.classify(text, by: rule, key: key + "/classifier", in: run)
+            let detectors = try rule.detectors + (rule.type == "pii_detection" ? Detector.names(found) : [])
+            if rule.action == .redact { redacting += detectors }
+            // A topic as a whole cannot be redacted.
+            var reason = try Self.offTopic(text, found: found, rule)
+            if reason == nil, rule.action != .redact {
+                var limit = rule.length
+                _ = limit.take(text, isLast: true)
+                let detector = try detectors.first { try !$0.matches(in: text).isEmpty }
+                reason = detector.map { "contains \($0.finding)" } ?? (limit.hasCut ? "is too long" : nil)
+            }
+            guard let reason else { continue }
+            guard rule.action == .warn else { throw rule.blocked("the \(side) \(reason)") }
+            let warning = AgentError("guardrail_warning", "the \(side) \(reason)")
+            try await run.warn(warning, kind: "guardrail", name: rule.type, key: key)
+        }
+        let limit = Self.limit(of: rules.filter { $0.action == .redact })
+        let result = try value.mapStrings { text in
+            var limit = limit
+            return limit.take(try Self.redact(text, redacting), isLast: true)
+        }
+        return (result, redacting)
+    }
+
+    private static func offTopic(_ text: String, found: [String], _ rule: Guardrail) throws -> String? {
+        var isAllowed = try rule.allowed?.matches(in: text).isEmpty != true
+        if rule.classifier != nil {
+            let topics = Set(found.map { $0.lowercased() })
+            if let topic = rule.blockedTopics.first(where: { topics.contains($0.lowercased()) }) {
+                return "is about the blocked topic '\(topic)'"
+            }
+            isAllowed = rule.allowedTopics.isEmpty || rule.allowedTopics.contains { topics.contains($0.lowercased()) }
+        }
+        return isAllowed ? nil : "is about none of the allowed topics"
+    }
+
+    /// The names or topics that the rule's classifier finds.
+    private static func classify(_ text: String, by rule: Guardrail, key: String, in run: RunContext) async throws
+        -> [String]
+    {
+        guard let agent = rule.classifier else { return [] }
+        var input: [String: JSONValue] = ["text": .string(text)]
+        if rule.type == "topic_filter" {
+            input["topics"] = .array((rule.blockedTopics + rule.allowedTopics).map(JSONValue.string))
+        }
+        func failure(_ cause: String) -> AgentError {
+            AgentError("guardrail_failed", "the classifier \(agent) \(cause)", hint: "the run's steps name its run")
+        }
+        let answer: JSONValue
+        do { answer = try await run.call(agent, .object(input), timeout: self.classifierTimeout, key: key) } catch let
+            error as AgentError
+        {
+            throw failure("has failed with \(error.code)")
+        }
+        let value = answer.string.flatMap { Pattern.json(in: $0) } ?? answer
+        guard let entries = (value["names"] ?? value["topics"] ?? value).array, entries.count <= 1_000,
+            entries.allSatisfy({ $0.string != nil && $0.text.utf8.count <= 1_024 })
+        else { throw failure("did not answer with a list of up to 1,000 short strings") }
+        return entries.map(\.text).filter { !$0.isEmpty }
+    }
+
+    static func redact(_ text: String, _ detectors: [Detector]) throws -> String {
+        Detector.redact(text, try detectors.flatMap { try $0.matches(in: text) }, in: 0..<text.utf8.count)
+    }
+
+    private static func limit(of rules: [Guardrail]) -> LengthLimit {
+        rules.reduce(LengthLimit()) { $0.merged(with: $1.length) }
+    }
+}
+
+extension Guardrails: Decodable {
+    init(from decoder: any Decoder) throws {
+        let fields = try FieldReader(decoder)
+        self.init(inputRules: try fields.optional("input") ?? [], outputRules: try fields.optional("output") ?? [])
+        guard self.inputRules.count + self.outputRules.count <= 32 else {
+            throw decoder.error("must have at most 32 rules")
+        }
+    }
+}
+
+extension JSONValue {
+    fileprivate var strings: [String] {
+        switch self {
+        case .string(let text): [text]
+        case .array(let elements): elements.flatMap(\.strings)
+        case .object(let members): members.sorted { $0.key < $1.key }.flatMap(\.value.strings)
+        default: []
+        }
+    }
+
+    fileprivate func mapStrings(_ transform: (String) throws -> String) throws -> JSONValue {
+        switch self {
+        case .string(let text): .string(try transform(text))
+        case .array(let elements): .array(try elements.map { try $0.mapStrings(transform) })
+        case .object(let members): .object(try members.mapValues { try $0.mapStrings(transform) })
+        default: self
+        }
+    }
+}

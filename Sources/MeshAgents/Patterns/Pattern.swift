@@ -1,0 +1,136 @@
+internal import MeshAPI
+internal import MeshDocuments
+internal import MeshModels
+
+/// How an agent gets from its input to an answer. Each pattern is a function in a file of its own.
+struct Pattern: Sendable {
+    enum Kind: String, CaseIterable, Sendable {
+        case react, pipeline, supervisor, swarm
+        case planAndExecute = "plan_and_execute"
+        case parallelFanOut = "parallel_fan_out"
+    }
+
+    /// The messages for a model. The first `earlier` of them are from before this run.
+    struct Dialog: Sendable {
+        var messages: [ChatMessage]
+        let earlier: Int
+
+        func adding(_ text: String, as role: ChatMessage.Role = .user) -> Dialog {
+            Dialog(messages: self.messages + [ChatMessage(role, text)], earlier: self.earlier)
+        }
+    }
+
+    /// A pattern's result, before the output schema and the guardrails.
+    struct Draft: Sendable {
+        var text: String
+        /// What readers have of it.
+        var streamed = ""
+        /// What led to it, in case the model must correct it.
+        var dialog: Dialog
+        var role: String
+    }
+
+    var spec: AgentSpec
+    var model: any ChatModel
+    var toolbox: Toolbox
+
+    func run(_ run: RunContext) async throws -> JSONValue {
+        let task = run.input.text
+        run.remember(ChatMessage(.user, task))
+        let messages = try await Prompt(spec: self.spec).messages(in: run)
+        let prompt = Dialog(messages: messages, earlier: messages.count)
+        var draft =
+            switch self.spec.pattern {
+            case .react: try await self.react("reasoner", prompt.adding(task), isFinal: true, remembers: true, in: run)
+            case .planAndExecute: try await self.planAndExecute(task, prompt, in: run)
+            case .parallelFanOut: try await self.fanOut(task, prompt, in: run)
+            case .pipeline: try await self.pipeline(task, prompt, in: run)
+            case .supervisor: try await self.supervise(task, prompt, in: run)
+            case .swarm: try await self.swarm(task, prompt, in: run)
+            }
+        let value = try await self.value(of: &draft, in: run)
+        let output = try await self.spec.guardrails.output(value, in: run)
+        let text = output == value ? draft.text : output.text
+        if draft.streamed.isEmpty, !text.isEmpty {
+            _ = try await run.step("answer") { step in
+                step.chunk(text)
+                return JSONValue.null
+            }
+        }
+        run.remember(ChatMessage(.assistant, text))
+        return output
+    }
+
+    /// The last step of a pattern that has gathered results.
+    func synthesize(
+        _ task: String, from results: [(task: String, result: String)], _ prompt: Dialog, in run: RunContext
+    )
+        async throws -> Draft
+    {
+        let dialog = prompt.adding(
+            "\(task)\n\nThis work has been done for the request above:\n\n\(Self.report(results))\n\nNow answer the request."
+        )
+        let reply = try await self.ask(
+            "synthesizer", dialog, schema: self.spec.outputSchema?.json, streams: true, in: run)
+        return Draft(text: reply.modelText, streamed: reply.text, dialog: dialog, role: "synthesizer")
+    }
+
+    static func report(_ results: [(task: String, result: String)]) -> String {
+        results.map { "## \($0.task)\n\($0.result)" }.joined(separator: "\n\n")
+    }
+
+    /// Asks the planner until `read` accepts its JSON. Nil if it answers in prose, which the run shows as a failed step.
+    func plan<Plan>(_ dialog: Dialog, in run: RunContext, read: (JSONValue) -> Plan?) async throws -> Plan? {
+        var dialog = dialog
+        for repairs in 0... {
+            let text = try await self.ask("planner", dialog, streams: false, in: run).modelText
+            if let plan = Self.json(in: text).flatMap(read) { return plan }
+            guard text.contains(where: "{[".contains) else { break }
+            guard repairs < self.spec.maxRepairs else {
+                throw AgentError(
+                    "invalid_plan", "the planner gave no valid JSON plan in \(repairs + 1) tries",
+                    hint: "give the role 'planner' a stronger model, or raise orchestration.max_repairs")
+            }
+            dialog = dialog.adding(text, as: .assistant).adding(
+                "That is not valid JSON of the requested form. Try again.")
+        }
+        try await run.warn(
+            AgentError("invalid_plan", "the planner answered without JSON, so the request is the only step"),
+            kind: "plan")
+        return nil
+    }
+
+    var exhausted: AgentError {
+        AgentError(
+            "max_iterations", "the model still called tools after \(self.spec.maxIterations) iterations",
+            hint: "raise orchestration.max_iterations, or tell the model in its prompt when to answer")
+    }
+
+    /// An answer that breaks the output schema goes back to the model.
+    private func value(of draft: inout Draft, in run: RunContext) async throws -> JSONValue {
+        guard let schema = self.spec.outputSchema else { return .string(draft.text) }
+        var repairs = 0
+        while true {
+            let value = Self.json(in: draft.text)
+            let violations = (value.map(schema.violations) ?? ["it is not JSON"]).prefix(8).joined(separator: "; ")
+            if let value, violations.isEmpty { return value }
+            guard repairs < self.spec.maxRepairs else {
+                throw AgentError(
+                    "invalid_output", "the model's answer does not match output_schema: \(violations)",
+                    hint: "simplify the schema, use a stronger model, or raise orchestration.max_repairs")
+            }
+            repairs += 1
+            draft.dialog = draft.dialog.adding(draft.text, as: .assistant).adding(
+                "That answer is invalid: \(violations). Answer again, with only JSON that matches the schema.")
+            let reply = try await self.ask(draft.role, draft.dialog, schema: schema.json, streams: true, in: run)
+            (draft.text, draft.streamed) = (reply.modelText, reply.text)
+        }
+    }
+}
+
+extension RunContext {
+    /// Shows a problem as a failed step, and lets the run continue.
+    func warn(_ problem: AgentError, kind: String, name: String? = nil, key: String? = nil) async throws {
+        do { _ = try await self.step(kind, name: name, key: key) { _ -> Bool in throw problem } } catch is AgentError {}
+    }
+}

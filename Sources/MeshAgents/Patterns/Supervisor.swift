@@ -1,0 +1,38 @@
+internal import MeshAPI
+internal import MeshModels
+
+extension Pattern {
+    /// The model delegates tasks to its tools, which are usually agents, until it gives a final answer.
+    func supervise(_ task: String, _ prompt: Dialog, in run: RunContext) async throws -> Draft {
+        var dialog = prompt.adding(
+            """
+            \(task)
+
+            You supervise these workers:
+            \(self.roster)
+            Reply with JSON only: {"delegate": "WORKER", "task": "..."}, or {"final_answer": "..."} when you are done.
+            """)
+        for _ in 0..<self.spec.maxIterations {
+            let reply = try await self.ask("supervisor", dialog, streams: false, in: run)
+            let order = Self.json(in: reply.modelText)
+            guard order?["final_answer"] ?? .null == .null, let worker = order?["delegate"]?.string else {
+                return Draft(text: order?["final_answer"]?.text ?? reply.modelText, dialog: dialog, role: "supervisor")
+            }
+            let result = try await self.delegate(
+                order?["task"] ?? .string(task), to: worker, key: reply.key + "/0", in: run)
+            dialog = dialog.adding(reply.modelText, as: .assistant).adding("\(worker) answered:\n\(result)")
+        }
+        throw self.exhausted
+    }
+
+    var roster: String { self.toolbox.descriptions.map { "- \($0.name): \($0.description)" }.joined(separator: "\n") }
+
+    /// A task that is an object holds the tool's arguments.
+    func delegate(_ task: JSONValue, to tool: String, key: String, in run: RunContext) async throws -> String {
+        let takesQuery = self.toolbox.descriptions.first { $0.name == tool }?.parameters["properties"]?["query"] != nil
+        let isArguments = task.object != nil && (!takesQuery || task["query"] != nil)
+        let arguments: JSONValue = isArguments ? task : ["query": .string(task.text)]
+        return try await self.toolbox.result(
+            of: ToolCall(id: key, name: tool, arguments: arguments.json), key: key, in: run)
+    }
+}
