@@ -1,4 +1,5 @@
-# Nothing is fetched but the base images and Debian packages. Needs BuildKit (DOCKER_BUILDKIT=1 before Docker 23).
+# Fetches the base images, Debian packages and, for a build from source, Swift packages (pinned only by a Package.resolved).
+# Needs BuildKit (DOCKER_BUILDKIT=1 before Docker 23).
 #
 #   docker build -f cluster/Dockerfile --target run -t meshnode .                         builds from source
 #   docker build -f cluster/Dockerfile --target run -t meshnode --build-arg BINARY=host . takes cluster/.image/ as it is
@@ -38,6 +39,8 @@ RUN ln -s /opt/meshnode/meshnode /usr/local/bin/meshnode \
     && install -d -m 0700 -o 7946 -g 7946 /data /mesh \
     && meshnode version
 ENV MESHNODE_DATA=/data
+# A published port cannot reach the container's loopback. Requests need the admin token.
+ENV MESHNODE_HTTP=0.0.0.0:7950
 USER 7946:7946
 VOLUME /data
 EXPOSE 7946/tcp 7946/udp 7950/tcp

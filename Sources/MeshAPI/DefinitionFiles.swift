@@ -6,6 +6,8 @@ public struct DefinitionFiles: Hashable, Sendable, Codable {
         /// Used in error messages only; empty for a request's plain body.
         public var name: String
         public var text: String
+        /// The absolute directory of the file, if its commands name files there. It becomes their `Exec.origin`.
+        public var directory: String?
 
         public init(name: String, text: String) {
             self.name = name
@@ -15,6 +17,9 @@ public struct DefinitionFiles: Hashable, Sendable, Codable {
 
     /// Marks a body of `POST /v1/definitions` as this type in JSON.
     public static let contentType = "application/vnd.meshnode.files+json"
+
+    /// Carries `File.directory`, percent-encoded, for a body that is a single file.
+    public static let directoryHeader = "Meshnode-Directory"
 
     public var files: [File]
 
@@ -48,7 +53,10 @@ public struct DefinitionFiles: Hashable, Sendable, Codable {
                     "\(file.name): '\(ActorDefinition.name(inKey: definition.name))' is already defined in \(first)",
                     hint: "rename or remove one of the two")
             }
-            all += definitions
+            guard file.directory?.hasPrefix("/") ?? true else {
+                throw MeshError(.invalidArgument, "the directory of a definition file must be an absolute path")
+            }
+            all += definitions.map { $0.withOrigin(file.directory) }
         }
         return all
     }
@@ -56,10 +64,8 @@ public struct DefinitionFiles: Hashable, Sendable, Codable {
 
 extension DefinitionFiles.File {
     public init(name: String, bytes: [UInt8]) throws(MeshError) {
-        guard let text = String(validating: bytes, as: UTF8.self) else {
-            throw MeshError(
-                .invalidArgument, name.isEmpty ? "not UTF-8" : "\(name): not UTF-8", hint: "save the file as UTF-8")
+        do { self.init(name: name, text: try TextEncoding.decode(bytes)) } catch {
+            throw name.isEmpty ? error : MeshError(error.code, "\(name): \(error.message)", hint: error.hint)
         }
-        self.init(name: name, text: text)
     }
 }

@@ -2,7 +2,7 @@ package import MeshCore
 
 // A notice travels through the log as an event of its turn: node, service, body.
 extension Notice {
-    func encoded() -> [UInt8] {
+    package func encoded() -> [UInt8] {
         var writer = WireWriter()
         writer.write(self.node)
         writer.write(shortText: clipped(self.service, toBytes: Int(UInt8.max)))

@@ -3,21 +3,21 @@ public import MeshCore
 // `spec.requires` and `spec.prefers`: which members may host an actor, and which rather than others (docs/guides/placement.md).
 
 extension DefinitionReader {
-    static func placement(_ spec: Fields, in part: DocumentParser.Part) throws(DocumentError) -> ActorPlacement {
-        // A requirement is never taken for nothing: YAML would read `!has(zone)` without quotes as an empty value.
+    static func placement(_ spec: Fields) throws(DocumentError) -> ActorPlacement {
+        // An empty requirement is never taken for none.
         if let field = spec.fields.first(where: { $0.key == "requires" }), case .null = field.value.content {
             throw DocumentError("spec.requires is empty", at: field.place, hint: self.quotes)
         }
         var placement = ActorPlacement()
         placement.requires = try spec.optional("requires").map { document throws(DocumentError) in
-            try self.requirement(document, "spec.requires", in: part)
+            try self.requirement(document, "spec.requires")
         }
-        if let prefers = spec.optional("prefers") { placement.prefers = try self.preferences(prefers, in: part) }
+        if let prefers = spec.optional("prefers") { placement.prefers = try self.preferences(prefers) }
         return placement
     }
 
     private static func preferences(
-        _ document: Document, in part: DocumentParser.Part
+        _ document: Document
     ) throws(DocumentError) -> [ActorPlacement.Preference] {
         guard case .sequence(let elements) = document.content, 1...ActorPlacement.preferencesMax ~= elements.count
         else {
@@ -29,7 +29,7 @@ extension DefinitionReader {
         for element in elements {
             let fields = try element.fields(of: "a preference", known: ["weight", "when"])
             let weight = try fields.required("weight").integer("weight", in: ActorPlacement.Preference.weights)
-            let when = try self.requirement(fields.required("when"), "when", in: part)
+            let when = try self.requirement(fields.required("when"), "when")
             preferences.append(.init(weight: weight, when: when))
         }
         return preferences
@@ -38,13 +38,9 @@ extension DefinitionReader {
     private static let quotes = "put a requirement that begins with ! in quotes"
 
     private static func requirement(
-        _ document: Document, _ field: String, in part: DocumentParser.Part
+        _ document: Document, _ field: String
     ) throws(DocumentError) -> Requirement {
         let text = try document.string(field)
-        guard !part.hasTag(at: document.place) else {
-            throw DocumentError(
-                "YAML reads the ! in \(field) as a type tag", at: document.place, hint: self.quotes)
-        }
         do { return try Requirement(parsing: text) } catch {
             guard let indent = document.indent else {
                 throw DocumentError(
@@ -63,6 +59,6 @@ extension DocumentParser.Part {
     public func placement() throws(DocumentError) -> ActorPlacement {
         let spec = self.document.descendant(["spec"])
         guard case .mapping(let fields) = spec.content else { return ActorPlacement() }
-        return try DefinitionReader.placement(Fields(owner: "spec", place: spec.place, fields: fields), in: self)
+        return try DefinitionReader.placement(Fields(owner: "spec", place: spec.place, fields: fields))
     }
 }

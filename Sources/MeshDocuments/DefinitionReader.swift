@@ -11,7 +11,8 @@ public enum DefinitionReader {
     public static func read(_ bytes: [UInt8], kinds: [String: KindReader] = [:]) throws(MeshError) -> [ActorDefinition]
     {
         do throws(DocumentError) {
-            let parts = try DocumentParser.parse(bytes)
+            var parts: [DocumentParser.Part] = []
+            for part in try DocumentParser.parse(bytes) { parts += try self.unwrapped(part) }
             guard !parts.isEmpty else {
                 throw DocumentError(
                     "the file contains no definition", at: nil,
@@ -38,6 +39,23 @@ public enum DefinitionReader {
         }
     }
 
+    /// What `meshnode get` prints as JSON or YAML stands for the sources in it.
+    private static func unwrapped(_ part: DocumentParser.Part) throws(DocumentError) -> [DocumentParser.Part] {
+        func member(_ key: String, of document: Document) -> Document.Content? {
+            guard case .mapping(let fields) = document.content else { return nil }
+            return fields.first { $0.key == key }?.value.content
+        }
+        guard member("apiVersion", of: part.document) == nil else { return [part] }
+        let views =
+            if case .sequence(let all)? = member("definitions", of: part.document) { all } else { [part.document] }
+        var parts: [DocumentParser.Part] = []
+        for view in views {
+            guard case .scalar(let source)? = member("source", of: view) else { return [part] }
+            parts += try DocumentParser.parse(Array(source.utf8))
+        }
+        return parts
+    }
+
     private static func definition(
         _ part: DocumentParser.Part, kinds: [String: KindReader]
     ) throws(DocumentError) -> ActorDefinition {
@@ -54,7 +72,7 @@ public enum DefinitionReader {
             name: try self.name(metadata.required("name")), path: try self.path(spec.required("path")),
             handler: try self.handler(spec.required("handler")),
             mailboxLimit: try self.mailboxLimit(spec.optional("mailbox")),
-            retry: try spec.optional("retry").map(self.retry), placement: try self.placement(spec, in: part),
+            retry: try spec.optional("retry").map(self.retry), placement: try self.placement(spec),
             source: part.text)
     }
 
@@ -135,6 +153,9 @@ public enum DefinitionReader {
         for (key, value, place) in try document.stringMap("exec.environment") {
             guard !key.isEmpty, !key.contains("="), !key.utf8.contains(0), !value.utf8.contains(0) else {
                 throw DocumentError("'\(key.prefix(64))' is not the name of a variable", at: place)
+            }
+            guard key.first?.isNumber == false else {
+                throw DocumentError("the variable '\(key.prefix(64))' must not begin with a digit", at: place)
             }
             labels.append(Label(key, value))
         }

@@ -1,3 +1,4 @@
+internal import MeshAPI
 internal import MeshCore
 
 /// A YAML or JSON document as a tree that knows where everything stood.
@@ -57,9 +58,10 @@ public struct DocumentError: Error, Hashable, Sendable, CustomStringConvertible 
     public var isUnsupported = false
 
     public init(_ message: String, at place: Document.Place?, hint: String = "") {
-        self.message = message
+        // Both may quote the file.
+        self.message = printable(message)
         self.place = place
-        self.hint = hint
+        self.hint = printable(hint)
     }
 
     public var description: String { self.place.map { "\($0): \(self.message)" } ?? self.message }

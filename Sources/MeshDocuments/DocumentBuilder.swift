@@ -103,21 +103,42 @@ struct DocumentBuilder: ~Copyable {
     ) throws(DocumentError) -> Anchored {
         let before = self.nodes
         var (fields, keys, height): ([Document.Field], Set<String>, Int) = ([], [], 0)
+        var merged: [Document.Field] = []
         while true {
             let next = try self.events.next()
             if case .end = next.event { break }
-            guard case .scalar(let key) = try self.value(of: next, depth: depth + 1).document.content else {
+            let name = try self.value(of: next, depth: depth + 1).document
+            guard case .scalar(let key) = name.content else {
                 throw DocumentError("a key must be a string", at: next.place)
             }
             guard keys.insert(key).inserted else {
                 throw DocumentError("the field '\(key.prefix(64))' appears twice", at: next.place)
             }
             let value = try self.value(of: try self.events.next(), depth: depth + 1)
-            fields.append(Document.Field(key: key, place: next.place, value: value.document))
+            if key == "<<", name.isPlain {
+                merged = try Self.fields(merging: value.document)
+            } else {
+                fields.append(Document.Field(key: key, place: next.place, value: value.document))
+            }
             height = max(height, value.height + 1)
         }
+        // The mapping's own keys win over merged ones, and earlier merged ones over later ones.
+        fields += merged.filter { keys.insert($0.key).inserted }
         return self.named(
             anchor, Document(content: .mapping(fields), place: place), nodes: self.nodes - before + 1, height: height)
+    }
+
+    /// The fields that a merge key (`<<`) brings.
+    private static func fields(merging value: Document) throws(DocumentError) -> [Document.Field] {
+        let sources = if case .sequence(let elements) = value.content { elements } else { [value] }
+        var all: [Document.Field] = []
+        for source in sources {
+            guard case .mapping(let fields) = source.content else {
+                throw DocumentError("<< merges a mapping or a list of mappings", at: source.place)
+            }
+            all += fields
+        }
+        return all
     }
 
     private mutating func named(_ anchor: String?, _ document: Document, nodes: Int, height: Int = 0) -> Anchored {

@@ -1,3 +1,4 @@
+internal import MeshAPI
 internal import MeshCore
 
 /// Text to documents, within bounds: the text comes from outside and may be made to hurt.
@@ -13,55 +14,63 @@ public enum DocumentParser {
         public var text: String
         /// Lines of the stream before it.
         public var firstLine: Int
-
-        /// Whether a `!` stands at a place, also behind an anchor: YAML takes it for the name of a type, and not for
-        /// part of the text.
-        func hasTag(at place: Document.Place) -> Bool {
-            let lines = self.text.unicodeScalars.split(separator: "\n", omittingEmptySubsequences: false)
-            let line = place.line - 1 - self.firstLine
-            guard lines.indices.contains(line) else { return false }
-            var rest = lines[line].dropFirst(place.column - 1)
-            if rest.first == "&" { rest = rest.drop { $0 != " " }.drop { $0 == " " } }
-            return rest.first == "!"
-        }
     }
 
     public static func parse(_ bytes: [UInt8]) throws(DocumentError) -> [Part] {
         guard bytes.count <= self.bytesMax else {
             throw DocumentError("more than \(self.bytesMax) bytes", at: nil, hint: "split the file")
         }
-        // Editors on Windows begin a file with a byte order mark.
-        let bytes = bytes.starts(with: "\u{FEFF}".utf8) ? Array(bytes.dropFirst(3)) : bytes
-        guard let text = String(validating: bytes, as: UTF8.self) else {
-            throw DocumentError("not UTF-8", at: nil, hint: "save the file as UTF-8")
+        let text: String
+        do { text = try TextEncoding.decode(bytes) } catch {
+            throw DocumentError(error.message, at: nil, hint: error.hint)
         }
-        // JSON may be indented with tabs, which YAML forbids; inside its strings there are none (RFC 8259, 7).
-        let isTabbed = bytes.contains(UInt8(ascii: "\t")) && isJSON(bytes)
-        let pieces = isTabbed ? [(0, text.map { $0 == "\t" ? " " : $0 }.map(String.init).joined())] : split(text)
+        // libyaml refuses some valid JSON, such as tabs and surrogate pairs.
+        if text.first(where: { !$0.isWhitespace }).map("{[".contains) == true, isJSON(Array(text.utf8)) {
+            return [Part(document: try JSONDocumentBuilder.document(in: text), text: text, firstLine: 0)]
+        }
         var parts: [Part] = []
-        for (line, piece) in pieces {
-            guard let document = try DocumentBuilder.document(in: piece, firstLine: line) else { continue }
+        for (line, piece) in split(text) {
+            let found: Document?
+            do { found = try DocumentBuilder.document(in: piece, firstLine: line) } catch {
+                throw DocumentError(error.message, at: error.place, hint: pastingHint(for: piece) ?? error.hint)
+            }
+            guard let document = found else { continue }
             if case .null = document.content { continue }
             guard parts.count < self.documentsMax else {
                 throw DocumentError("more than \(self.documentsMax) documents", at: nil, hint: "split the file")
             }
-            parts.append(Part(document: document, text: piece, firstLine: line))
+            // Without the line of a bare marker, a document has the same text wherever it stands in a file.
+            let hasMarker = piece.hasPrefix("   \n")
+            parts.append(
+                Part(
+                    document: document, text: hasMarker ? String(piece.dropFirst(4)) : piece,
+                    firstLine: hasMarker ? line + 1 : line))
         }
         return parts
     }
 }
 
-/// At lines that begin with `---`: YAML ends a document there whatever it was in the middle of (YAML 1.2, 9.1.2).
+/// Names what comes along when text is copied from a web page or a chat, and makes libyaml fail obscurely.
+private func pastingHint(for text: String) -> String? {
+    if text.hasPrefix("```") { return "remove the Markdown fence (```)" }
+    if text.contains(":\u{A0}") { return "a no-break space (U+00A0) follows a colon; type a plain space" }
+    return text.hasPrefix("//") ? "JSON has no comments, and those of YAML begin with #" : nil
+}
+
+/// At lines that begin with `---` or `...`: YAML ends a document there whatever it was in the middle of (YAML 1.2, 9.1.2).
 private func split(_ text: String) -> [(firstLine: Int, text: String)] {
     var pieces: [(Int, String)] = []
     var current: [Substring] = []
     var first = 0
     // What ends a line on Windows is one character.
-    let lines = text.split(omittingEmptySubsequences: false) { $0 == "\n" || $0 == "\r\n" }
-    for (index, line) in lines.enumerated() {
-        let isMarker = line.hasPrefix("---") && (line.count == 3 || line.dropFirst(3).first?.isWhitespace == true)
+    let lines = text.split(omittingEmptySubsequences: false) { $0 == "\n" || $0 == "\r\n" || $0 == "\r" }
+    for (index, whole) in lines.enumerated() {
+        // Files that were concatenated keep their byte order marks.
+        let line = whole.drop { $0 == "\u{FEFF}" }
+        let isMarker = ["---", "..."].contains(line.prefix(3)) && line.dropFirst(3).first?.isWhitespace != false
         if isMarker {
-            pieces.append((first, current.joined(separator: "\n")))
+            // The last line break belongs to a block scalar that ends there.
+            pieces.append((first, current.joined(separator: "\n") + "\n"))
             // What follows on the line of the marker belongs to the document; columns stay what they were.
             current = ["   " + line.dropFirst(3)]
             first = index

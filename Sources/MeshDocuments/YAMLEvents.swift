@@ -44,7 +44,26 @@ internal import CYAML
             var raw = unsafe yaml_event_t()
             guard unsafe yaml_parser_parse(self.parser, &raw) == 1 else { throw self.failure }
             defer { unsafe yaml_event_delete(&raw) }
+            if let tag = unsafe Self.tag(of: raw), !Self.coreTags.contains(tag) {
+                throw DocumentError(
+                    "YAML reads the ! as the type tag '\(tag.prefix(64))', and tags are not supported",
+                    at: unsafe self.place(raw.start_mark), hint: "put a value that begins with ! in quotes")
+            }
             if let event = unsafe Self.event(raw) { return (event, unsafe self.place(raw.start_mark)) }
+        }
+    }
+
+    private static let stringTag = "tag:yaml.org,2002:str"
+    private static let coreTags = ["str", "int", "float", "bool", "null", "seq", "map"].map {
+        "tag:yaml.org,2002:" + $0
+    }
+
+    private static func tag(of raw: yaml_event_t) -> String? {
+        switch unsafe raw.type {
+        case YAML_SCALAR_EVENT: return unsafe Self.text(raw.data.scalar.tag)
+        case YAML_SEQUENCE_START_EVENT: return unsafe Self.text(raw.data.sequence_start.tag)
+        case YAML_MAPPING_START_EVENT: return unsafe Self.text(raw.data.mapping_start.tag)
+        default: return nil
         }
     }
 
@@ -56,13 +75,15 @@ internal import CYAML
             let text = unsafe String(
                 decoding: UnsafeBufferPointer(start: scalar.value, count: scalar.length), as: UTF8.self)
             let isPlain = unsafe scalar.style == YAML_PLAIN_SCALAR_STYLE
+            let tag = unsafe Self.tag(of: raw)
             let quotes = isPlain ? 0 : 1
             let isOneLine = unsafe raw.start_mark.line == raw.end_mark.line
             let width = unsafe Int(raw.end_mark.column) - Int(raw.start_mark.column)
             let isAsWritten = isOneLine && width == text.unicodeScalars.count + 2 * quotes
             return unsafe .scalar(
                 Scalar(
-                    text: text, isPlain: isPlain, indent: isAsWritten ? quotes : nil,
+                    text: text, isPlain: tag.map { $0 != Self.stringTag } ?? isPlain,
+                    indent: isAsWritten ? quotes : nil,
                     isBlock: scalar.style == YAML_LITERAL_SCALAR_STYLE),
                 anchor: Self.text(scalar.anchor))
         case YAML_SEQUENCE_START_EVENT: return unsafe .sequence(anchor: Self.text(raw.data.sequence_start.anchor))

@@ -12,11 +12,13 @@ extension Runtime {
     }
 
     func view(of applied: AppliedDefinition, change: String) -> DefinitionView {
-        DefinitionView(
+        var view = DefinitionView(
             kind: applied.definition?.kind ?? ActorDefinition.actorKind,
             name: ActorDefinition.name(inKey: applied.name), path: applied.definition?.path.description ?? "",
             version: applied.version,
             origin: self.name(of: applied.origin), change: change, source: applied.definition?.source ?? "")
+        if view.name != applied.name { view.key = applied.name }
+        return view
     }
 
     /// Actors on every member that answers in time; the others are named.

@@ -48,6 +48,7 @@ extension Runtime {
         }
         await self.definitionTable.take(
             applied, telling: zip(applied, versions).filter { $1.change != .unchanged }.map(\.0))
+        self.endPauses(of: zip(applied, versions).filter { $1.change == .unchanged }.map(\.0))
         return zip(applied, versions).map { self.view(of: $0, change: $1.change.rawValue) }
     }
 

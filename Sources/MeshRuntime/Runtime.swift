@@ -15,7 +15,7 @@ public final class Runtime: Sendable {
     let definitionTable: GossipedDefinitions
     let journal: EventJournal
     let partitions: PartitionNode
-    let installed = InstalledExtensions()
+    let installed: InstalledExtensions
     let services: Services
     let gate: VersionGate
     let metrics = RuntimeMetrics()
@@ -51,6 +51,7 @@ public final class Runtime: Sendable {
             storage: storage, directory: directory, requests: requests, logger: logger, send: link.send)
         self.definitionTable = definitions
         self.gate = VersionGate(storage: storage)
+        self.installed = InstalledExtensions(gate: self.gate)
         let services = Services(directory: directory, installed: self.installed, requests: requests, send: link.send)
         self.services = services
         let node = PartitionNode(
@@ -59,7 +60,7 @@ public final class Runtime: Sendable {
             notify: services.notify
         ) { number, answer in requests.answered(number, by: nil, answer) }
         self.partitions = node
-        self.installed.install(MeshExtension(services: [ReplicaService(node: node)]))
+        self.installed.install(MeshExtension(services: [ReplicaService(node: node), ActorService(node: node)]))
         self.definitionTable.observe { [weak node] changes in
             node?.definitionsChanged()
             for (name, change) in changes { journal.publish(.definition(name: name, change: change.rawValue)) }
@@ -147,7 +148,7 @@ public final class Runtime: Sendable {
     public var awaitsMembers: Bool { !self.partitions.meta.awaited.isEmpty }
 
     /// What an operator should know of the partitions.
-    public var warnings: [Warning] { self.partitions.warnings }
+    public var warnings: [Warning] { self.partitions.warnings + [self.partitions.deadLetterWarning].compactMap(\.self) }
 
     /// To be advertised to the other members.
     public var definitionsDigest: UInt64 { self.definitionTable.digest }

@@ -8,6 +8,8 @@ final class Committer {
         case batch(StorageBatch, done: @Sendable () -> Void)
         case groups([GroupJob], done: @Sendable ([GroupAnswer]) -> Void)
         case recover(done: @Sendable (Result<[RecoveredGroup], StorageError>) -> Void)
+        /// The states have just been flushed, so the entries that they were made from can go.
+        case dropLogs(done: @Sendable () -> Void)
         case copy(String, done: @Sendable (Result<Void, StorageError>) -> Void)
     }
 
@@ -104,6 +106,9 @@ final class Committer {
             case .recover(let done):
                 self.commit()
                 done(attempt { () throws(StorageError) in try self.recover() })
+            case .dropLogs(let done):
+                self.writer.flushed(0)
+                self.barriers.append(done)
             case .copy(let folder, let done):
                 self.commit()
                 self.writer.showAll()

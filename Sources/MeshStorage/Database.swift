@@ -105,6 +105,27 @@ internal import MeshCore
         }
     }
 
+    /// Rewrites a table without what was deleted. Background compactions go on meanwhile.
+    func compact(_ family: Family) {
+        let options: OpaquePointer = unsafe rocksdb_compactoptions_create()
+        defer { unsafe rocksdb_compactoptions_destroy(options) }
+        unsafe rocksdb_compactoptions_set_exclusive_manual_compaction(options, 0)
+        unsafe rocksdb_compact_range_cf_opt(self.handle, self.families[family], options, nil, 0, nil, 0)
+    }
+
+    /// Interrupts `compact`, now and from now on.
+    func stopCompacting() { unsafe rocksdb_disable_manual_compaction(self.handle) }
+
+    /// The size of the files of the logs and the states.
+    var groupFileBytes: Int {
+        [Family.groupLog, .groupState].reduce(0) { sum, family in
+            var bytes: UInt64 = 0
+            _ = unsafe rocksdb_property_int_cf(
+                self.handle, self.families[family], "rocksdb.live-sst-files-size", &bytes)
+            return sum + Int(clamping: bytes)
+        }
+    }
+
     /// Failed flushes and compactions since the database was opened.
     var backgroundErrors: UInt64 {
         var count: UInt64 = 0

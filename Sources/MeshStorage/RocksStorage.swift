@@ -8,6 +8,7 @@ public import MeshCore
 public final class RocksStorage: Storage {
     private let writer: Worker<Committer.Job>
     private let readers: GroupReaders
+    private let reclaimer: Reclaimer
     private let mayLend: Bool
 
     /// Opens or creates the database in a folder and makes sure that it belongs to `node`.
@@ -42,6 +43,7 @@ public final class RocksStorage: Storage {
                     database, journal, node: node, tailBytesMax: tailBytesMax, limits: limits, readers: readers)
                 return { committer.work($0) }
             })
+        self.reclaimer = Reclaimer(database, writer: self.writer)
     }
 
     deinit { self.close() }
@@ -75,9 +77,16 @@ public final class RocksStorage: Storage {
         if !self.writer.submit(.copy(folder, done: done)) { done(.failure(Self.closed)) }
     }
 
+    /// The size of the table files of logs and states.
+    public var tableBytes: Int { self.reclaimer.fileBytes }
+
+    /// Starts to rewrite those files without what was deleted. That needs free space for what remains.
+    public func reclaimSpace() { self.reclaimer.begin() }
+
     /// Finishes what was begun and closes the database. A batch that comes later is dropped and never reported as
     /// durable, as if the process had ended before it. Blocks; not to be called from a callback.
     public func close() {
+        self.reclaimer.close()
         self.writer.close()
         self.readers.close()
     }

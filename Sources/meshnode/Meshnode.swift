@@ -24,7 +24,7 @@ struct Meshnode: AsyncParsableCommand {
                 name: "Actor",
                 subcommands: [
                     SendCommand.self, CallCommand.self, ActorsCommand.self, ExplainCommand.self, ScheduleCommand.self,
-                    DeadLettersCommand.self, KVCommand.self,
+                    DeadLettersCommand.self, StateCommand.self, RestartCommand.self, KVCommand.self,
                 ]),
             CommandGroup(
                 name: "Mesh",

@@ -51,7 +51,7 @@ struct PlacementReaderTests {
                 "line 7, column 13: spec.requires, at its line 2, column 9:", "double quotes"
             ),
             ("  requires: ", "line 7, column 3: spec.requires is empty", "quotes"),
-            ("  requires: !has(zone)", "line 7, column 3: spec.requires is empty", "quotes"),
+            ("  requires: !has(zone)", "line 7, column 13: YAML reads the !", "quotes"),
             ("  requires: ! has(zone)", "line 7, column 13: YAML reads the !", "quotes"),
             ("  requires: ! 'has(zone)'", "line 7, column 13: YAML reads the !", "quotes"),
             ("  requires: &a ! has(zone)\n    && has(name)", "line 7, column 13: YAML reads the !", "quotes"),

@@ -129,7 +129,7 @@ struct ExecHandlersTests {
     func rules() async throws {
         let answer = "m = json.loads(sys.stdin.readline()); "
         let cases = [
-            ("print('hello')", "not a JSON object"),
+            ("print(json.dumps({'id': m['id'], 'reply': float('nan')}))", "not a JSON object: '{"),
             ("print(json.dumps({'id': 'x', 'reply': 1}))", "a different message"),
             ("print('x' * 4000000)", "more than"),
         ]
@@ -138,9 +138,40 @@ struct ExecHandlersTests {
             #expect(self.reason(results).contains(expected))
         }
         let chatty = try await self.converse(
-            self.python("[print('{}') for _ in range(100)]; time.sleep(600)"), ["1"])
+            self.python("[print('{\"reply\":1}') for _ in range(100)]; time.sleep(600)"), ["1"])
         #expect(
             self.reason(chatty).contains("without a request") || self.reason(chatty).contains("a different message"))
+    }
+
+    @Test(
+        "output that is no answer is passed over",
+        arguments: [
+            "print('got here')", "print()", "print(m)", "print(line, end='')", "print('got', line, end='')",
+            "print(json.dumps({'id': m['id'], 'msg': 'working'}))",
+            "print(json.dumps({'level': 'warn', 'error': 'x'}))",
+        ])
+    func stray(act: String) async throws {
+        let program = self.python(
+            """
+            for line in sys.stdin:
+                m = json.loads(line); \(act)
+                print(json.dumps({"id": m["id"], "reply": m["body"]})); \(act)
+            """)
+        #expect(try await self.converse(program, ["1", "2"]).map { try $0.get() } == ["1", "2"])
+    }
+
+    @Test("a timeout quotes the line that was not taken for an answer")
+    func noAnswer() async throws {
+        let results = try await self.converse(["sh", "-c", "echo hello; sleep 600"], timeout: .seconds(1), ["1"])
+        #expect(self.reason(results).contains("did not answer") && self.reason(results).contains("'hello'"))
+    }
+
+    @Test("a relative entry of PATH is searched")
+    func relativePath() async throws {
+        let results = try await self.converse(
+            ["sh", "-c", "read line; echo \"$0\" >&2; exit 3"], environment: [Label("PATH", "bin")], directory: "/",
+            ["1"])
+        #expect(self.reason(results).contains("status 3") && self.reason(results).hasSuffix("/bin/sh"))
     }
 
     @Test("a flood on standard error does not hold up the answers")

@@ -117,6 +117,18 @@ struct ExecLineTests {
         #expect(reason.contains(told), "\(reason)")
     }
 
+    @Test("reply is optional, and null members count as absent, except for the state")
+    func nulls() throws {
+        let line = #"{"id":"\#(self.id)","error":null,"timers":null,"state":null,"send":[{"to":"/a","ref":null}]}"#
+        let answer = try ExecLine.answer(in: Array(line.utf8), to: self.id.description)
+        #expect(answer.turn.reply == Array("null".utf8) && answer.state == Array("null".utf8))
+        #expect(answer.turn.sendings == [TurnAnswer.Sending(to: try ActorPath("/a"), Array("null".utf8))])
+        let failed = #"{"id":"\#(self.id)","reply":null,"state":null,"error":{"code":"a","message":"b"}}"#
+        #expect(throws: TurnFailure.refused(MeshError(.handlerFailed, "a: b", accepted: .yes), as: FailureType("a"))) {
+            try ExecLine.answer(in: Array(failed.utf8), to: self.id.description)
+        }
+    }
+
     @Test("an answer that is an error sends nothing")
     func errorsSendNothing() {
         for more in [#""send":[]"#, #""timers":[]"#] {
@@ -175,7 +187,7 @@ struct ExecLineTests {
     @Test(
         "an answer that breaks the rules is not guessed at",
         arguments: [
-            "", "[]", "nonsense", "{\"reply\":1}", "{\"id\":\"other\",\"reply\":1}", "{\"id\":\"ID\"}",
+            "", "[]", "nonsense", "{\"reply\":1}", "{\"id\":\"other\",\"reply\":1}",
             "{\"id\":\"ID\",\"reply\":1,\"error\":{\"code\":\"a\",\"message\":\"b\"}}",
             "{\"id\":\"ID\",\"error\":\"no\"}",
             "{\"id\":\"ID\",\"error\":{\"code\":\"a\",\"message\":\"b\"},\"state\":1}",

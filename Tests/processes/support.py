@@ -59,3 +59,45 @@ class MeshCase(unittest.TestCase):
         return subprocess.run(
             [str(part) for part in [*command, *arguments]], capture_output=True, text=True, timeout=seconds,
             cwd=self.mesh.folder)
+
+
+class NodeCase(MeshCase):
+    """The tests of a class share one node, so each uses names and paths of its own."""
+
+    @classmethod
+    def setUpClass(cls):
+        cls.mesh = Mesh()
+        cls.addClassCleanup(cls.mesh.close)
+        cls.node = cls.mesh.create("alpha")
+
+    def setUp(self):
+        pass
+
+    def save(self, name, content):
+        """Writes a file outside the daemon's working directory, and returns its path."""
+        file = self.mesh.folder / "files" / name
+        file.parent.mkdir(parents=True, exist_ok=True)
+        file.write_bytes(content if isinstance(content, bytes) else content.encode())
+        return file
+
+    def cli(self, *arguments, input=None):
+        """The output of a command that must succeed."""
+        return self.succeed(self.node.command(*arguments, input=input)).stdout
+
+    def call(self, path, body=None):
+        response = self.node.request("POST", "/v1/call" + path, json.dumps(body))
+        self.assertEqual(response.status, 200, response.body)
+        return response.json
+
+    def wait_logged(self, *parts):
+        """Waits for a log line with all these parts."""
+        lines = lambda: self.node.log.read_text().splitlines()
+        self.node.wait_until(f"the log has {parts}", lambda: any(all(p in line for p in parts) for line in lines()))
+
+
+def actor_yaml(name, command=("cat",), path=None, exec_fields="", spec_fields=""):
+    """The text of an Actor definition. Its path is /NAME/{key} unless one is given."""
+    return (
+        f"apiVersion: meshnode/v1\nkind: Actor\nmetadata: {{name: {name}}}\nspec:\n"
+        f"  path: {path or f'/{name}/{{key}}'}\n"
+        f"  handler:\n    exec: {{command: {json.dumps(list(command))}{exec_fields}}}\n{spec_fields}")

@@ -20,7 +20,7 @@ class Stream:
         fields = {}
         for line in self.response:
             line = line.decode().rstrip("\n")
-            if not line and fields:
+            if not line and "data" in fields:
                 return fields["event"], fields["id"], json.loads(fields["data"])
             name, _, value = line.partition(": ")
             if name:

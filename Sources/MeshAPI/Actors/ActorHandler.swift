@@ -33,8 +33,11 @@ public enum TurnFailure: Error, Hashable, Sendable {
 public struct HandlerStartError: Error, Hashable, Sendable {
     public var message: String
     public var hint: String
+    /// The node is out of file descriptors, processes or memory. The actor waits for capacity, and has not failed.
+    public var isShortage: Bool
 
-    public init(_ message: String, hint: String = "") {
+    public init(_ message: String, hint: String = "", isShortage: Bool = false) {
+        self.isShortage = isShortage
         self.message = message
         self.hint = hint
     }

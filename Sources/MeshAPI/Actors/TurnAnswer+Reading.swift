@@ -8,6 +8,7 @@ extension TurnAnswer.Sending {
     /// `{"to":PATH,"body":ANY,…}`.
     public init(_ text: [UInt8], of name: String) throws(JSONFields.Mistake) {
         var fields = try JSONFields(text, of: name)
+        fields.dropNulls()
         self.init(to: try fields.path("to", of: name), fields.value("body") ?? Array("null".utf8))
         self.asks = try fields.flag("ask")
         self.reference = try fields.string("ref", bytesMax: Self.referenceBytesMax) ?? ""
@@ -27,6 +28,7 @@ extension TurnAnswer.Timer {
     /// `{"name":NAME,"after_ms":1000,"body":ANY}`, with `at_ms`, `every_ms`, `cron` or `cancel` in the place of `after_ms`.
     public init(_ text: [UInt8], of name: String) throws(JSONFields.Mistake) {
         var fields = try JSONFields(text, of: name)
+        fields.dropNulls()
         guard let timer = try fields.string("name", bytesMax: TimerID.nameBytesMax), !timer.isEmpty else {
             throw JSONFields.Mistake("\(name) has no name")
         }

@@ -222,6 +222,8 @@ public struct DefinitionView: Codable, Sendable {
     public var change: String
     /// The definition as YAML, as it was applied.
     public var source: String
+    /// The key in the table of definitions, such as `agent/support`; nil if that is the name.
+    public var key: String?
     /// What is doubtful about a definition that was just applied; nil if nothing is.
     public var warnings: [String]?
 
@@ -238,6 +240,16 @@ public struct DefinitionView: Codable, Sendable {
         self.source = source
     }
 
+    /// Whether a word names this kind: in any case, singular or plural, or as `all`.
+    public func hasKind(_ word: String) -> Bool { word == "all" || Self.word(word, names: self.kind) }
+
+    public static func word(_ word: String, names kind: String) -> Bool {
+        let singular = kind.lowercased()
+        let plurals =
+            [singular + "s", singular + "es"] + (singular.hasSuffix("y") ? ["\(singular.dropLast())ies"] : [])
+        return ([singular] + plurals).contains(word.lowercased())
+    }
+
     /// A node of the first release sends no `kind`.
     public init(from decoder: any Decoder) throws {
         let fields = try decoder.container(keyedBy: CodingKeys.self)
@@ -248,6 +260,7 @@ public struct DefinitionView: Codable, Sendable {
             origin: try fields.decode(String.self, forKey: .origin),
             change: try fields.decode(String.self, forKey: .change),
             source: try fields.decode(String.self, forKey: .source))
+        self.key = try fields.decodeIfPresent(String.self, forKey: .key)
         self.warnings = try fields.decodeIfPresent([String].self, forKey: .warnings)
     }
 }

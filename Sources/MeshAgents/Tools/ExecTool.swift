@@ -22,7 +22,9 @@ struct ExecTool: ExternalTool {
         }
         let variables: [String: String] = try fields.optional("environment") ?? [:]
         for (name, value) in variables
-        where name.isEmpty || name.contains("=") || name == Self.keyVariable || (name + value).utf8.contains(0) {
+        where name.first?.isNumber != false || name.contains("=") || name == Self.keyVariable
+            || (name + value).utf8.contains(0)
+        {
             throw fields.error("environment", "cannot set the variable '\(name.prefix(64))'")
         }
         let directory: String? = try fields.optional("directory")

@@ -1,6 +1,10 @@
 /// What an operator applied: which paths exist and what answers there.
 public struct ActorDefinition: Hashable, Sendable {
     public struct Exec: Hashable, Sendable {
+        /// The variable of `environment` that names the directory of the definition's file, if the command needs it.
+        /// As a variable, it needs no change of the format, so nodes of every version can store it.
+        public static let originVariable = "MESHNODE_DEFINITION_DIR"
+
         /// Program and arguments; looked up in PATH, run in `directory`.
         public var command: [String]
         /// Of one message; past it the process is killed and restarted.
@@ -18,6 +22,9 @@ public struct ActorDefinition: Hashable, Sendable {
             self.environment = environment
             self.directory = directory
         }
+
+        /// Where relative paths of the command are looked up if the daemon's working directory lacks them.
+        public var origin: String? { self.environment.first { $0.key == Self.originVariable }?.value }
     }
 
     public enum Handler: Hashable, Sendable {
@@ -53,5 +60,16 @@ public struct ActorDefinition: Hashable, Sendable {
         self.retry = retry
         self.placement = placement
         self.source = source
+    }
+
+    /// Sets `Exec.origin`, unless the definition has one or names its working directory.
+    public func withOrigin(_ origin: String?) -> ActorDefinition {
+        guard let origin, case .exec(var exec) = self.handler, exec.directory == nil, exec.origin == nil else {
+            return self
+        }
+        exec.environment = (exec.environment + [Label(Exec.originVariable, origin)]).sorted()
+        var definition = self
+        definition.handler = .exec(exec)
+        return definition
     }
 }

@@ -55,4 +55,10 @@ public struct ActivationPool: Hashable, Sendable {
 public protocol ActorKinds: Sendable {
     /// Throws `notFound` if nobody does.
     func kind(of path: ActorPath) throws(MeshError) -> ActorKind
+    /// Whether the log may hold commands that need `MeshVersion.extensions`.
+    var usesExtensions: Bool { get }
+}
+
+extension ActorKinds {
+    public var usesExtensions: Bool { false }
 }

@@ -111,10 +111,12 @@ private enum CronField {
             let ends = (halves.first ?? "").split(separator: "-", maxSplits: 1, omittingEmptySubsequences: false)
             let low = try self.value(ends.first ?? "", in: part)
             // A step from one value goes on to the end of the field.
-            let high =
+            var high =
                 ends.count == 2
                 ? try self.value(ends[1], in: part)
                 : halves.count == 2 ? max(low, self == .weekday ? 6 : self.range.upperBound) : low
+            // Sunday ends a range as 7: SAT-SUN.
+            if self == .weekday, high == 0, low > 0 { high = 7 }
             guard low <= high else {
                 throw CronError(
                     description: "\(self.label) '\(part)' ends before it begins: write two ranges, with a comma between"
@@ -123,10 +125,11 @@ private enum CronField {
             bounds = low...high
         }
         guard halves.count == 2 else { return stride(from: bounds.lowerBound, through: bounds.upperBound, by: 1) }
-        guard let step = number(halves[1]), 1...self.range.upperBound ~= step else {
+        // A step of the whole field, as in `*/60` or `*/24`, means once.
+        let longest = self == .weekday ? 7 : self.range.count
+        guard let step = number(halves[1]), 1...longest ~= step else {
             throw CronError(
-                description:
-                    "\(self.label) '\(part)' has the step '\(halves[1])': it must be 1 to \(self.range.upperBound)")
+                description: "\(self.label) '\(part)' has the step '\(halves[1])': it must be 1 to \(longest)")
         }
         return stride(from: bounds.lowerBound, through: bounds.upperBound, by: step)
     }

@@ -11,6 +11,8 @@ public struct LeadLimits: Sendable {
     public var tailMax = 64
     public var tailBytesMax = 256 << 10
     public var tailsBytesMax = 8 << 20
+    /// With more than this in memory, mailboxes are read from the disk in small portions.
+    public var readAheadBytesMax = 512 << 10
     /// Ephemeral messages, which are nowhere else.
     public var ephemeralPerActorMax = 1_024
     public var ephemeralBytesMax = 8 << 20

@@ -145,6 +145,8 @@ final class LeadSlot {
     var askedKind: ActorKind?
     /// Nobody answers at its path any more; its messages wait until somebody does.
     var isOrphan = false
+    /// An operator wants the next turn to run in a new activation.
+    var mustRestart = false
     var phase = Phase.dormant
     var tail = MailboxTail()
     /// In the order in which they came.
@@ -186,6 +188,12 @@ final class LeadSlot {
     var isListed = false
 
     init(kind: ActorKind) { self.kind = kind }
+
+    /// A pause that is over also overrides the retry time that the log has for the next message.
+    func endPause() {
+        self.pausedUntil = Instant(nanoseconds: 0)
+        self.failures = 0
+    }
 
     func add(_ arrival: Arrival) {
         self.arrivals.append(arrival)

@@ -11,6 +11,8 @@ enum LeadWork: Sendable {
     case session(Requester)
     indirect case timer(TimerFired)
     indirect case deadLetters(DeadLetterCommand, Requester)
+    /// The turn that deletes the state of an actor that is being erased.
+    indirect case erasure(Turn)
 
     /// Roughly, for the size of an entry and of what is gathered.
     var byteCount: Int {
@@ -19,6 +21,7 @@ enum LeadWork: Sendable {
         case .turn(let turn): turn.byteCount
         case .delivery(let delivery, _):
             delivery.delivery.letters.reduce(64) { $0 + $1.envelope.message.byteCount + 128 }
+        case .erasure(let turn): turn.changes.reduce(1_024) { $0 + $1.key.count + 16 }
         case .grant, .failure, .release, .acknowledge, .session, .timer, .deadLetters: 512
         }
     }
@@ -39,6 +42,7 @@ enum LeadWork: Sendable {
         case .grant(let path, _): path
         case .failure(let failure, _): failure.path
         case .release(let release): release.path
+        case .erasure(let turn): turn.path
         case .enqueue, .delivery, .acknowledge, .session, .timer, .deadLetters: nil
         }
     }

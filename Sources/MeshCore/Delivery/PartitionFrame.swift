@@ -153,6 +153,7 @@ extension WireWriter {
         case .refused(let error):
             self.write(8 as UInt8)
             Outcome.failed(error).write(to: &self)
+        case .erased: self.write(9 as UInt8)
         }
     }
 
@@ -220,6 +221,7 @@ extension WireReader {
                 throw WireError(.invalidValue, at: place)
             }
             return .refused(error)
+        case 9: return .erased
         default: throw WireError(.unknownKind, at: start)
         }
     }

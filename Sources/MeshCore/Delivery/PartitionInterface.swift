@@ -22,6 +22,11 @@ public enum PartitionRequest: Sendable {
     indirect case delivery(OutboxDelivery, from: Requester)
     case delivered(DeliveryAnswer)
     case deadLetters(DeadLetterCommand, Requester)
+    /// Deletes an actor's timers, waiting messages and state. It needs `MeshVersion.extensions`.
+    case erase(ActorPath, Requester)
+    /// Actors of the kinds with these revisions stop pausing after failures. With `endsActivations`, their next turn
+    /// runs in a new activation.
+    case restart(revisions: Set<UInt64>, endsActivations: Bool)
     /// Finish the turns in flight, until then at most, and begin no other. If it is the last time, the node ends then, and with
     /// it the programs that it runs.
     case drain(by: Instant, isLast: Bool = false)
@@ -71,6 +76,7 @@ public enum PartitionAnswer: Hashable, Sendable {
     case outOfOrder(MessageID, expected: UInt64)
     /// The numbers of the dead letters that were there.
     case deadLetters([UInt64])
+    case erased
     /// Nothing was done: another replica leads, if anybody does.
     case elsewhere(NodeID?)
     indirect case refused(MeshError)

@@ -13,6 +13,7 @@ extension PartitionLead {
         self.activationCount += 1
         let id = ActivationID(term: self.term, number: self.number())
         slot.askedKind = slot.kind
+        slot.mustRestart = false
         guard slot.kind.isPlaced else { return self.load(path, as: id, on: self.host, into: &effects) }
         let until = context.now + self.limits.placementTimeout
         self.slots[path]?.phase = .placing(id, until: until)
@@ -288,14 +289,27 @@ extension PartitionLead {
     mutating func kindsChanged(over state: PartitionState) {
         for path in self.slots.paths {
             let kind = try? self.kinds.kind(of: path)
-            self.slots[path]?.isOrphan = kind == nil
-            if let kind { self.slots[path]?.kind = kind }
-            if self.slots[path]?.obstacle != nil { self.slots[path]?.pausedUntil = nil }
+            guard let slot = self.slots[path] else { continue }
+            slot.isOrphan = kind == nil
+            if slot.obstacle != nil { slot.pausedUntil = nil }
+            if let kind, kind != slot.kind {
+                slot.kind = kind
+                if slot.pausedUntil != nil || slot.failures > 0 { slot.endPause() }
+            }
             self.ring.add(path, class: 1)
         }
         // And who had nobody to answer at its path.
         self.recovering = RecoveryCursor(
             paths: state.busyActors[...], isInherited: self.recovering?.isInherited ?? false)
+    }
+
+    mutating func restart(_ revisions: Set<UInt64>, endingActivations: Bool) {
+        for path in self.slots.paths(where: { revisions.contains($0.kind.revision) }) {
+            guard let slot = self.slots[path] else { continue }
+            if endingActivations { slot.mustRestart = true }
+            if slot.pausedUntil != nil || slot.failures > 0 { slot.endPause() }
+            self.ring.add(path, class: 1)
+        }
     }
 
     // MARK: Idleness

@@ -54,6 +54,9 @@ extension PartitionLead {
     private mutating func advance(
         _ path: ActorPath, over state: PartitionState, in context: LeadContext, into effects: inout Effects
     ) {
+        guard !self.isErasing(path) else {
+            return self.advanceErasure(of: path, over: state, at: context.now, into: &effects)
+        }
         let slot: LeadSlot
         do throws(MeshError) { slot = try self.slot(of: path) } catch {
             return self.abandon(path, error, over: state, at: context.now, into: &effects)
@@ -82,8 +85,8 @@ extension PartitionLead {
         case .dormant:
             guard slot.unapplied == 0 else { return }
             self.activate(path, over: state, in: context, into: &effects)
-        case .live(let activation) where activation.kind != slot.kind:
-            // Its definition has changed: the next turn is another activation's.
+        case .live(let activation) where activation.kind != slot.kind || slot.mustRestart:
+            // Its definition or its code has changed: the next turn is another activation's.
             if activation.running == nil { self.endAfterTurns(of: path, into: &effects) }
         case .live(let activation):
             self.runNext(of: path, activation, next, over: state, in: context, into: &effects)
@@ -251,7 +254,7 @@ extension PartitionLead {
         guard self.mayRunAtOnce(arrival, slot, isIdle: slot.tail.next(in: record) == nil) else { return false }
         return (self.mayBeginTurns || self.isLeftToHeir(slot)) && slot.pausedUntil == nil
             && !slot.awaitsFailure(self.limits.flaw) && self.senders[arrival.letter.path] == nil
-            && slot.arrivals.count <= self.limits.arrivalsPerActorMax
+            && slot.arrivals.count <= self.limits.arrivalsPerActorMax && !self.isErasing(arrival.letter.path)
     }
 
     /// Whoever waits for a reply has it sooner if the log of the one that goes gets no entry for it. Whoever wants a place in the
@@ -265,19 +268,22 @@ extension PartitionLead {
         of path: ActorPath, _ slot: LeadSlot, _ record: ActorRecord?, at now: Instant, into effects: inout Effects
     ) {
         guard slot.tail.reading == nil, let next = slot.tail.next(in: record),
-            slot.tail.body(of: next) == nil
+            slot.tail.body(of: next) == nil, !self.isErasing(path)
         else { return }
         // The actor is in the ring again when its pause is over.
         if let until = slot.unreadableUntil, until > now { return }
         let number = self.number()
         slot.tail.beginRead(number, from: next)
         self.readings[number] = .refill(path)
+        // A backlog spread over many actors must not fill the memory with messages whose turn is far off.
+        let few = slot.activation == nil && slot.failing == 0 ? 1 : self.limits.tailMax / 8
+        let count = self.tailBytes < self.limits.readAheadBytesMax ? self.limits.tailMax : max(few, 1)
         effects.read(
             number,
             [
                 .range(
                     prefix: PartitionKeys.messages(of: path), start: PartitionKeys.message(path, next),
-                    limit: self.limits.tailMax, bytesMax: self.limits.tailBytesMax)
+                    limit: count, bytesMax: self.limits.tailBytesMax)
             ])
     }
 

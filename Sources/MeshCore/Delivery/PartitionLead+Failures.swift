@@ -6,7 +6,10 @@ extension PartitionLead {
     ) {
         guard let slot = self.slots[path] else { return }
         slot.failures += 1
-        if case .ephemeral(let arrival) = source { return self.reject(arrival.id, error, into: &effects) }
+        if case .ephemeral(let arrival) = source {
+            self.noteIfUnheard(error, about: source, at: path, into: &effects)
+            return self.reject(arrival.id, error, into: &effects)
+        }
         // Whatever the handler says of it: the turn that answers so consumes the message, and a client that believed otherwise
         // would use its place in the session for another.
         var error = error
@@ -14,6 +17,7 @@ extension PartitionLead {
         let attempt = self.attempts(of: source, at: path, over: state) + 1
         switch slot.kind.retry.decide(failure, attempt: attempt, series: slot.failures, random: &self.random) {
         case .answer:
+            self.noteIfUnheard(error, about: source, at: path, into: &effects)
             self.commit(
                 TurnResult(keys: slot.activation?.keys ?? 0), .failed(error), of: source, at: path, in: context,
                 into: &effects)
@@ -27,6 +31,13 @@ extension PartitionLead {
                 accepted: .yes)
             self.fail(source, at: path, told, .deadLetter, pause: pause, at: context.now)
         }
+    }
+
+    private func noteIfUnheard(
+        _ error: MeshError, about source: TurnSource, at path: ActorPath, into effects: inout Effects
+    ) {
+        guard source.envelope.kind != .ask else { return }
+        effects.put(.noted(.unheardError(path, source.envelope.message.id, reason: error.message)))
     }
 
     private func attempts(of source: TurnSource, at path: ActorPath, over state: PartitionState) -> Int {

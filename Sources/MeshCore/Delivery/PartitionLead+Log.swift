@@ -120,6 +120,7 @@ extension PartitionLead {
         case .acknowledge(let ack): return (work, .outboxAck(ack))
         case .session: return (work, .openSession)
         case .timer(let fired): return (work, .timerFired(fired))
+        case .erasure(let turn): return (work, .turn(turn))
         case .deadLetters(let command, _): return (work, .deadLetters(command))
         }
     }

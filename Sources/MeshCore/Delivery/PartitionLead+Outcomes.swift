@@ -44,6 +44,7 @@ extension PartitionLead {
             self.acknowledged(ack, over: state, at: context.now, into: &effects)
         case (.session(let requester), .session(let id)): effects.put(.answer(requester, .session(id)))
         case (.timer(let fired), .timer): self.fired(fired)
+        case (.erasure(let turn), .turn(let outcome)): self.erasedState(of: turn.path, outcome)
         case (.deadLetters(_, let requester), .deadLetters(let numbers)):
             effects.put(.answer(requester, .deadLetters(numbers)))
         default: preconditionFailure("\(outcome) is not the outcome of \(work)")
@@ -272,9 +273,12 @@ extension PartitionLead {
                 self.slots[failure.path]?.begun.remove(message.offset)
             }
         case .release: break
+        case .erasure(let turn): self.endErasure(of: turn.path, with: .refused(error), into: &effects)
         case .delivery(let delivery, let route): self.later(delivery, to: route, into: &effects)
         case .acknowledge(let ack): self.unacknowledged(ack)
-        case .timer(let fired): self.notFired(fired)
+        case .timer(let fired):
+            self.notFired(fired)
+            if fired.effect == .discard { self.endErasure(of: fired.path, with: .refused(error), into: &effects) }
         case .session(let requester), .deadLetters(_, let requester):
             effects.put(.answer(requester, .refused(error)))
         }

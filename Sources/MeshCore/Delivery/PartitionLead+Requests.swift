@@ -203,7 +203,7 @@ extension PartitionLead {
     }
 
     mutating func disposeIfIdle(_ path: ActorPath) {
-        guard let slot = self.slots[path], slot.isDisposable else { return }
+        guard let slot = self.slots[path], slot.isDisposable, !self.isErasing(path) else { return }
         self.tailBytes -= slot.tail.byteCount
         self.slots[path] = nil
     }
@@ -234,7 +234,7 @@ extension PartitionLead {
         switch request {
         case .message(let request), .refused(let request, _):
             effects.put(.answer(request.requester, .elsewhere(context.leader?.node)))
-        case .openSession(let requester), .deadLetters(_, let requester):
+        case .openSession(let requester), .deadLetters(_, let requester), .erase(_, let requester):
             effects.put(.answer(requester, .elsewhere(context.leader?.node)))
         case .delivery(let delivery, let route):
             effects.put(
@@ -242,7 +242,8 @@ extension PartitionLead {
                     DeliveryAnswer(destination: self.partition, stream: delivery.delivery.stream, verdict: .later),
                     to: route))
         case .drain, .drainIfIdle: effects.put(.drained)
-        case .turn, .renewed, .missing, .disowned, .hostGone, .placed, .kindsChanged, .delivered, .resume: break
+        case .turn, .renewed, .missing, .disowned, .hostGone, .placed, .kindsChanged, .delivered, .resume, .restart:
+            break
         }
     }
 }

@@ -65,6 +65,9 @@ extension PartitionLead {
             default: break
             }
         }
+        for path in self.erasures.keys.sorted() {
+            self.endErasure(of: path, with: .elsewhere(context.leader?.node), into: &effects)
+        }
         if case .draining(_, isDone: false) = self.phase { effects.put(.drained) }
         let (lastNumber, tally) = (self.lastNumber, self.tally)
         self = PartitionLead(
@@ -204,6 +207,7 @@ extension PartitionLead {
         case .outbox(let destination):
             self.readOutbox(
                 destination, number, answers.first ?? [], over: state, at: context.now, into: &effects)
+        case .erasure(let path): self.readForErasure(of: path, number, answers, over: state, into: &effects)
         case .timers: self.readTimers(number, answers.first ?? [])
         case .keys(let refused): self.lookedUp(refused, answers, over: state, into: &effects)
         case nil: break

@@ -85,8 +85,9 @@ extension PartitionLead {
             self.timers.firing[key] = record.occurrence
             // Those that were missed become one.
             let next = record.schedule.isEmpty ? nil : self.schedules.next(of: record.schedule, after: max(due, now))
+            let effect: TimerFired.Effect = next != nil && self.kinds.usesExtensions ? .coalesce : .post
             self.gather(
-                .timer(TimerFired(path: path, timer: timer, occurrence: record.occurrence, next: next)))
+                .timer(TimerFired(path: path, timer: timer, occurrence: record.occurrence, next: next, effect: effect)))
         }
         // All of them are due, so there may be more.
         if entries.count >= TimerWatch.readMax { self.note(now) }
@@ -95,6 +96,10 @@ extension PartitionLead {
     private mutating func note(_ due: UInt64) { self.timers.soonest = min(self.timers.soonest ?? due, due) }
 
     mutating func fired(_ fired: TimerFired) {
+        guard fired.effect != .discard else {
+            self.slots[fired.path]?.unapplied -= 1
+            return self.ring.add(fired.path, class: 1)
+        }
         let key = TimerWatch.Key(path: fired.path, timer: fired.timer)
         if self.timers.firing[key] == fired.occurrence { self.timers.firing[key] = nil }
     }

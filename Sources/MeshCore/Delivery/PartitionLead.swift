@@ -28,6 +28,7 @@ public struct PartitionLead: GroupLead {
         case refill(ActorPath)
         case outbox(Partition)
         case timers
+        case erasure(ActorPath)
         case keys([RefusedRequest])
     }
 
@@ -60,6 +61,7 @@ public struct PartitionLead: GroupLead {
     var placements: [ActivationID: ActorPath] = [:]
     var readings: [UInt64: ReadPurpose] = [:]
     var waiters = Waiters()
+    var erasures: [ActorPath: Erasure] = [:]
 
     /// What is to be proposed, in order, and what was proposed and is not applied.
     var gathered: Deque<LeadWork> = []
@@ -169,6 +171,8 @@ public struct PartitionLead: GroupLead {
         case .delivered(let answer): self.delivered(answer, over: state, in: context, into: &effects)
         case .deadLetters(let command, let requester):
             self.gather(.deadLetters(command, requester), for: requester, into: &effects)
+        case .erase(let path, let requester): self.erase(path, for: requester, into: &effects)
+        case .restart(let revisions, let endsActivations): self.restart(revisions, endingActivations: endsActivations)
         case .drain(let deadline, let isLast): self.drain(by: deadline, isLast: isLast)
         case .drainIfIdle(let deadline): self.drainIfIdle(by: deadline)
         case .resume: self.resume()
@@ -178,9 +182,9 @@ public struct PartitionLead: GroupLead {
     /// Clients can wait, and deliveries are repeated. What hosts report and what the node wants is said once.
     public static func mayRefuse(_ request: PartitionRequest) -> Bool {
         switch request {
-        case .message, .refused, .openSession, .deadLetters, .delivery: true
+        case .message, .refused, .openSession, .deadLetters, .erase, .delivery: true
         case .turn, .renewed, .missing, .disowned, .hostGone, .placed, .kindsChanged, .delivered, .drain, .drainIfIdle,
-            .resume:
+            .resume, .restart:
             false
         }
     }

@@ -168,6 +168,16 @@ public struct OutboxAck: Hashable, Sendable {
 
 /// It is past due by the clocks of a quorum.
 public struct TimerFired: Hashable, Sendable {
+    /// All but `post` need `MeshVersion.extensions`.
+    public enum Effect: Hashable, Sendable {
+        /// Queues the timer's message.
+        case post
+        /// Queues it unless the timer's previous message is still in the mailbox.
+        case coalesce
+        /// Removes the timer without a message, whether or not it is due.
+        case discard
+    }
+
     public var path: ActorPath
     public var timer: TimerID
     /// The index of the entry that armed it. One that was armed anew meanwhile does not fire for its old self.
@@ -175,8 +185,10 @@ public struct TimerFired: Hashable, Sendable {
     /// When it is due again, of a timer that repeats. The leader computes it, so that applying does not depend on the rules
     /// of time zones that a node happens to have.
     public var next: UInt64?
+    public var effect: Effect
 
-    public init(path: ActorPath, timer: TimerID, occurrence: LogIndex, next: UInt64? = nil) {
+    public init(path: ActorPath, timer: TimerID, occurrence: LogIndex, next: UInt64? = nil, effect: Effect = .post) {
+        self.effect = effect
         self.path = path
         self.timer = timer
         self.occurrence = occurrence

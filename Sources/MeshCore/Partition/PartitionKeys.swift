@@ -41,6 +41,9 @@ public enum PartitionKeys {
     /// Actors without waiting messages whose path begins with this text.
     public static func actorsAtRest(_ prefix: String) -> [UInt8] { [Kind.idleActor.rawValue] + prefix.utf8 }
 
+    /// Actors with waiting messages whose path begins with this text.
+    public static func busyActors(_ prefix: String) -> [UInt8] { [Kind.busyActor.rawValue] + prefix.utf8 }
+
     public static func messages(of path: ActorPath) -> [UInt8] { self.prefix(.message, path) }
 
     public static func message(_ path: ActorPath, _ offset: MailboxOffset) -> [UInt8] {
@@ -141,6 +144,15 @@ extension PartitionKeys {
     /// Of a key of `values(of:)`.
     public static func stateKey(of key: [UInt8], path: ActorPath) -> [UInt8] {
         Array(key.dropFirst(path.description.utf8.count + 2))
+    }
+
+    /// Of a key of `timers(of:)`.
+    public static func timer(of key: [UInt8], path: ActorPath) throws(WireError) -> TimerID {
+        let bytes = self.stateKey(of: key, path: path)
+        var reader = WireReader(bytes.raw)
+        let timer = try reader.timerID()
+        try reader.end()
+        return timer
     }
 
     /// Of a key of `dues`.

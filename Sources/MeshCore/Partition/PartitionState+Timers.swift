@@ -30,17 +30,22 @@ extension PartitionState {
     }
 
     mutating func fire(_ fired: TimerFired, of entry: inout AppliedEntry) -> TimerOutcome {
-        guard let record = self.timer(fired.timer, of: fired.path), record.occurrence == fired.occurrence else {
-            return .gone
-        }
+        guard let record = self.timer(fired.timer, of: fired.path),
+            record.occurrence == fired.occurrence || fired.effect == .discard
+        else { return .gone }
         if self.rules.flaw != .timersStayArmed { self.disarm(fired.timer, record, of: fired.path) }
+        guard fired.effect != .discard else { return .gone }
         switch record.content {
         case .delayed(let envelope): self.post(Letter(fired.path, envelope), of: &entry)
         case .reminder(let body):
-            let message = Message(id: fired.messageID, sender: fired.timer.name, body: body)
-            self.post(Letter(fired.path, Envelope(message, kind: .timer)), of: &entry)
-            guard let next = fired.next else { break }
             var again = record
+            let coalesces = fired.effect == .coalesce
+            if !coalesces || record.lastTick.map(self.actors[fired.path].contains) != true {
+                let message = Message(id: fired.messageID, sender: fired.timer.name, body: body)
+                let posted = self.post(Letter(fired.path, Envelope(message, kind: .timer)), of: &entry)
+                if coalesces, case .queued(let offset, _) = posted { again.lastTick = offset }
+            }
+            guard let next = fired.next else { break }
             (again.due, again.occurrence) = (next, entry.index)
             self.arm(fired.timer, again, of: fired.path, entry: &entry)
         }

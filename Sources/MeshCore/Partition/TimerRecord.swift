@@ -13,6 +13,8 @@ public struct TimerRecord: Hashable, Sendable {
     /// What the leader makes of it is no concern of the state.
     public var schedule: String
     public var content: Content
+    /// Where the latest message of a repeating timer was queued. Only `TimerFired.Effect.coalesce` sets it.
+    var lastTick: MailboxOffset?
 
     public init(due: UInt64, occurrence: LogIndex, schedule: String = "", content: Content) {
         self.due = due
@@ -34,6 +36,7 @@ public struct TimerRecord: Hashable, Sendable {
             writer.write(2 as UInt8)
             writer.write(envelope)
         }
+        if let tick = self.lastTick { writer.write(tick.rawValue) }
         return writer.bytes
     }
 
@@ -48,6 +51,7 @@ public struct TimerRecord: Hashable, Sendable {
         case 2: self.content = .delayed(try reader.envelope())
         default: throw WireError(.unknownKind, at: start)
         }
+        if !reader.isAtEnd { self.lastTick = MailboxOffset(rawValue: try reader.read()) }
         try reader.end()
     }
 }

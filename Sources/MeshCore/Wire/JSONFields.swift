@@ -19,6 +19,11 @@ public struct JSONFields {
         self.members = members
     }
 
+    /// From now on a member that is `null` counts as absent.
+    public mutating func dropNulls() {
+        self.members = self.members.filter { [text] in text[$0.value].first != UInt8(ascii: "n") }
+    }
+
     /// As it was written, without the space around it; nil if it is not there.
     public mutating func value(_ key: String) -> [UInt8]? {
         guard let range = self.members.removeValue(forKey: key) else { return nil }

@@ -1,4 +1,3 @@
-internal import Glibc
 internal import Logging
 internal import MeshAgents
 internal import MeshModels
@@ -12,7 +11,7 @@ extension Daemon {
         var settings = AgentSettings()
         settings.retention = self.configuration.runRetention
         // An executing run usually has a connection to a model.
-        settings.activationsMax = min(self.configuration.maxRuns, max(1, Int(getdtablesize()) / 4))
+        settings.activationsMax = min(self.configuration.maxRuns, max(1, OpenFiles.shared / 4))
         let models = ModelClient(connectionsMax: settings.activationsMax, served: self.serving)
         let memory = MemoryService(mesh: self.runtime, models: models)
         self.runtime.install(memory.meshExtension)

@@ -101,7 +101,8 @@ package struct Daemon: Sendable {
         let mesh = try MeshOfNode(settling: configuration, in: folder)
         self.mesh = mesh
         journal.begin(boot: mesh.boot.epoch)
-        let settings = RuntimeConfiguration()
+        var settings = RuntimeConfiguration()
+        settings.workersMax = min(settings.workersMax, OpenFiles.programsMax)
         var partitions = PartitionNode.Configuration(
             local: mesh.identity.id, boot: mesh.boot.epoch, placement: Placement(cluster: mesh.cluster),
             founders: mesh.founders, executors: self.loops.executors, seed: randomUInt64(), clock: settings.moment)
@@ -132,7 +133,9 @@ package struct Daemon: Sendable {
             network: self.network, probe: self.probe, declared: configuration.capabilities)
         self.runtime = Runtime(
             directory: self.network, storage: self.storage,
-            handlers: GPUHandlers(ExecHandlers(logger: Logger(label: "worker"), guardian: self.guardian), on: machine),
+            handlers: GPUHandlers(
+                ExecHandlers(logger: Logger(label: "worker"), guardian: self.guardian, node: configuration.name),
+                on: machine),
             configuration: settings,
             partitions: partitions, journal: journal, logger: Logger(label: "runtime"))
         self.serving = ServingService(mesh: self.runtime, host: machine, logger: Logger(label: "serving"))
@@ -170,6 +173,7 @@ package struct Daemon: Sendable {
             self.part("capabilities") { await self.keepAdvertising() },
             self.part("workers") { await workers.hub.run() },
             self.part("free space") { await self.watchRoom() },
+            self.part("compaction") { await self.reclaimSpace() },
             self.part("reloads") { await self.followReloads(reloads) },
         ]
         if let manager = self.manager {
@@ -247,7 +251,7 @@ package struct Daemon: Sendable {
             journal: self.journal)
         var limits = HTTPGateway.Limits()
         limits.connectionsMax = self.configuration.maxConnections
-        limits.fit(openFilesMax: Int(getdtablesize()))
+        limits.fit(openFilesMax: OpenFiles.shared)
         return HTTPGateway(
             control: service, listeners: listeners,
             definitions: MeshDefinitions(runtime: self.runtime, serving: self.serving).read,
@@ -258,6 +262,7 @@ package struct Daemon: Sendable {
                 WorkflowRoutes(agents) { [runtime = self.runtime, serving = self.serving] files in
                     _ = try await runtime.apply(MeshDefinitions(runtime: runtime, serving: serving).read(files))
                 },
+                StateRoutes(self.runtime),
             ] + shared, metrics: metrics,
             limits: limits, logger: Logger(label: "http"))
     }

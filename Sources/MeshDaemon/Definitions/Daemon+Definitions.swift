@@ -12,7 +12,7 @@ extension Daemon {
         let logger = Logger(label: "apply")
         let mesh = MeshDefinitions(runtime: self.runtime, serving: self.serving)
         await DefinitionWatcher(directory: directory, interval: .milliseconds(500)).run { files in
-            try await mesh.apply(mesh.read(files))
+            try await mesh.apply(mesh.read(files.withDirectories()))
         } report: { result in
             switch result {
             case .success(let definitions):

@@ -16,16 +16,21 @@ struct MeshDefinitions: Sendable {
     }
 
     func apply(_ definitions: [ActorDefinition]) async throws -> [DefinitionView] {
-        await self.withWarnings(try await self.runtime.apply(definitions), for: definitions)
+        await self.withWarnings(try await self.runtime.apply(self.keepingOrigins(definitions)), for: definitions)
     }
 
     func preview(_ definitions: [ActorDefinition]) async throws -> [DefinitionView] {
-        await self.withWarnings(try await self.runtime.preview(definitions), for: definitions)
+        await self.withWarnings(try await self.runtime.preview(self.keepingOrigins(definitions)), for: definitions)
+    }
+
+    private func keepingOrigins(_ definitions: [ActorDefinition]) -> [ActorDefinition] {
+        definitions.map { $0.keepingOrigin(of: self.runtime.definition(named: $0.name)) }
     }
 
     private func withWarnings(_ views: [DefinitionView], for definitions: [ActorDefinition]) async -> [DefinitionView] {
         let unplaceable = await self.serving.warnings(for: definitions)
-        let all = zip(AgentDefinitions.warnings(for: definitions, beside: self.agents), unplaceable).map { $0 + $1 }
+        let ofAgents = AgentDefinitions.warnings(for: definitions, beside: self.agents)
+        let all = definitions.indices.map { ofAgents[$0] + unplaceable[$0] + definitions[$0].pathWarnings }
         return zip(views, all).map { view, warnings in
             var view = view
             view.warnings = warnings.isEmpty ? nil : warnings

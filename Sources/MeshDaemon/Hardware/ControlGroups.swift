@@ -42,8 +42,10 @@ struct ControlGroups {
 
     /// Every limit on the way up, and what is left below it. What the page cache can give back counts as left.
     var memoryBytes: [(limit: UInt64, left: UInt64)] {
-        self.limits(
-            in: self.unified, limit: "memory.max", usage: "memory.current", cache: ["inactive_file", "active_file"])
+        // Above `memory.high` a process is throttled almost to a halt.
+        ["memory.max", "memory.high"].flatMap {
+            self.limits(in: self.unified, limit: $0, usage: "memory.current", cache: ["inactive_file", "active_file"])
+        }
             + self.limits(
                 in: self.memory, limit: "memory.limit_in_bytes", usage: "memory.usage_in_bytes",
                 cache: ["total_inactive_file", "total_active_file"])

@@ -34,7 +34,8 @@ struct HostReading: Hashable, Sendable {
     /// From files as `read` gives them.
     init(read: @escaping (String) -> String?) {
         let groups = ControlGroups(read: read)
-        if let allowed = processors(in: read("/proc/self/status") ?? "") {
+        if let allowed = processors(in: read("/proc/self/status") ?? "", online: read("/sys/devices/system/cpu/online"))
+        {
             self.cpuHundredths = min(allowed * 100, groups.cpuHundredths ?? .max)
         } else {
             self.failures["cpu"] = "/proc/self/status has no Cpus_allowed_list"
@@ -68,21 +69,29 @@ private func fileText(_ path: String) -> String? {
     return String(decoding: bytes, as: UTF8.self)
 }
 
-/// `Cpus_allowed_list: 0-3,8`: what affinity and cpusets leave.
-private func processors(in status: String) -> Int? {
+/// `Cpus_allowed_list: 0-3,8`: what affinity and cpusets leave. The list also names processors that could be plugged in.
+private func processors(in status: String, online: String?) -> Int? {
     let name = "Cpus_allowed_list:"
-    guard let line = status.split(separator: "\n").first(where: { $0.hasPrefix(name) }) else { return nil }
-    let words = line.dropFirst(name.count).split(whereSeparator: \.isWhitespace)
+    guard let line = status.split(separator: "\n").first(where: { $0.hasPrefix(name) }),
+        let allowed = ranges(in: line.dropFirst(name.count))
+    else { return nil }
+    let present = online.flatMap { ranges(in: $0[...]) } ?? []
+    let count = allowed.reduce(0) { sum, range in present.reduce(sum) { $0 + range.clamped(to: $1).count } }
+    return count > 0 ? count : allowed.reduce(0) { $0 + $1.count }
+}
+
+private func ranges(in list: Substring) -> [Range<Int>]? {
+    let words = list.split(whereSeparator: \.isWhitespace)
     guard words.count == 1 else { return nil }
-    var count = 0
+    var ranges: [Range<Int>] = []
     for range in words[0].split(separator: ",", omittingEmptySubsequences: false) {
         let bounds = range.split(separator: "-", maxSplits: 1, omittingEmptySubsequences: false).map { UInt32($0) }
         guard let first = bounds.first ?? nil, let last = bounds.last ?? nil, first <= last, last < 1 << 20 else {
             return nil
         }
-        count += Int(last - first) + 1
+        ranges.append(Int(first)..<Int(last) + 1)
     }
-    return count
+    return ranges
 }
 
 private func kibibytes(_ name: String, in text: String) -> UInt64? {

@@ -1,9 +1,7 @@
 internal import HTTPTypes
 internal import HummingbirdCore
 internal import MeshAPI
-internal import MeshAgents
 internal import MeshCore
-internal import MeshServing
 
 /// Definitions: list, read, apply and delete.
 struct DefinitionRoutes: RouteGroup {
@@ -12,59 +10,60 @@ struct DefinitionRoutes: RouteGroup {
 
     func register(in routes: inout Routes) {
         routes.add(.get, "/v1/definitions", label: "definitions", query: ["kind"]) {
-            .json(["definitions": await self.definitions(ofKind: try $0.kind())])
+            .json(["definitions": await self.definitions(ofKind: $0.kind)])
         }
         routes.add(.post, "/v1/definitions", label: "apply", query: ["dry_run"], options: [.body, .uninterrupted]) {
             try await self.apply($0)
         }
         routes.add(.get, "/v1/definitions/{name}", label: "definitions", query: ["kind"]) {
-            try await self.definition($0["name"], $0)
+            let definition = try await self.definition($0)
+            let wantsYAML = $0.headers[.accept]?.contains("yaml") ?? false
+            return wantsYAML ? .text(definition.source, type: "application/yaml") : .json(definition)
         }
         routes.add(.delete, "/v1/definitions/{name}", label: "delete", query: ["kind"], options: .uninterrupted) {
-            let (kind, name) = (try $0.kind(), $0["name"])
-            let key = ServingDefinitions.key(of: name, kind: kind) ?? AgentCatalog.key(of: name)
-            try await self.control.delete(definition: kind == ActorDefinition.actorKind ? name : key)
+            let isActor = DefinitionView.word($0.kind, names: ActorDefinition.actorKind)
+            let key = isActor ? nil : try await self.definition($0).key
+            try await self.control.delete(definition: key ?? $0["name"])
             return Response(status: .noContent)
         }
     }
 
     private func definitions(ofKind kind: String) async -> [DefinitionView] {
-        await self.control.definitions().filter { $0.kind == kind }
+        await self.control.definitions().filter { $0.hasKind(kind) }
     }
 
     private func apply(_ request: RoutedRequest) async throws -> Response {
         let isDryRun = try request.flag("dry_run")
-        let files =
-            if request.headers[.contentType]?.hasPrefix(DefinitionFiles.contentType) == true {
-                try DefinitionFiles(json: request.body)
-            } else {
-                DefinitionFiles([try DefinitionFiles.File(name: "", bytes: request.body)])
-            }
+        let files: DefinitionFiles
+        if request.mediaType == DefinitionFiles.contentType {
+            files = try DefinitionFiles(json: request.body)
+        } else {
+            var file = try DefinitionFiles.File(name: "", bytes: request.body)
+            file.directory = HTTPField.Name(DefinitionFiles.directoryHeader).flatMap { request.headers[$0] }
+                .flatMap { percentDecoded($0) }
+            files = DefinitionFiles([file])
+        }
         let definitions = try self.decode(files)
         let views = isDryRun ? try await self.control.preview(definitions) : try await self.control.apply(definitions)
         return .json(["definitions": views])
     }
 
-    /// As JSON, or the original document if the request accepts YAML.
-    private func definition(_ name: String, _ request: RoutedRequest) async throws -> Response {
-        guard let definition = await self.definitions(ofKind: try request.kind()).first(where: { $0.name == name })
-        else {
+    private func definition(_ request: RoutedRequest) async throws(MeshError) -> DefinitionView {
+        let name = request["name"]
+        let found = await self.definitions(ofKind: request.kind).filter { $0.name == name }
+        guard found.count <= 1 else {
+            throw MeshError(.invalidArgument, "definitions of several kinds are named '\(name)'", hint: "give one kind")
+        }
+        guard let definition = found.first else {
             throw MeshError(
                 .notFound, "there is no definition '\(name.prefix(64))'",
                 hint: "'meshnode get' and GET /v1/definitions list them")
         }
-        let wantsYAML = request.headers[.accept]?.contains("yaml") ?? false
-        return wantsYAML ? .text(definition.source, type: "application/yaml") : .json(definition)
+        return definition
     }
 }
 
 extension RoutedRequest {
-    /// Actors and agents have separate sets of names. Without `kind`, a request is about actors.
-    fileprivate func kind() throws(MeshError) -> String {
-        let kinds = [ActorDefinition.actorKind] + AgentDefinitions.kinds + ServingDefinitions.kinds
-        guard let kind = kinds.first(where: { $0.lowercased() == (self.query["kind"] ?? "actor").lowercased() }) else {
-            throw MeshError(.invalidArgument, "kind is one of \(kinds.joined(separator: ", "))")
-        }
-        return kind
-    }
+    /// Kinds have separate sets of names. Without `kind`, a request is about actors.
+    fileprivate var kind: String { self.query["kind"].map(String.init) ?? ActorDefinition.actorKind }
 }

@@ -12,7 +12,7 @@ struct EventRoutes: RouteGroup {
     func register(in routes: inout Routes) {
         routes.add(.get, "/v1/events", label: "events", query: ["type", "after", "limit"]) { try self.events($0) }
         routes.add(.post, "/v1/events", label: "raise", options: [.body, .uninterrupted]) { try await self.raise($0) }
-        routes.add(.get, "/v1/logs", label: "logs", query: ["node", "after", "age_ms", "level", "lines"]) {
+        routes.add(.get, "/v1/logs", label: "logs", query: ["node", "after", "age_ms", "level", "lines", "actor"]) {
             try await self.logs($0)
         }
     }
@@ -33,7 +33,7 @@ struct EventRoutes: RouteGroup {
         let kinds = try EventKind.parse(request.query["type"])
         let after = try request.after()
         let journal = self.control.journal
-        if request.headers[.accept]?.hasPrefix("application/json") ?? false {
+        if request.headers[.accept]?.lowercased().hasPrefix("application/json") ?? false {
             let limit = try request.limit("limit", default: 100)
             let page =
                 after.map { journal.read(after: $0, kinds: kinds, limit: limit) }
@@ -42,7 +42,11 @@ struct EventRoutes: RouteGroup {
         }
         // Asked for now and not when the body is written: what happens in between is not lost.
         let start = after ?? journal.end
-        return .eventStream { try await journal.follow(after: start, kinds: kinds, into: &$0) }
+        return .eventStream { stream in
+            // An id without data dispatches no event, and gives the reader a position to resume from.
+            if after == nil { try await stream.write("id: \(start)\n\n") }
+            try await journal.follow(after: start, kinds: kinds, into: &stream)
+        }
     }
 
     private func logs(_ request: RoutedRequest) async throws -> Response {
@@ -62,7 +66,17 @@ struct EventRoutes: RouteGroup {
             }
             query.age = .milliseconds(min(milliseconds, 1 << 53))
         }
-        return .json(LogList(try await self.control.logs(of: request.query["node"].map(String.init), query)))
+        let actor = try request.query["actor"].map { try ActorPath($0.hasSuffix("/") ? $0.dropLast() : $0).description }
+        let lines = query.lines
+        // Members of any version can be asked, because the filter is applied here.
+        if actor != nil, query.after == nil { query.lines = LogQuery.linesMax }
+        var view = try await self.control.logs(of: request.query["node"].map(String.init), query)
+        if let actor {
+            view.page.events = view.page.events.filter { event in
+                event.log?.fields.contains { $0.key == "path" && ($0.value + "/").hasPrefix(actor + "/") } == true
+            }.suffix(lines)
+        }
+        return .json(LogList(view))
     }
 }
 

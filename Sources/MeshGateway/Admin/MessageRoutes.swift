@@ -15,13 +15,21 @@ struct MessageRoutes: RouteGroup {
         routes.add(.post, "/v1/call/**", label: "call", options: .body) { try await self.call($0, to: $0["**"]) }
     }
 
+    /// Most clients remove dot segments (RFC 3986, 5.2.4), so they could not reach such an actor.
+    private func checked(_ path: String) throws -> ActorPath {
+        guard !path.split(separator: "/").contains(where: { $0 == "." || $0 == ".." }) else {
+            throw MeshError(.invalidArgument, "a path cannot have the segment '.' or '..'", hint: "use another name")
+        }
+        return try ActorPath(path)
+    }
+
     private func send(_ request: RoutedRequest, to path: String) async throws -> Response {
-        let receipt = try await self.control.send(request.message(to: ActorPath(path), isCall: false))
+        let receipt = try await self.control.send(request.message(to: self.checked(path), isCall: false))
         return .json(receipt, status: .accepted, headers: [.messageID: receipt.id])
     }
 
     private func call(_ request: RoutedRequest, to path: String) async throws -> Response {
-        let reply = try await self.control.call(request.message(to: ActorPath(path), isCall: true))
+        let reply = try await self.control.call(request.message(to: self.checked(path), isCall: true))
         let type = isJSON(reply.body) ? "application/json" : "application/octet-stream"
         return Response(
             status: .ok, headers: [.contentType: type, .messageID: reply.id],
@@ -32,14 +40,14 @@ struct MessageRoutes: RouteGroup {
 extension RoutedRequest {
     /// The message that this request is, from its headers and body.
     fileprivate func message(to path: ActorPath, isCall: Bool) throws(MeshError) -> OutgoingMessage {
-        if let type = self.headers[.contentType], type.hasPrefix("application/json"), !isJSON(self.body) {
+        if self.mediaType == "application/json", !isJSON(self.body) {
             throw MeshError(
                 .invalidArgument, "the body is not JSON, though its Content-Type says so",
                 hint: "fix the body, or send it as application/octet-stream")
         }
         var message = OutgoingMessage(path: path, body: self.body)
         message.sender = try self.text(.sender) ?? ""
-        message.idempotencyKey = try self.text(.idempotencyKey)
+        message.idempotencyKey = try self.idempotencyKey()
         message.trace = self.trace
         message.timeout = try self.duration(.deadline, max: isCall ? Self.deadlineMax : Self.waitMax)
         message.patience = try self.duration(.patience, max: Self.deadlineMax)
@@ -68,10 +76,13 @@ extension RoutedRequest {
 
     /// Those that are not empty, without what ends them.
     private func lines() throws(MeshError) -> [ArraySlice<UInt8>] {
-        let isJSONLines = self.headers[.contentType]?.hasPrefix("application/x-ndjson") ?? false
+        let isJSONLines = ["x-ndjson", "ndjson", "jsonl", "jsonlines", "x-jsonlines"].contains {
+            self.mediaType == "application/" + $0
+        }
         var lines: [ArraySlice<UInt8>] = []
         for (number, line) in self.body.split(separator: 0x0A, omittingEmptySubsequences: false).enumerated() {
-            let line = line.last == 0x0D ? line.dropLast() : line
+            var line = line.last == 0x0D ? line.dropLast() : line
+            if line.starts(with: TextEncoding.byteOrderMark) { line = line.dropFirst(TextEncoding.byteOrderMark.count) }
             guard !line.isEmpty else { continue }
             if isJSONLines, !isJSON(Array(line)) {
                 throw MeshError(

@@ -58,7 +58,7 @@ struct RunCall: Sendable {
         self.start = RunStart(
             agent: request["name"], input: input, variables: context.object ?? [:],
             session: session.string ?? (self.isAstromesh && !self.isEphemeral ? "default" : nil),
-            idempotencyKey: try request.text(.idempotencyKey))
+            idempotencyKey: try request.idempotencyKey())
         self.start.providerKey = try request.providerKey()
         self.start.budget = try Self.budget(body["budget"] ?? .null)
         guard

@@ -46,6 +46,12 @@ private struct RouteResponder: HTTPResponder {
             parameters: parameters, headers: request.headers, query: request.uri.query, accepted: self.route.query)
         routed.connection = exchange.connection
         if !self.route.options.isDisjoint(with: [.body, .largeBody]) {
+            if let coding = request.headers[.contentEncoding], !["", "identity"].contains(coding.lowercased()) {
+                throw HTTPFailure(
+                    .unsupportedMediaType, "unsupported_encoding",
+                    "the Content-Encoding '\(coding.prefix(64))' is not supported", hint: "send the body uncompressed",
+                    headers: [.acceptEncoding: "identity"])
+            }
             let limit = self.route.options.contains(.body) ? self.limits.bodyBytesMax : self.limits.largeBodyBytesMax
             routed.body = try await exchange.body.collect(upTo: limit, within: self.limits.bodyTimeout)
         }

@@ -45,7 +45,7 @@ struct RoutedRequest: Sendable {
                     ? "this route takes no query parameters" : "this route takes \(accepted.joined(separator: ", "))"
                 throw MeshError(.invalidArgument, "unknown query parameter '\(parts[0].prefix(64))'", hint: known)
             }
-            guard let value = percentDecoded(parts.count > 1 ? parts[1] : "") else {
+            guard let value = percentDecoded(parts.count > 1 ? parts[1].replacing("+", with: " ") : "") else {
                 throw MeshError(.invalidArgument, "the query parameter '\(name)' is not percent-encoded UTF-8")
             }
             self.query[name] = value[...]
@@ -82,6 +82,18 @@ struct RoutedRequest: Sendable {
             throw MeshError(.invalidArgument, "\(name.rawName) must be a whole number from 1 to \(max)")
         }
         return .milliseconds(milliseconds)
+    }
+
+    /// The `Content-Type` in lower case, without parameters; empty if there is none.
+    var mediaType: String {
+        (self.headers[.contentType] ?? "").prefix { $0 != ";" && $0 != " " && $0 != "\t" }.lowercased()
+    }
+
+    /// The header's specification wants a quoted string, and most clients send a bare one. Both name the same key.
+    func idempotencyKey() throws(MeshError) -> String? {
+        guard let text = try self.text(.idempotencyKey) else { return nil }
+        guard text.count > 2, text.hasPrefix("\""), text.hasSuffix("\"") else { return text }
+        return (try? JSON.decode(String.self, from: text.utf8)) ?? text
     }
 
     /// A header that holds one short printable text.

@@ -19,7 +19,10 @@ struct GatewayChannel: ServerChildChannel {
                 maxHeaderFieldCount: 100))
         // Only the pipeline is built here; `handle` has the responder.
         return HTTP1Channel(responder: { _, _, _ in }, configuration: configuration)
-            .setup(channel: channel, logger: logger)
+            .setup(channel: channel, logger: logger).flatMapThrowing { value in
+                try ClosingRequests.add(to: channel)
+                return value
+            }
     }
 
     @concurrent

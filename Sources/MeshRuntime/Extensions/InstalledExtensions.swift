@@ -9,6 +9,10 @@ final class InstalledExtensions: Sendable {
     private let kinds = Mutex<[String: HandlerKind]>([:])
     private let services = Mutex<[String: any MeshService]>([:])
 
+    let gate: VersionGate
+
+    init(gate: VersionGate) { self.gate = gate }
+
     func install(_ added: MeshExtension) {
         for kind in added.handlers {
             precondition(

@@ -45,6 +45,8 @@ extension HostedTurns {
                     group.cancelAll()
                 }
             }
+        } catch let error as HandlerStartError where error.isShortage {
+            self.step(.starved(reason: "\(error.message); \(error.hint)"), of: key)
         } catch let error as HandlerStartError {
             self.failed(key, because: error)
         } catch let error as MeshError {

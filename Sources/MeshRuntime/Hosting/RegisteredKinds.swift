@@ -9,6 +9,8 @@ struct RegisteredKinds: ActorKinds {
     let definitions: any DefinitionRegistry
     let installed: InstalledExtensions
 
+    var usesExtensions: Bool { self.installed.gate.isOpen }
+
     func kind(of path: ActorPath) throws(MeshError) -> ActorKind {
         switch try self.target(of: path) {
         case .builtIn: return ActorKind(isInline: true)
@@ -91,7 +93,7 @@ struct RegisteredKinds: ActorKinds {
         return .defined(applied, definition)
     }
 
-    private static func revision(of applied: AppliedDefinition) -> UInt64 {
+    static func revision(of applied: AppliedDefinition) -> UInt64 {
         sipHash24(Array(applied.name.utf8), key: (applied.version, mix(applied.origin.high, applied.origin.low)))
     }
 }

@@ -29,6 +29,8 @@ public struct Residences: Sendable {
         case started
         /// It could not be started, or ended before anything was asked of it.
         case failed(reason: String)
+        /// The node lacks the resources to start it now.
+        case starved(reason: String)
         /// The program did its turn, or could not.
         case finished(TurnEnd, ActorState)
         /// It ended between two turns.
@@ -169,6 +171,7 @@ public struct Residences: Sendable {
             self.end(key, into: &effects)
         case .started: self.started(key, at: now, into: &effects)
         case .failed(let reason): self.failed(key, because: reason, at: now, into: &effects)
+        case .starved(let reason): self.starved(key, because: reason, into: &effects)
         case .finished(let end, let state): self.finished(end, state, key, at: now, into: &effects)
         case .gone: self.gone(key, at: now, into: &effects)
         case .ended: self.ended(key, at: now, into: &effects)
@@ -379,6 +382,14 @@ public struct Residences: Sendable {
         }
         guard let question = self.residences[key]?.question.take() else { return }
         let placed = HostFrame.placed(question.query.id, key.path, .unstartable(reason))
+        effects.append(.tell(placed, key.group, to: question.lead))
+    }
+
+    /// Like an actor that meets the limit on programs, it waits, and an idle program makes room.
+    private mutating func starved(_ key: Key, because reason: String, into effects: inout [Effect]) {
+        self.evictIdle(of: nil, into: &effects)
+        guard let question = self.residences[key]?.question.take() else { return }
+        let placed = HostFrame.placed(question.query.id, key.path, .nowhere(missing: reason))
         effects.append(.tell(placed, key.group, to: question.lead))
     }
 

@@ -13,6 +13,21 @@ extension PartitionNode {
         }
     }
 
+    /// Counts in all replicas here, so that every node of a small mesh knows of all dead letters.
+    var deadLetterWarning: Warning? {
+        let count = self.sumOverReplicas { $0.deadLetterCount }
+        guard count > 0 else { return nil }
+        return Warning(
+            "the partitions on this node hold \(counted(count, "dead letter"))",
+            mend: "'meshnode deadletters' lists them, and replays or purges them")
+    }
+
+    func sumOverReplicas(_ value: @Sendable (PartitionState) -> Int) -> Int {
+        self.surroundings.lanes.reduce(0) { sum, lane in
+            sum + lane.driver.inspect { shard in shard.replicas.values.reduce(0) { $0 + value($1.state) } }
+        }
+    }
+
     /// Which there are is in memory; what they are is read, of as many as were asked for.
     private func list(_ page: DeadLetterPage, _ done: @escaping @Sendable (DeadLetterAnswer) -> Void) {
         var ids: [DeadLetterID] = []
@@ -78,7 +93,8 @@ extension PartitionNode {
             }
         let gathering = DeadLetterGathering<PartitionAnswer>(of: commands.count) { done(Self.sum($0)) }
         for command in commands {
-            self.surroundings.operate(command, in: partition) { gathering.add([$0]) }
+            self.surroundings.operate(
+                in: partition, request: { .deadLetters(command, $0) }, done: { gathering.add([$0]) })
         }
     }
 
@@ -96,7 +112,7 @@ extension PartitionNode {
         return .done(numbers.sorted())
     }
 
-    private func leads(_ partition: Partition) -> Bool {
+    func leads(_ partition: Partition) -> Bool {
         let group = FirstGroups.group(of: partition)
         return self.surroundings.lane(of: partition)?.driver.inspect { $0.replicas[group]?.raft.isReady } == true
     }
@@ -107,7 +123,7 @@ extension PartitionNode {
         }
     }
 
-    private func read(
+    func read(
         _ reads: [StateRead], of partition: Partition, _ done: @escaping @Sendable ([[StorageEntry]]) -> Void
     ) {
         guard let driver = self.surroundings.lane(of: partition)?.driver else { return done([]) }

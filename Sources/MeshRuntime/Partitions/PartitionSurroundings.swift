@@ -31,6 +31,8 @@ final class PartitionSurroundings: Sendable {
         /// Groups that declined a handover, and when they may be asked again: each try pauses their turns.
         var declinedUntil: [GroupID: Instant] = [:]
         var isStopping = false
+        /// A handler may answer a whole backlog with errors.
+        var errorLog = RateLimit(pause: .milliseconds(100), burst: 100)
         /// What operators want of leads here, until it is answered.
         var operations: [UInt64: @Sendable (PartitionAnswer) -> Void] = [:]
         var lastOperation = PartitionSurroundings.operation
@@ -185,10 +187,11 @@ final class PartitionSurroundings: Sendable {
 
     /// An operator's command for the lead of a partition here; `done` is called once, unless this node stops.
     func operate(
-        _ command: DeadLetterCommand, in partition: Partition, done: @escaping @Sendable (PartitionAnswer) -> Void
+        in partition: Partition, request: (Requester) -> PartitionRequest,
+        done: @escaping @Sendable (PartitionAnswer) -> Void
     ) {
         let full = MeshError(
-            .overloaded, "too many dead letter requests are in progress on this node", retryAfter: .seconds(1))
+            .overloaded, "too many administrative requests are in progress on this node", retryAfter: .seconds(1))
         let number = self.parts.withLock { parts -> UInt64? in
             guard parts.operations.count < Self.operationsMax else { return nil }
             parts.lastOperation += 1
@@ -197,7 +200,7 @@ final class PartitionSurroundings: Sendable {
         }
         guard let number else { return done(.refused(full)) }
         let requester = Requester(node: nil, number: number)
-        if !self.submit(.deadLetters(command, requester), to: partition) { _ = self.operated(number, .refused(full)) }
+        if !self.submit(request(requester), to: partition) { _ = self.operated(number, .refused(full)) }
     }
 
     /// False: the number is that of something else.
@@ -213,6 +216,12 @@ final class PartitionSurroundings: Sendable {
             self.logger.warning(
                 "a turn failed; its message is tried again",
                 metadata: ["path": "\(path)", "message": "\(id)", "attempt": "\(attempts)", "reason": "\(reason)"])
+        case .unheardError(let path, let id, let reason):
+            let now = self.clock().now
+            guard self.parts.withLock({ $0.errorLog.allows(at: now) }) else { return }
+            self.logger.warning(
+                "an actor answered with an error, and no sender waits for it",
+                metadata: ["path": "\(path)", "message": "\(id)", "reason": "\(reason)"])
         case .deadLetter(let path, let id, let reason):
             self.logger.error(
                 "a message failed too often; it is a dead letter now",

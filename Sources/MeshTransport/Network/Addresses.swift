@@ -71,6 +71,9 @@ extension Endpoint {
 }
 
 extension HostAndPort {
+    /// It is `localhost`, or an IP address, which means what it says.
+    var asksForLoopback: Bool { self.host == "localhost" || (try? SocketAddress(ipAddress: self.host, port: 0)) != nil }
+
     /// Its addresses, for whoever wants to look before it binds or connects.
     public func resolved() async throws(TransportError) -> [Endpoint] { try await Resolver.resolve(self) }
 }
@@ -84,6 +87,12 @@ enum Resolver {
             result = try await NIOThreadPool.singleton.runIfActive { Self.resolveBlocking(name) }
         } catch { throw TransportError(.cannotResolve, "cannot resolve '\(name.host)': \(error)") }
         return try result.get()
+    }
+
+    /// The addresses of a name of this machine, those that others can reach first. Debian maps the host name to 127.0.1.1.
+    static func resolveOwn(_ name: HostAndPort) async throws(TransportError) -> [Endpoint] {
+        let all = try await self.resolve(name)
+        return all.filter(Self.isUseful) + all.filter { !Self.isUseful($0) }
     }
 
     private static func resolveBlocking(_ name: HostAndPort) -> Result<[Endpoint], TransportError> {

@@ -20,7 +20,7 @@ struct Binding: Sendable {
         accept: @escaping @Sendable (any Channel) throws -> Void
     ) async throws -> Binding {
         var failure: TransportError?
-        for endpoint in try await Resolver.resolve(name) {
+        for endpoint in try await Resolver.resolveOwn(name) {
             for _ in 0..<(name.port == 0 ? Self.attemptsMax : 1) {
                 do {
                     return try await Self.bind(

@@ -113,15 +113,27 @@ extension MeshNetwork {
     private func advertised(_ binding: Binding) async throws -> Endpoint {
         let (bound, isIPv6) = (binding.bound, binding.family == .inet6)
         guard let name = self.configuration.advertise else {
+            self.warnIfLoopback(bound, of: self.configuration.bind)
             return bound.isUnspecified ? Resolver.ownAddress(port: bound.port, ipv6: isIPv6) : bound
         }
-        let candidates = try await Resolver.resolve(name).filter { isIPv6 || $0.ipv4 != nil }
+        let candidates = try await Resolver.resolveOwn(name).filter { isIPv6 || $0.ipv4 != nil }
         guard let chosen = candidates.first(where: { !$0.isUnspecified }) else {
             throw TransportError(
                 .cannotAdvertise,
                 "other nodes cannot reach this node at '\(name)': advertise an address that they can use")
         }
+        self.warnIfLoopback(chosen, of: name)
         return name.port == 0 ? chosen.with(port: bound.port) : chosen
+    }
+
+    private func warnIfLoopback(_ address: Endpoint, of name: HostAndPort) {
+        guard address.isLoopback, !name.asksForLoopback else { return }
+        self.logger.warning(
+            "the advertised name resolves only to loopback, where no other machine can reach this node",
+            metadata: [
+                "name": "\(name.host)", "address": "\(address)",
+                "hint": "give --advertise an IP address, or correct the name in /etc/hosts",
+            ])
     }
 }
 

@@ -12,9 +12,11 @@ public struct ExecHandlers: ActorHandlers {
 
     private let logger: Logger
     private let guardian: OrphanGuard?
+    private let node: String?
 
-    /// With a `guardian` no program outlives the daemon, however the daemon ends.
-    public init(logger: Logger, guardian: OrphanGuard? = nil) {
+    /// With a `guardian` no program outlives the daemon, however the daemon ends. Crash reports name the `node`.
+    public init(logger: Logger, guardian: OrphanGuard? = nil, node: String? = nil) {
+        self.node = node
         self.logger = logger
         self.guardian = guardian
     }
@@ -24,13 +26,15 @@ public struct ExecHandlers: ActorHandlers {
     ) async throws(HandlerStartError) {
         let exec =
             switch definition.handler {
-            case .exec(let exec): exec
+            case .exec(let exec): exec.resolved()
             case .named(let kind, _): throw HandlerStartError("the handler of \(path) is a \(kind), not a program")
             }
+        guard let permit = SpawnPermit.take() else { throw Self.shortage("file descriptors") }
         do {
             _ = try await Subprocess.run(
                 Self.configuration(of: exec), input: .inputWriter, output: .sequence, error: .sequence
             ) { execution in
+                permit.release()
                 await self.converse(with: execution, exec: exec, path: path, turns)
             }
         } catch let error as SubprocessError {
@@ -44,17 +48,19 @@ public struct ExecHandlers: ActorHandlers {
         with execution: ExecProcess.Running, exec: ActorDefinition.Exec, path: ActorPath,
         _ turns: (any ActorHandler) async -> Void
     ) async {
-        let process = ExecProcess(execution, timeout: exec.timeout)
         let group = execution.processIdentifier.value
+        preferForOOMKill(group)
         self.guardian?.add(group)
         defer { self.guardian?.remove(group) }
         var logger = self.logger
         logger[metadataKey: "path"] = "\(path)"
         logger[metadataKey: "pid"] = "\(execution.processIdentifier.value)"
         logger.debug("started a program", metadata: ["command": "\(exec.command.joined(separator: " "))"])
+        let log = ProgramLog(logger)
+        let process = ExecProcess(execution, timeout: exec.timeout, log: log, node: self.node)
         await withTaskGroup { group in
             group.addTask { await process.readAnswers() }
-            group.addTask { [logger] in await relay(execution.standardError, to: logger) }
+            group.addTask { await log.relay(execution.standardError) }
             await turns(process)
             await process.end()
             group.cancelAll()
@@ -77,8 +83,23 @@ public struct ExecHandlers: ActorHandlers {
             workingDirectory: exec.directory.map { FilePath($0) }, platformOptions: options)
     }
 
+    static func shortage(_ resource: String) -> HandlerStartError {
+        HandlerStartError(
+            "no capacity: the node is out of \(resource)",
+            hint: "raise the daemon's limits to run more programs at once",
+            isShortage: true)
+    }
+
     static func startError(_ error: SubprocessError, _ exec: ActorDefinition.Exec) -> HandlerStartError {
         let program = exec.command.first ?? ""
+        if let cause = error.underlyingError {
+            if [.tooManyOpenFiles, .tooManyOpenFilesInSystem].contains(cause) {
+                return self.shortage("file descriptors")
+            }
+            if [.resourceTemporarilyUnavailable, .noMemory].contains(cause) {
+                return self.shortage("processes or memory")
+            }
+        }
         switch error.code {
         case .executableNotFound:
             return MissingProgram(program, directory: exec.directory, path: ProcessInfo.processInfo.environment["PATH"])
@@ -92,39 +113,5 @@ public struct ExecHandlers: ActorHandlers {
                 "the program '\(program)' could not be run: \(error)",
                 hint: "check that it is executable by the user of the daemon")
         }
-    }
-}
-
-/// Hands what a program says on its standard error to the node's log: a bounded number of bounded lines.
-private func relay(_ output: SubprocessOutputSequence, to logger: Logger) async {
-    let lineBytesMax = 4096
-    let linesPerSecondMax = 100
-    var lines = LineSplitter(lineBytesMax: lineBytesMax)
-    var window = ContinuousClock.now
-    var said = 0
-    var unsaid = 0
-    do {
-        for try await buffer in output {
-            for line in lines.add(buffer.bytes) {
-                if ContinuousClock.now - window >= .seconds(1) {
-                    if unsaid > 0 {
-                        logger.warning(
-                            "a program writes too much to standard error", metadata: ["lines_dropped": "\(unsaid)"])
-                    }
-                    (window, said, unsaid) = (ContinuousClock.now, 0, 0)
-                }
-                said += 1
-                guard said <= linesPerSecondMax else {
-                    unsaid += 1
-                    continue
-                }
-                logger.info("\(String(decoding: line.bytes, as: UTF8.self))\(line.isCut ? " …" : "")")
-            }
-        }
-    } catch {
-        logger.debug("standard error cannot be read", metadata: ["error": "\(error)"])
-    }
-    if unsaid > 0 {
-        logger.warning("dropped part of a program's standard error", metadata: ["lines_dropped": "\(unsaid)"])
     }
 }

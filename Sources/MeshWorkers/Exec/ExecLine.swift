@@ -81,20 +81,56 @@ public enum ExecLine {
         line.append(UInt8(ascii: "}"))
     }
 
-    /// The bytes of `reply` and `state` in `{"id":…,"reply":…,"state":…,"send":[…],"timers":[…]}`, as the program wrote them, and
-    /// what it wants to be sent and to be woken for.
-    public static func answer(in line: [UInt8], to id: String) throws(TurnFailure) -> Answer {
-        guard let members = jsonMembers(of: line) else { throw .crashed("it wrote a line that is not a JSON object") }
-        guard let written = members["id"], trimmed(line[written]) == Array("\"\(id)\"".utf8)[...] else {
-            throw .crashed("it answered a different message than the one it was given")
+    private static let knownMembers = ["id", "reply", "state", "send", "timers", "error"]
+
+    /// Whether a line of standard output is meant as an answer, valid or not. Anything else is stray output, such as a
+    /// debugging `print`, a structured log line, or an echo of the request.
+    static func isAnswer(_ line: [UInt8]) -> Bool {
+        guard let members = jsonMembers(of: line) else {
+            func has(_ text: String) -> Bool { line.firstRange(of: Array(text.utf8)) != nil }
+            return has(#""id""#) && has(#""reply""#) && !has(#""v":1"#)
         }
+        if members["reply"] != nil { return true }
+        // A message id has 32 digits and its quotes.
+        guard let id = members["id"], trimmed(line[id]).count == 34 else { return false }
+        if members["error"] != nil { return true }
+        if members["v"] != nil, members["kind"] != nil { return false }
+        return members.count == 1 || members.keys.contains { $0 != "id" && self.meant(by: $0) != nil }
+    }
+
+    private static func meant(by member: String) -> String? {
+        nearest(to: member, among: self.knownMembers.filter { $0 != "id" })
+    }
+
+    /// The start of a line, for an error message.
+    static func quoted(_ line: [UInt8]) -> String {
+        "'" + printable(String(decoding: line.prefix(80), as: UTF8.self)) + (line.count > 80 ? "…'" : "'")
+    }
+
+    /// The bytes of `reply` and `state` in `{"id":…,"reply":…,"state":…,"send":[…],"timers":[…]}`, as the program wrote them, and
+    /// what it wants to be sent and to be woken for. `warn` hears of unknown members.
+    public static func answer(
+        in line: [UInt8], to id: String, warn: (String) -> Void = { _ in }
+    ) throws(TurnFailure) -> Answer {
+        guard let all = jsonMembers(of: line) else {
+            throw .crashed("it wrote a line that is not a JSON object: \(self.quoted(line))")
+        }
+        guard let written = all["id"], trimmed(line[written]) == Array("\"\(id)\"".utf8)[...] else {
+            throw .crashed("it answered a different message than the one it was given: \(self.quoted(line))")
+        }
+        for name in all.keys.filter({ !self.knownMembers.contains($0) }).sorted() {
+            let guess = self.meant(by: name).map { "; did you mean '\($0)'?" } ?? ""
+            warn("ignored the unknown member '\(clipped(name, toBytes: 64))' of an answer\(guess)")
+        }
+        // A null counts as absent, except that it deletes the state.
+        let members = all.filter { line[$0.value].first != UInt8(ascii: "n") }
         switch (members["reply"], members["error"]) {
-        case (let reply?, nil):
-            let state = members["state"].map { Array(trimmed(line[$0])) }
+        case (let reply, nil):
+            let state = all["state"].map { Array(trimmed(line[$0])) }
             if let state, state.count > StateChange.valueBytesMax {
                 throw .crashed("its state has \(state.count) bytes; the limit is \(StateChange.valueBytesMax)")
             }
-            var turn = TurnAnswer(Array(trimmed(line[reply])))
+            var turn = TurnAnswer(reply.map { Array(trimmed(line[$0])) } ?? Array("null".utf8))
             guard turn.reply.count <= Message.bodyBytesMax else {
                 throw .refused(
                     MeshError(
@@ -124,7 +160,7 @@ public enum ExecLine {
                     "\(clipped(failure.code, toBytes: 128)): \(clipped(failure.message, toBytes: 4_096))",
                     accepted: .yes),
                 as: FailureType(failure.code))
-        default: throw .crashed("its answer must have either reply or error, but not both")
+        default: throw .crashed("its answer has both a reply and an error")
         }
     }
 

@@ -16,9 +16,13 @@ struct ExecProcess: ActorHandler, Sendable {
 
     private let execution: Running
     private let timeout: Duration
+    private let log: ProgramLog
+    private let node: String?
     private let answers = AnswerQueue()
 
-    init(_ execution: Running, timeout: Duration) {
+    init(_ execution: Running, timeout: Duration, log: ProgramLog, node: String?) {
+        self.log = log
+        self.node = node
         self.execution = execution
         self.timeout = timeout
     }
@@ -34,7 +38,8 @@ struct ExecProcess: ActorHandler, Sendable {
             if let reason = self.answers.reason { throw .gone(reason) }
             let before = state[Self.stateKey]
             try await self.write(ExecLine.request(envelope, path: path, state: before))
-            let answer = try ExecLine.answer(in: try await self.answers.next(), to: id)
+            let answer = try ExecLine.answer(in: try await self.answers.next(), to: id, warn: self.log.warn)
+            self.log.forget()
             if let after = answer.state, after != before {
                 state[Self.stateKey] = after == Array("null".utf8) ? nil : after
             }
@@ -42,12 +47,14 @@ struct ExecProcess: ActorHandler, Sendable {
         } catch {
             // Only one that says no can be trusted with the next message.
             if case .refused = error { throw error }
-            defer { self.kill() }
             // Asked before it is killed here, which would be all that its status tells.
-            guard error == .crashed(Self.endOfOutput),
-                let status = await ExitStatus.awaited(of: self.execution.processIdentifier.value)
-            else { throw error }
-            throw .crashed(status.description)
+            let status =
+                error == .crashed(Self.endOfOutput)
+                ? await ExitStatus.awaited(of: self.execution.processIdentifier.value) : nil
+            self.kill()
+            guard case .crashed(let reason, let failure) = error else { throw error }
+            let place = self.node.map { " (on node \($0))" } ?? ""
+            throw .crashed((status?.description ?? reason) + place + (await self.log.lastWords()), as: failure)
         }
     }
 
@@ -61,6 +68,10 @@ struct ExecProcess: ActorHandler, Sendable {
                 for line in lines.add(buffer.bytes) {
                     guard !line.isCut else {
                         return self.answers.end(because: "it wrote a line of more than \(Self.lineBytesMax) bytes")
+                    }
+                    guard ExecLine.isAnswer(line.bytes) else {
+                        if !line.bytes.isEmpty { self.log.stray(line.bytes) }
+                        continue
                     }
                     guard self.answers.offer(line.bytes) else {
                         return self.answers.end(because: "it wrote lines without a request")

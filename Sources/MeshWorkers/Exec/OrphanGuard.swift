@@ -60,8 +60,10 @@ public final class OrphanGuard: Sendable {
             arguments: Arguments(
                 executablePathOverride: self.arguments.first, remainingValues: Array(self.arguments.dropFirst())),
             platformOptions: options)
+        guard let permit = SpawnPermit.take() else { throw Errno.tooManyOpenFiles }
         _ = try await Subprocess.run(configuration, input: .inputWriter, output: .discarded, error: .discarded) {
             execution in
+            permit.release()
             repeat {
                 let line = self.groups.withLock { $0.map(String.init).joined(separator: " ") }
                 _ = try await execution.standardInputWriter.write(line + "\n")

@@ -16,14 +16,31 @@ public enum ProgramRun {
     private static let errorBytesMax = 4096
 
     /// Its process group is killed when the program ends or the task is cancelled. `exec.timeout` is not used.
+    /// While the node is out of file descriptors or processes, it waits until the task is cancelled.
     public static func run(
         _ exec: ActorDefinition.Exec, input: [UInt8], outputBytesMax: Int, guardian: OrphanGuard?
     ) async -> Outcome {
+        let exec = exec.resolved()
+        repeat {
+            if let outcome = await self.attempt(exec, input: input, outputBytesMax: outputBytesMax, guardian: guardian)
+            {
+                return outcome
+            }
+        } while (try? await Task.sleep(for: .milliseconds(200))) != nil
+        return .notStarted(reason: ExecHandlers.shortage("file descriptors or processes").message)
+    }
+
+    /// Nil if the node lacks the resources to start it.
+    private static func attempt(
+        _ exec: ActorDefinition.Exec, input: [UInt8], outputBytesMax: Int, guardian: OrphanGuard?
+    ) async -> Outcome? {
+        guard let permit = SpawnPermit.take() else { return nil }
         do {
             let result = try await Subprocess.run(
                 ExecHandlers.configuration(of: exec), input: .inputWriter, output: .sequence, error: .sequence
             ) { execution in
-                await self.communicate(
+                permit.release()
+                return await self.communicate(
                     with: execution, input: input, outputBytesMax: outputBytesMax, guardian: guardian)
             }
             let (output, errors) = result.closureResult
@@ -34,7 +51,8 @@ public enum ProgramRun {
             case .signaled(let signal): .failed(status: "was killed by signal \(signal)", lastOutput: lastOutput)
             }
         } catch let error as SubprocessError {
-            return .notStarted(reason: ExecHandlers.startError(error, exec).message)
+            let failure = ExecHandlers.startError(error, exec)
+            return failure.isShortage ? nil : .notStarted(reason: failure.message)
         } catch {
             return .notStarted(reason: "\(error)")
         }
@@ -45,6 +63,7 @@ public enum ProgramRun {
     ) async -> (output: [UInt8], errors: [UInt8]) {
         let group = execution.processIdentifier.value
         let kill: @Sendable () -> Void = { try? execution.send(signal: .kill, toProcessGroup: true) }
+        preferForOOMKill(group)
         guardian?.add(group)
         defer {
             kill()

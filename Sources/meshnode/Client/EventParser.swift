@@ -16,6 +16,9 @@ public struct EventParser: Sendable {
     private var id = ""
     private var data: [UInt8] = []
 
+    /// Where to resume: the latest `id`, also of a block without data.
+    public private(set) var position = ""
+
     public init() {}
 
     public mutating func feed(_ bytes: some Sequence<UInt8>) throws -> [Event] {
@@ -41,6 +44,7 @@ public struct EventParser: Sendable {
         if self.line.last == UInt8(ascii: "\r") { self.line.removeLast() }
         guard !self.line.isEmpty else {
             defer { (self.kind, self.data) = ("", []) }
+            self.position = self.id
             return self.data.isEmpty ? nil : Event(kind: self.kind, id: self.id, data: self.data)
         }
         let colon = self.line.firstIndex(of: UInt8(ascii: ":")) ?? self.line.endIndex

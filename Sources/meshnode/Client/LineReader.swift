@@ -1,4 +1,6 @@
 internal import Glibc
+internal import MeshAPI
+internal import MeshCore
 
 /// Hands out the lines of a file that may be larger than memory, many at a time.
 struct LineReader: ~Copyable {
@@ -10,12 +12,22 @@ struct LineReader: ~Copyable {
     let isRepeatable: Bool
     /// Lines are handed out as soon as they come, and not only when there are as many as may be.
     private let isPrompt: Bool
+    /// In UTF-8.
     private var rest: [UInt8]
+    /// Read, but not a whole character yet, or too little to tell the encoding.
+    private var undecoded: [UInt8] = []
+    private var encoding: TextEncoding?
+    private var isChecked = false
+    /// A mix of JSON objects and other lines is probably a mistake.
+    private var hasJSON = false
+    private var firstTextLine: Int?
     private var isAtEnd = false
     private var linesBefore = 0
 
     init(_ bytes: [UInt8]) {
-        (self.descriptor, self.name, self.bytesMax, self.isPrompt, self.isRepeatable) = (-1, "", .max, false, true)
+        (self.descriptor, self.name, self.bytesMax, self.isPrompt, self.isRepeatable) = (
+            -1, "--data", .max, false, true
+        )
         (self.rest, self.isAtEnd) = (bytes, true)
     }
 
@@ -44,10 +56,39 @@ struct LineReader: ~Copyable {
                 if self.isPrompt, self.rest.contains(0x0A) { break }
                 try self.fill()
             }
+            if !self.isChecked { try self.checkStart() }
             let (lines, count) = try self.take(countMax)
             if lines.isEmpty { return nil }
             if count > 0 { return lines }
         }
+    }
+
+    /// Refuses one JSON value that is spread over many lines, and notices lines that end in a bare carriage return.
+    private mutating func checkStart() throws {
+        self.isChecked = true
+        if self.rest.starts(with: TextEncoding.byteOrderMark) {
+            self.rest.removeFirst(TextEncoding.byteOrderMark.count)
+        }
+        if self.isAtEnd, !self.rest.contains(0x0A) { self.rest = self.rest.map { $0 == 0x0D ? 0x0A : $0 } }
+        let lines = self.rest.split(separator: 0x0A, maxSplits: 2).map { $0.filter { $0 > 0x20 } }.filter {
+            !$0.isEmpty
+        }
+        guard let first = lines.first, let opening = first.first, "[{".utf8.contains(opening) else { return }
+        let isArray = opening == UInt8(ascii: "[")
+        guard !isJSON(first) else {
+            if isArray, self.isAtEnd, lines.count == 1 {
+                warn(
+                    "\(self.name) is one JSON array, and is sent as one message; jq -c '.[]' makes a line of each element"
+                )
+            }
+            return
+        }
+        // Of a large file or a pipe, only the beginning is known.
+        guard self.isAtEnd ? isJSON(self.rest) : first.count == 1 || first.starts(with: #"[{""#.utf8) else { return }
+        throw CommandFailure(
+            "\(self.name) is a JSON \(isArray ? "array" : "object") on several lines, not one message per line",
+            hint: isArray ? "convert it with jq -c '.[]'" : "send it without --lines, or convert it with jq -c .",
+            status: .usage)
     }
 
     /// Whole lines from the front, and how many of them are not empty.
@@ -57,7 +98,12 @@ struct LineReader: ~Copyable {
             let newline = self.rest[start...].firstIndex(of: 0x0A)
             let lineEnd = newline.map { $0 + 1 } ?? self.rest.count
             guard newline != nil || self.isAtEnd, lineEnd <= self.bytesMax else { break }
-            if self.rest[start..<lineEnd].contains(where: { $0 != 0x0A && $0 != 0x0D }) { count += 1 }
+            let line = self.rest[start..<lineEnd]
+            let mark = line.starts(with: TextEncoding.byteOrderMark) ? TextEncoding.byteOrderMark.count : 0
+            if line.dropFirst(mark).contains(where: { $0 != 0x0A && $0 != 0x0D }) {
+                count += 1
+                self.warnOfMix(line.dropFirst(mark))
+            }
             self.linesBefore += 1
             (end, start) = (lineEnd, lineEnd)
         }
@@ -72,6 +118,17 @@ struct LineReader: ~Copyable {
         return (lines, count)
     }
 
+    private mutating func warnOfMix(_ line: ArraySlice<UInt8>) {
+        guard !self.hasJSON || self.firstTextLine == nil else { return }
+        if isJSON(Array(line)) {
+            self.hasJSON = self.hasJSON || line.first == UInt8(ascii: "{")
+        } else {
+            self.firstTextLine = self.firstTextLine ?? self.linesBefore + 1
+        }
+        guard self.hasJSON, let number = self.firstTextLine else { return }
+        warn("line \(number) of \(self.name) is not JSON, although other lines are: the actor gets it as text")
+    }
+
     private mutating func fill() throws {
         var chunk = [UInt8](repeating: 0, count: 64 << 10)
         let count = unsafe chunk.withUnsafeMutableBytes { unsafe read(self.descriptor, $0.baseAddress, $0.count) }
@@ -80,7 +137,14 @@ struct LineReader: ~Copyable {
             throw CommandFailure("cannot read \(self.name): \(Self.reason)", status: .usage)
         }
         self.isAtEnd = count == 0
-        self.rest += chunk[..<count]
+        self.undecoded += chunk[..<count]
+        if self.encoding == nil, self.undecoded.count >= 4 || self.undecoded.last == 0x0A || self.isAtEnd {
+            self.encoding = TextEncoding(detecting: self.undecoded)
+        }
+        guard let encoding = self.encoding else { return }
+        do { self.rest += try encoding.takeUTF8(from: &self.undecoded, isAtEnd: self.isAtEnd) } catch {
+            throw CommandFailure("\(self.name): \(error.message)", hint: error.hint, status: .usage)
+        }
     }
 
     private static var reason: String { unsafe String(cString: strerror(errno)) }  // static, or of this thread

@@ -87,7 +87,7 @@ struct NodeAddress: Sendable {
     ) throws -> String? {
         var text: String?
         if let file {
-            text = String(decoding: try readInput(file, limit: 4_096), as: UTF8.self)
+            text = try readText(file, limit: 4_096)
         } else if let given = environment["MESHNODE_ADMIN_TOKEN"] {
             text = given
         } else if self.isNode(of: folder, at: url),

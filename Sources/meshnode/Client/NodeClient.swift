@@ -89,7 +89,7 @@ struct NodeClient: Sendable {
 
     /// Server-sent events behind `id`, or from now on, until the node ends them or falls silent.
     func events(
-        _ path: String, after id: String = "", onConnect: () -> Void = {},
+        _ path: String, after id: String = "", onConnect: () -> Void = {}, onPosition: (String) -> Void = { _ in },
         _ receive: (EventParser.Event) async throws -> Void
     ) async throws {
         var headers = [("Accept", "text/event-stream")]
@@ -106,6 +106,7 @@ struct NodeClient: Sendable {
             var parser = EventParser()
             for try await buffer in response.body {
                 for event in try parser.feed(buffer.readableBytesView) { try await receive(event) }
+                if !parser.position.isEmpty { onPosition(parser.position) }
             }
         } catch {
             throw self.failure(error, Self.streamSilenceMax, Self.mendOfSilence, mayHaveActed: false)

@@ -76,12 +76,7 @@ struct RunCommand: FolderCommand {
 
     private func checkedInput() throws -> JSONValue? {
         switch (self.text, self.input) {
-        case ("-", nil):
-            guard let text = String(validating: try readInput("-", limit: AgentLimits.valueBytesMax), as: UTF8.self)
-            else {
-                throw CommandFailure("standard input is not UTF-8", status: .usage)
-            }
-            return .string(text)
+        case ("-", nil): return .string(try readText("-", limit: AgentLimits.valueBytesMax))
         case (let text?, nil): return .string(text)
         case (nil, let json?):
             guard let value = try? JSON.decode(JSONValue.self, from: json.utf8) else {

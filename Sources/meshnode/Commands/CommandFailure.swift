@@ -1,4 +1,5 @@
 internal import ArgumentParser
+internal import MeshAPI
 internal import MeshCore
 internal import MeshDocuments
 internal import MeshTransport
@@ -79,7 +80,9 @@ extension Meshnode {
     }
 
     private static func say(_ failure: CommandFailure) -> ExitStatus {
-        warn(raw: "meshnode: " + failure.message + (failure.hint.isEmpty ? "" : "\n  " + failure.hint))
+        let text = "meshnode: " + failure.message + (failure.hint.isEmpty ? "" : "\n  " + failure.hint)
+        // Messages quote files and flags. Only the indented lines that we add ourselves may follow a line break.
+        warn(raw: text.split(separator: "\n  ").map { printable(String($0)) }.joined(separator: "\n  "))
         return failure.status
     }
 }

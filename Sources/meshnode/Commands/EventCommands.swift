@@ -101,10 +101,8 @@ struct EventFollowCommand: FolderCommand {
             while true {
                 do {
                     let path = "/v1/events?\(self.events.parameters.joined(separator: "&"))"
-                    try await node.events(path, after: last, onConnect: { wasConnected = true }) { event in
-                        last = event.id
-                        try self.show(event)
-                    }
+                    try await node.events(
+                        path, after: last, onConnect: { wasConnected = true }, onPosition: { last = $0 }, self.show)
                     warn("the node ended the stream; reconnecting every second")
                 } catch let failure as CommandFailure where failure.isAbsence && wasConnected {
                     warn("\(failure.message); reconnecting every second")

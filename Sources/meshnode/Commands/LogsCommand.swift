@@ -31,6 +31,10 @@ struct LogsCommand: FolderCommand {
             "Minimum level: trace, debug, info, notice, warning, error.", valueName: "LEVEL"),
         completion: .list(Logger.Level.allCases.map(\.rawValue)))
     var level: String?
+    @Option(help: ArgumentHelp("Only lines about this actor, or the actors below this path.", valueName: "PATH"))
+    var actor: String?
+
+    private var asksAll: Bool { self.all || self.actor != nil && self.member == nil }
 
     func validate() throws {
         guard !(self.all && self.member != nil) else { throw ValidationError("give a member or --all, not both") }
@@ -46,6 +50,7 @@ struct LogsCommand: FolderCommand {
     func run() async throws {
         var parameters = ["lines=\(self.lines)"]
         if let level = self.level { parameters.append("level=\(level)") }
+        if let actor = self.actor { parameters.append("actor=\(percentEncoded(actor))") }
         if let since = self.since {
             do { parameters.append("age_ms=\(try Duration(parsing: since).nanoseconds / 1_000_000)") } catch {
                 throw CommandFailure("--since: \(error)", status: .usage)
@@ -66,7 +71,8 @@ struct LogsCommand: FolderCommand {
 
     /// Who is asked; nil is the node itself.
     private func members(_ node: NodeClient) async throws -> [String?] {
-        guard self.all else { return [self.member] }
+        // An actor may run anywhere.
+        guard self.asksAll else { return [self.member] }
         struct Members: Decodable { var members: [MemberView] }
         let view = try await node.decoded(Members.self, "/v1/members").value
         return view.members.filter { $0.state == "alive" || $0.state == "suspect" }.map(\.id)
@@ -80,7 +86,7 @@ struct LogsCommand: FolderCommand {
 
     private func show(_ record: EventRecord) throws {
         try self.output.showNext(try jsonBytes(record)) {
-            let origin = self.all ? "\(record.node ?? "?")  " : ""
+            let origin = self.asksAll ? "\(record.node ?? "?")  " : ""
             printLine(printable(origin + record.logText))
         }
     }
@@ -88,7 +94,7 @@ struct LogsCommand: FolderCommand {
     /// Who is asked must answer the first time; of all members, or of one that is followed, some may be away later.
     private func report(_ reader: inout LogReader) throws {
         for failure in reader.takeFailures() {
-            guard self.all || (self.follow && reader.hasRead && failure.status != .notFound) else { throw failure }
+            guard self.asksAll || (self.follow && reader.hasRead && failure.status != .notFound) else { throw failure }
             warn(failure.message)
         }
     }

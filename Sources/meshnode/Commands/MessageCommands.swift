@@ -36,23 +36,7 @@ struct MessageOptions: ParsableArguments {
         }
     }
 
-    func checkedPath() throws -> ActorPath {
-        // As one segment it would be the actor of that very name, which nobody means.
-        if let brace = self.path.firstIndex(of: "{") {
-            let rest = self.path[brace...]
-            let placeholder = rest.firstIndex(of: "}").map { String(rest[...$0]) } ?? String(rest)
-            throw CommandFailure(
-                "the path \(self.path) has a placeholder, which stands for the name of one actor",
-                hint: "replace \(placeholder) with a name, such as "
-                    + self.path.replacing(placeholder, with: "a"), status: .usage)
-        }
-        do { return try ActorPath(self.path) } catch {
-            throw CommandFailure(
-                error.description,
-                hint: "a path looks like /text/wordcount/a; percent-encode other characters, such as %20",
-                status: .usage)
-        }
-    }
+    func checkedPath() throws -> ActorPath { try ActorPath(argument: self.path) }
 
     func body() throws -> [UInt8] {
         try self.checkSource()
@@ -64,8 +48,11 @@ struct MessageOptions: ParsableArguments {
             return body
         }
         guard let file = self.file ?? self.standardInput else { return [] }
-        return try readInput(
+        let bytes = try readInput(
             file, limit: Self.bodyBytesMax, mend: "split it, or send a reference to the data instead")
+        // JSON with a byte order mark or in UTF-16 is sent as plain UTF-8. Anything else is sent unchanged.
+        guard let text = try? Array(TextEncoding.decode(bytes).utf8), isJSON(text) else { return bytes }
+        return text
     }
 
     func lineReader() throws -> LineReader {
@@ -114,6 +101,26 @@ struct MessageOptions: ParsableArguments {
         ]
         if let key { headers.append(("Idempotency-Key", key)) }
         return headers
+    }
+}
+
+extension ActorPath {
+    init(argument text: String) throws {
+        // As one segment it would be the actor of that very name, which nobody means.
+        if let brace = text.firstIndex(of: "{") {
+            let rest = text[brace...]
+            let placeholder = rest.firstIndex(of: "}").map { String(rest[...$0]) } ?? String(rest)
+            throw CommandFailure(
+                "the path \(text) has a placeholder, which stands for the name of one actor",
+                hint: "replace \(placeholder) with a name, such as " + text.replacing(placeholder, with: "a"),
+                status: .usage)
+        }
+        do { self = try ActorPath(text) } catch {
+            throw CommandFailure(
+                error.description,
+                hint: "a path looks like /text/wordcount/a; percent-encode other characters, such as %20",
+                status: .usage)
+        }
     }
 }
 

@@ -16,14 +16,13 @@ struct StartCommand: AsyncParsableCommand {
     @Flag(help: .private) var stopWhenInputCloses = false
 
     func run() async throws {
+        if getpid() == 1 { try runAsInit() }
         var configuration = try self.options.resolve()
         if case .flag = configuration.origins["token"] {
             warn("the value of --token shows in ps; use --token-file or MESHNODE_TOKEN")
         }
         if configuration.token == nil, let file = configuration.tokenFile {
-            let bytes = try readInput(file, limit: 64 << 10)
-            configuration.token = String(decoding: bytes, as: UTF8.self)
-                .split(whereSeparator: \.isWhitespace).joined()
+            configuration.token = try readText(file, limit: 64 << 10).split(whereSeparator: \.isWhitespace).joined()
         }
         if let directory = configuration.definitions, !DefinitionDirectory.exists(at: directory) {
             throw CommandFailure(

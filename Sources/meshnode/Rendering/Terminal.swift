@@ -1,5 +1,6 @@
 internal import FoundationEssentials
 internal import Glibc
+internal import MeshAPI
 internal import MeshCore
 internal import MeshDaemon
 
@@ -92,6 +93,15 @@ func readInput(_ path: String, limit: Int, mend: String = "") throws -> [UInt8] 
         throw CommandFailure(error.message, hint: error.code == .tooLarge ? mend : error.hint, status: .usage)
     } catch {
         throw CommandFailure("cannot read \(path): \(error)", status: .usage)
+    }
+}
+
+/// Like `readInput`, for text in any of the usual encodings.
+func readText(_ path: String, limit: Int) throws -> String {
+    let bytes = try readInput(path, limit: limit)
+    do { return try TextEncoding.decode(bytes) } catch {
+        throw CommandFailure(
+            "\(path == "-" ? "standard input" : path): \(error.message)", hint: error.hint, status: .usage)
     }
 }
 

@@ -135,7 +135,7 @@ private let berlin = ZoneOffsets(
             ("* * 0 * *", "the day of the month"),
             ("* * * 13 *", "jan feb"), ("* * * * 8", "sun mon"), ("* * * * mo", "the day of the week 'mo'"),
             ("-1 * * * *", "the minute"), ("1- * * * *", "the minute"), ("1,,2 * * * *", "the minute ''"),
-            ("*/0 * * * *", "step '0'"), ("*/60 * * * *", "step '60'"), ("*/ * * * *", "step ''"),
+            ("*/0 * * * *", "step '0'"), ("*/61 * * * *", "step '61'"), ("*/ * * * *", "step ''"),
             ("5-2 * * * *", "ends before"),
             ("* * * * FRI-MON", "write two ranges"), ("* * 30 2 *", "never occurs"),
             ("* * 31 4,6,9,11 *", "never occurs"),
@@ -265,6 +265,17 @@ private func fitsField(_ field: Substring, _ value: Int, from lowest: Int) -> Bo
         ] {
             #expect(Schedule(text) == nil, "\(text)")
         }
+    }
+
+    @Test(
+        "cronie's spellings mean what they mean there",
+        arguments: [
+            ("0 9 * * SAT-SUN", "0 9 * * 0,6"), ("0 9 * * mon-sun", "0 9 * * *"), ("0 9 * * 5-0", "0 9 * * 5,6,0"),
+            ("0 */24 * * *", "0 0 * * *"), ("*/60 * * * *", "0 * * * *"),
+        ])
+    func spellings(text: String, plain: String) throws {
+        let start = utc(2026, 1, 1)
+        #expect(try occurrences(text, after: start, count: 20) == occurrences(plain, after: start, count: 20))
     }
 
     @Test("offsets that no place has are refused") func zones() {

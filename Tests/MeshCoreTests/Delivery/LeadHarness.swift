@@ -7,6 +7,7 @@ struct TestKinds: ActorKinds {
     var mailboxLimit = 100
     var retry = RetryPolicy.standard
     var revision: UInt64 = 0
+    var usesExtensions = false
     let changes = KindChanges()
 
     func kind(of path: ActorPath) throws(MeshError) -> ActorKind {

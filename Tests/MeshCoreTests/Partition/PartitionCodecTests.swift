@@ -42,6 +42,8 @@ import Testing
             .openSession,
             .timerFired(TimerFired(path: path("/a"), timer: .delayed(id(4)), occurrence: 3, next: 4)),
             .timerFired(TimerFired(path: path("/a"), timer: .named("t"), occurrence: 3)),
+            .timerFired(TimerFired(path: path("/a"), timer: .named("t"), occurrence: 3, next: 4, effect: .coalesce)),
+            .timerFired(TimerFired(path: path("/a"), timer: .named("t"), occurrence: 0, effect: .discard)),
             .deadLetters(.replay(path("/a"), [1, 2])), .deadLetters(.purge([3])),
         ]
     }()

@@ -35,6 +35,18 @@ struct HostReadingTests {
         #expect(reading.failures.isEmpty)
     }
 
+    @Test("processors that are allowed but not plugged in do not count")
+    func offline() {
+        #expect(Self.read(["/sys/devices/system/cpu/online": "0-3,10\n"]).cpuHundredths == 500)
+    }
+
+    @Test("memory.high limits the memory like memory.max")
+    func throttled() {
+        let group = "/sys/fs/cgroup/system.slice/meshnode.service"
+        let limits = [group + "/memory.max": "4294967296\n", group + "/memory.high": "1073741824\n"]
+        #expect(Self.read(Self.unified.merging(limits) { $1 }).memory?.totalBytes == 1 << 30)
+    }
+
     @Test("version 2: the least limit on the way up counts, and cache counts as available")
     func unifiedLimits() {
         let group = "/sys/fs/cgroup/system.slice"

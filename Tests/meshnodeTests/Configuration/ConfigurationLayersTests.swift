@@ -167,13 +167,14 @@ struct ValuesTests {
         arguments: [
             ("500ms", Duration.milliseconds(500)), ("30s", .seconds(30)), ("2m", .seconds(120)),
             ("1h", .seconds(3_600)),
-            ("0s", .zero),
+            ("0s", .zero), ("0", .zero), ("1h30m", .seconds(5_400)), ("1.1s", .milliseconds(1_100)),
+            ("1d", .seconds(86_400)), ("1500us", .milliseconds(2)),
         ])
     func durations(text: String, duration: Duration) throws { #expect(try Duration(parsing: text) == duration) }
 
     @Test(
         "what is no duration is refused",
-        arguments: ["", "30", "s", "-1s", "1.5s", "1 s", "1d", "99999999999999999999s", "9999999h", "٣s"])
+        arguments: ["", "30", "s", "-1s", "1,5s", "1 s", "1h30", "1..5s", "99999999999999999999s", "9999999h", "٣s"])
     func noDurations(text: String) { #expect(throws: InvalidValue.self) { try Duration(parsing: text) } }
 
     @Test("a slip of one or two letters finds the word, a guess does not")

@@ -13,6 +13,8 @@ extension PartitionCommand {
         case timerFired = 10
         case replay = 11
         case purge = 12
+        case timerCoalesced = 20
+        case timerDiscarded = 21
     }
 }
 
@@ -123,7 +125,13 @@ extension PartitionCommand {
             writer.write(ack.bytesThrough)
         case .openSession: writer.write(Kind.openSession.rawValue)
         case .timerFired(let fired):
-            writer.write(Kind.timerFired.rawValue)
+            let kind: Kind =
+                switch fired.effect {
+                case .post: .timerFired
+                case .coalesce: .timerCoalesced
+                case .discard: .timerDiscarded
+                }
+            writer.write(kind.rawValue)
             writer.write(fired.path)
             writer.write(fired.timer)
             writer.write(fired.occurrence)
@@ -201,14 +209,19 @@ extension WireReader {
                     destination: Partition(index: try self.read()), stream: try self.read(), through: try self.read(),
                     bytesThrough: try self.read()))
         case .openSession: return .openSession
-        case .timerFired:
-            return .timerFired(
-                TimerFired(
-                    path: try self.actorPath(), timer: try self.timerID(), occurrence: try self.read(),
-                    next: try self.optional()))
+        case .timerFired: return try self.timerFired(.post)
+        case .timerCoalesced: return try self.timerFired(.coalesce)
+        case .timerDiscarded: return try self.timerFired(.discard)
         case .replay: return .deadLetters(.replay(try self.actorPath(), try self.deadLetterNumbers()))
         case .purge: return .deadLetters(.purge(try self.deadLetterNumbers()))
         }
+    }
+
+    private mutating func timerFired(_ effect: TimerFired.Effect) throws(WireError) -> PartitionCommand {
+        .timerFired(
+            TimerFired(
+                path: try self.actorPath(), timer: try self.timerID(), occurrence: try self.read(),
+                next: try self.optional(), effect: effect))
     }
 
     private mutating func enqueue() throws(WireError) -> Enqueue {

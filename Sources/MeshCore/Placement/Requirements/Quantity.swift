@@ -34,6 +34,12 @@ public struct Quantity: Hashable, Sendable {
         Scale(suffix: "", unit: .none, steps: 1_000_000),
     ]
 
+    /// Kubernetes' spellings, and `KB`. They are read, but never written.
+    private static let aliases = [
+        "Ki": "KiB", "Mi": "MiB", "Gi": "GiB", "Ti": "TiB", "k": "kB", "K": "kB", "KB": "kB", "M": "MB", "G": "GB",
+        "T": "TB",
+    ]
+
     /// Of one unit, or of all.
     static func suffixes(of unit: Unit?) -> [String] {
         self.scales.filter { !$0.suffix.isEmpty && (unit == nil || $0.unit == unit) }.map(\.suffix)
@@ -54,7 +60,9 @@ public struct Quantity: Hashable, Sendable {
         let parts = digits.split(separator: ".", omittingEmptySubsequences: false)
         let suffix = String(text[digits.endIndex...])
         guard 1...2 ~= parts.count, parts.allSatisfy({ !$0.isEmpty }) else { throw .notANumber }
-        guard let scale = Self.scales.first(where: { $0.suffix == suffix }) else { throw .unknownUnit(suffix) }
+        guard let scale = Self.scales.first(where: { $0.suffix == Self.aliases[suffix] ?? suffix }) else {
+            throw .unknownUnit(suffix)
+        }
         guard let whole = Int64(parts[0]) else { throw .tooLarge }
         var fraction = parts.count == 2 ? String(parts[1]) : ""
         while fraction.last == "0" { fraction.removeLast() }

@@ -215,7 +215,9 @@ extension RequirementParser {
             case .unknownUnit(let suffix):
                 let known = Quantity.suffixes(of: unit)
                 let guess =
-                    known.first { $0.lowercased() == suffix.lowercased() } ?? nearest(to: suffix, among: known)
+                    ["", "ib", "b"].lazy.compactMap { ending in
+                        known.first { $0.lowercased() == suffix.lowercased() + ending }
+                    }.first ?? nearest(to: suffix, among: known)
                 let list =
                     known.isEmpty ? "write it like 8 or 1.5" : "units here are \(known.joined(separator: " "))"
                 throw fail("\(suffix) is not a unit", hint: guess.map { "did you mean '\($0)'?" } ?? list)

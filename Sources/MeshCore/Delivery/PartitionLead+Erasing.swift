@@ -1,0 +1,179 @@
+/// The deletion of one actor, which runs no turn meanwhile.
+///
+/// It takes several log entries, because a mailbox may be larger than memory. The state goes last: after an interruption,
+/// the remaining messages still find it.
+struct Erasure: Sendable {
+    enum Stage: Sendable {
+        case timers
+        /// `ends` has the end of each lane when this stage began; nil until then. Later messages stay.
+        case messages(ends: [MailboxOffset]?)
+        case state
+        case done
+    }
+
+    static let pageCount = 256
+    static let pageBytes = 1 << 20
+    static let requestersMax = 16
+
+    var requesters: [Requester] = []
+    var stage = Stage.timers
+    /// The number of the read in progress.
+    var reading: UInt64?
+}
+
+extension PartitionLead {
+    func isErasing(_ path: ActorPath) -> Bool { !self.erasures.isEmpty && self.erasures[path] != nil }
+
+    mutating func erase(_ path: ActorPath, for requester: Requester, into effects: inout Effects) {
+        guard self.erasures[path]?.requesters.count ?? 0 < Erasure.requestersMax else {
+            let error = MeshError(.overloaded, "\(path) is being deleted", retryAfter: self.limits.overloadPause)
+            return effects.put(.answer(requester, .refused(error)))
+        }
+        if self.slots[path] == nil, (try? self.slot(of: path)) == nil {
+            // An actor without a definition can be erased too.
+            let slot = LeadSlot(kind: ActorKind(isInline: false))
+            slot.isOrphan = true
+            self.slots[path] = slot
+        }
+        self.erasures[path, default: Erasure()].requesters.append(requester)
+        self.ring.add(path, class: 1)
+    }
+
+    /// Starts the next read, once nothing else of the actor is in progress.
+    mutating func advanceErasure(
+        of path: ActorPath, over state: PartitionState, at now: Instant, into effects: inout Effects
+    ) {
+        guard let slot = self.slots[path], var erasure = self.erasures[path] else { return }
+        if case .placing(let id, let until) = slot.phase, until <= now { self.notPlaced(path, id, at: now) }
+        self.end(path, into: &effects)
+        guard case .dormant = slot.phase, slot.unapplied == 0, slot.tail.reading == nil, erasure.reading == nil
+        else { return }
+        func page(_ prefix: [UInt8], from start: [UInt8]) -> [StateRead] {
+            [.range(prefix: prefix, start: start, limit: Erasure.pageCount, bytesMax: Erasure.pageBytes)]
+        }
+        let reads: [StateRead]
+        switch erasure.stage {
+        case .timers: reads = page(PartitionKeys.timers(of: path), from: PartitionKeys.timers(of: path))
+        case .messages(let known):
+            let lanes = state.actor(path)?.lanes ?? []
+            let ends = known ?? lanes.map { MailboxOffset($0.priority, $0.next) }
+            guard let first = lanes.compactMap(\.first).first(where: { $0.precedes(ends) }) else {
+                self.erasures[path]?.stage = .state
+                return self.ring.add(path, class: 1)
+            }
+            erasure.stage = .messages(ends: ends)
+            reads = page(PartitionKeys.messages(of: path), from: PartitionKeys.message(path, first))
+        case .state:
+            let values = PartitionKeys.values(of: path)
+            reads = [
+                .range(prefix: values, start: values, limit: Turn.changesMax, bytesMax: 2 * self.limits.stateBytesMax),
+                .key(PartitionKeys.actor(path, isBusy: false)),
+            ]
+        case .done: return self.endErasure(of: path, with: .erased, into: &effects)
+        }
+        let number = self.number()
+        erasure.reading = number
+        self.erasures[path] = erasure
+        self.readings[number] = .erasure(path)
+        effects.read(number, reads)
+    }
+
+    mutating func readForErasure(
+        of path: ActorPath, _ number: UInt64, _ answers: [[StorageEntry]], over state: PartitionState,
+        into effects: inout Effects
+    ) {
+        guard let erasure = self.erasures[path], erasure.reading == number else { return }
+        self.erasures[path]?.reading = nil
+        self.ring.add(path, class: 1)
+        let entries = answers.first ?? []
+        do throws(WireError) {
+            switch erasure.stage {
+            case .timers: try self.eraseTimers(entries, of: path)
+            case .messages(let ends): try self.eraseMessages(entries, before: ends ?? [], of: path, over: state)
+            case .state:
+                // What is in memory is newer than what the disk holds.
+                var record = state.actor(path)
+                if record == nil, let stored = answers.last?.first { record = try ActorRecord(decoding: stored.value) }
+                self.eraseState(entries, record, of: path)
+            case .done: break
+            }
+        } catch {
+            let damaged = MeshError(
+                .internalError, "a record of \(path) cannot be read from the disk (\(error))",
+                hint: "check the replicas with 'meshnode partitions --verify'")
+            self.endErasure(of: path, with: .refused(damaged), into: &effects)
+        }
+    }
+
+    private mutating func eraseTimers(_ entries: [StorageEntry], of path: ActorPath) throws(WireError) {
+        for entry in entries {
+            let timer = try PartitionKeys.timer(of: entry.key, path: path)
+            self.slots[path]?.unapplied += 1
+            self.gather(.timer(TimerFired(path: path, timer: timer, occurrence: 0, effect: .discard)))
+        }
+        let bytes = entries.reduce(0) { $0 + $1.key.count + $1.value.count }
+        if entries.count < Erasure.pageCount, bytes < Erasure.pageBytes {
+            self.erasures[path]?.stage = .messages(ends: nil)
+        }
+    }
+
+    private mutating func eraseMessages(
+        _ entries: [StorageEntry], before ends: [MailboxOffset], of path: ActorPath, over state: PartitionState
+    ) throws(WireError) {
+        let error = MeshError(
+            .conflict, "\(path) was deleted before it had processed the message",
+            hint: "to send it again, use a new idempotency key", accepted: .yes)
+        let record = state.actor(path)
+        var count = 0
+        for entry in entries {
+            let offset = try PartitionKeys.offset(of: entry.key)
+            guard offset.precedes(ends), record?.contains(offset) == true else { continue }
+            let message = MailboxTail.Waiting(
+                offset: offset, envelope: try Envelope(decoding: entry.value), byteCount: UInt32(entry.value.count),
+                isFresh: false)
+            self.withTail(of: path) { $0.take(message) }
+            self.giveUp(message, of: path, error, .expired(wasTried: true))
+            count += 1
+        }
+        guard count > 0 else { throw WireError(.truncated, at: 0) }
+    }
+
+    /// The turn brings a grant of its own, which fences any earlier activation.
+    private mutating func eraseState(_ values: [StorageEntry], _ record: ActorRecord?, of path: ActorPath) {
+        guard record != nil || !values.isEmpty else {
+            self.erasures[path]?.stage = .done
+            return
+        }
+        let grant = Grant(host: self.host.node, boot: self.host.boot, expects: record?.token)
+        let changes = values.map { StateChange(key: PartitionKeys.stateKey(of: $0.key, path: path), value: nil) }
+        self.slots[path]?.unapplied += 1
+        self.gather(
+            .erasure(
+                Turn(
+                    path: path, fence: .granted(grant), number: 1, basis: .version(record?.version ?? 0),
+                    changes: changes)))
+    }
+
+    /// The release makes the partition forget the actor. After a refusal, the state is read again.
+    mutating func erasedState(of path: ActorPath, _ outcome: TurnOutcome) {
+        guard case .applied(let applied) = outcome else {
+            self.slots[path]?.unapplied -= 1
+            return self.ring.add(path, class: 1)
+        }
+        self.erasures[path]?.stage = .done
+        self.gather(.release(Release(path: path, token: applied.token, hasState: false)))
+    }
+
+    mutating func endErasure(of path: ActorPath, with answer: PartitionAnswer, into effects: inout Effects) {
+        guard let erasure = self.erasures.removeValue(forKey: path) else { return }
+        if answer == .erased, let slot = self.slots[path] { (slot.pausedUntil, slot.failures) = (nil, 0) }
+        for requester in erasure.requesters { effects.put(.answer(requester, answer)) }
+        self.ring.add(path, class: 1)
+    }
+}
+
+extension MailboxOffset {
+    fileprivate func precedes(_ ends: [MailboxOffset]) -> Bool {
+        ends.contains { $0.priority == self.priority && self < $0 }
+    }
+}

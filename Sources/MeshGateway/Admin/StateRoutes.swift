@@ -1,0 +1,31 @@
+internal import HTTPTypes
+internal import HummingbirdCore
+public import MeshAPI
+internal import MeshCore
+internal import NIOCore
+
+/// The stored data of actors, and restarts of their handlers.
+public struct StateRoutes: RouteGroup {
+    private let actors: any ActorAdministration
+
+    public init(_ actors: any ActorAdministration) { self.actors = actors }
+
+    public func register(in routes: inout Routes) {
+        routes.add(.get, "/v1/state", label: "state", query: ["prefix", "after"]) {
+            .json(try await self.actors.storedActors(prefix: $0.prefix(), after: $0.query["after"].map(String.init)))
+        }
+        routes.add(.get, "/v1/state/**", label: "state", query: ["after"]) {
+            let page = try await self.actors.records(of: ActorPath($0["**"]), after: $0.query["after"].map(String.init))
+            return Response(
+                status: .ok, headers: [.contentType: "application/json"],
+                body: ResponseBody(byteBuffer: ByteBuffer(bytes: page)))
+        }
+        routes.add(.delete, "/v1/state/**", label: "state", options: .uninterrupted) {
+            try await self.actors.erase(ActorPath($0["**"]))
+            return Response(status: .noContent)
+        }
+        routes.add(.post, "/v1/definitions/{name}/restart", label: "restart", options: .uninterrupted) {
+            .json(try await self.actors.restart(definition: $0["name"]))
+        }
+    }
+}

@@ -1,0 +1,45 @@
+internal import MeshAPI
+internal import MeshCore
+
+extension NodeClient {
+    struct RecordPage {
+        var json: [UInt8]
+        /// JSON objects, as the node wrote them.
+        var records: [[UInt8]]
+        var next: String?
+    }
+
+    private static let erasuresAtOnce = 8
+
+    func storedActors(prefix: String) async throws -> [StoredActorsView.Actor] {
+        var (actors, after): ([StoredActorsView.Actor], String?) = ([], nil)
+        repeat {
+            let page = try await self.decoded(
+                StoredActorsView.self, "/v1/state" + query(["prefix": prefix, "after": after]), timeout: .seconds(60)
+            ).value
+            actors += page.actors
+            after = page.next
+        } while after != nil
+        return actors
+    }
+
+    func records(of path: String, after: String?) async throws -> RecordPage {
+        let json = try await self.request("GET", "/v1/state" + path + query(["after": after])).body
+        guard let members = jsonMembers(of: json), let list = members["records"].map({ Array(json[$0]) }),
+            let records = jsonElements(of: list)
+        else { throw CommandFailure("this version cannot read the response from \(self.address.description)") }
+        return RecordPage(
+            json: json, records: records.map { Array(list[$0]) },
+            next: members["next"].flatMap { try? JSON.decode(String.self, from: json[$0]) })
+    }
+
+    func erase(_ paths: [String]) async throws {
+        try await withThrowingTaskGroup(of: Void.self) { group in
+            for (index, path) in paths.enumerated() {
+                if index >= Self.erasuresAtOnce { try await group.next() }
+                group.addTask { _ = try await self.request("DELETE", "/v1/state" + path, timeout: .seconds(150)) }
+            }
+            try await group.waitForAll()
+        }
+    }
+}

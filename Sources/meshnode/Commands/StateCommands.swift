@@ -1,0 +1,132 @@
+internal import ArgumentParser
+internal import MeshAPI
+internal import MeshCore
+
+struct StateCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "state", abstract: "Read, export or delete the state, timers and mailbox of actors.",
+        subcommands: [StateShowCommand.self, StateExportCommand.self, StateDeleteCommand.self],
+        defaultSubcommand: StateShowCommand.self)
+}
+
+struct StateShowCommand: FolderCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "show", abstract: "Print an actor's state, its timers and the start of its mailbox.")
+
+    @OptionGroup var client: ClientOptions
+    @OptionGroup var folder: FolderOptions
+    @Argument(help: "The actor's path.") var path: String
+
+    func run() async throws {
+        let path = try ActorPath(argument: self.path).description
+        try await self.withNode { node in
+            let page = try await node.records(of: path, after: nil)
+            try self.output.show(page.json) {
+                if page.records.isEmpty { printLine("\(path) has no state, timers or messages") }
+                for record in page.records { printLine(printable(self.line(of: record))) }
+                if page.next != nil {
+                    warn(raw: "There may be more; 'meshnode state export \(path)' prints everything")
+                }
+            }
+        }
+    }
+
+    private func line(of record: [UInt8]) -> String {
+        let members = (jsonMembers(of: record) ?? [:]).mapValues { String(decoding: record[$0], as: UTF8.self) }
+        func text(_ name: String) -> String? {
+            members[name].map { (try? JSON.decode(String.self, from: $0.utf8)) ?? $0 }
+        }
+        let type = text("type") ?? ""
+        let parts: [String?] = [
+            text("key").flatMap { $0 == "state" ? nil : $0 }, text("name"), text("id"), text("kind"),
+            text("due_ms").flatMap { UInt64($0) }.map { "due \(wallTime($0))" },
+            text("every_ms").map { "every \($0)ms" },
+            text("cron").map { "cron '\($0)'" }, members["value"], members["body"].map { clipped($0, toBytes: 200) },
+            (text("value_base64") ?? text("body_base64")).map { "base64 " + clipped($0, toBytes: 200) },
+        ]
+        return type + String(repeating: " ", count: max(1, 9 - type.count))
+            + parts.compactMap(\.self).joined(separator: "  ")
+    }
+}
+
+struct StateExportCommand: FolderCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "export", abstract: "Print all data of actors, one JSON record per line.",
+        discussion: "Actors keep running, so the export is not a snapshot of one moment.")
+
+    @OptionGroup var client: ClientOptions
+    @OptionGroup var folder: FolderOptions
+    @OptionGroup var actors: ActorSelection
+
+    func run() async throws {
+        try await self.withNode { node in
+            for path in try await self.actors.resolve(at: node) {
+                var after: String?
+                repeat {
+                    let page = try await node.records(of: path, after: after)
+                    for record in page.records { try self.output.showNext(record) { printRaw(record + [0x0A]) } }
+                    after = page.next
+                } while after != nil
+            }
+        }
+    }
+}
+
+struct StateDeleteCommand: FolderCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "delete", abstract: "Delete the state, timers and waiting messages of actors.",
+        discussion: "A turn in progress is cut off, and waiting callers get an error. Dead letters stay.")
+
+    @OptionGroup var client: ClientOptions
+    @OptionGroup var folder: FolderOptions
+    @OptionGroup var actors: ActorSelection
+
+    func run() async throws {
+        try await self.withNode { node in
+            let paths = try await self.actors.resolve(at: node)
+            try await node.erase(paths)
+            try self.output.show(["deleted": paths]) { printLine("\(counted(paths.count, "actor")) deleted") }
+        }
+    }
+}
+
+struct ActorSelection: ParsableArguments {
+    @Argument(help: "The actors' paths.") var paths: [String] = []
+    @Option(help: ArgumentHelp("All actors whose path begins with this, such as /carts/.", valueName: "PREFIX"))
+    var prefix: String?
+
+    func validate() throws {
+        guard self.paths.isEmpty != (self.prefix == nil) else { throw ValidationError("give either paths or --prefix") }
+        guard self.prefix?.hasPrefix("/") ?? true else { throw ValidationError("--prefix must begin with /") }
+    }
+
+    func resolve(at node: NodeClient) async throws -> [String] {
+        guard let prefix = self.prefix else { return try self.paths.map { try ActorPath(argument: $0).description } }
+        return try await node.storedActors(prefix: prefix).map(\.path).sorted()
+    }
+}
+
+struct RestartCommand: FolderCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "restart",
+        abstract: "Restart the handlers of an Actor definition, for example after a code change.",
+        discussion: "A turn in progress finishes, and each actor's next turn runs in a new process. No message is lost."
+    )
+
+    @OptionGroup var client: ClientOptions
+    @OptionGroup var folder: FolderOptions
+    @Argument(help: "The name of the definition.", completion: .definitions) var name: String
+
+    func run() async throws {
+        try await self.withNode { node in
+            let (view, bytes) = try await node.decoded(
+                RestartView.self, "/v1/definitions/\(percentEncoded(self.name))/restart", method: "POST")
+            guard view.missing.isEmpty else {
+                throw CommandFailure(
+                    "no answer from \(view.missing.joined(separator: ", ")), so some actors may not have restarted",
+                    hint: "repeat the command when 'meshnode members' shows them as alive or dead")
+            }
+            try self.output.show(bytes) { printLine(printable("\(view.name) restarted")) }
+        }
+    }
+}
