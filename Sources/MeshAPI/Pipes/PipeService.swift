@@ -26,13 +26,14 @@ public struct Pipe: Sendable {
 /// Connects a task on any node to a handler on this one, over the mesh's encrypted streams.
 ///
 /// A pipe between two nodes is one request that lasts as long as the handler, so both ends learn of a broken
-/// connection. Messages travel in further requests, one at a time in each direction. A pipe lasts at most a day.
+/// connection. Messages travel in further requests, one at a time in each direction. A pipe lasts at most a day,
+/// and breaks if a full end is not read for 90 s.
 public final class PipeService: MeshService {
     /// Serves one pipe. It is cancelled when the other end has gone.
     public typealias Handler = @Sendable (_ request: [UInt8], Pipe) async -> Void
 
     /// The first byte of a request, which is followed by the pipe's number.
-    private enum Verb: UInt8 { case open, push, close }
+    private enum Verb: UInt8 { case open, push, close, probe }
 
     private final class End: Sendable {
         let pipe: Pipe
@@ -45,6 +46,9 @@ public final class PipeService: MeshService {
     }
 
     private static let life = Duration.seconds(24 * 3600)
+    /// A node drops an answer that it cannot queue, although the connection stays up. These two detect that.
+    private static let pushTimeout = Duration.seconds(90)
+    private static let probePeriod = Duration.seconds(15)
     private static let pushBytesMax = 256 << 10
 
     public let name: String
@@ -85,6 +89,9 @@ public final class PipeService: MeshService {
         case .open: await self.serve(number, rest)
         case .push: await self.deliver(rest, to: number)
         case .close: self.ends.withLock { $0[number] }?.event.finish()
+        case .probe:
+            let exists = self.ends.withLock { $0[number] != nil }
+            return exists ? [1] : []
         }
         return []
     }
@@ -103,12 +110,31 @@ public final class PipeService: MeshService {
             }
             end.event.finish()
         }
+        let watchdog = Task {
+            try await self.untilLost(number, on: node)
+            call.cancel()
+        }
+        defer { watchdog.cancel() }
         // Requests may overtake each other, so none is sent before the handler has started, even after a cancel.
         await Task { _ = try? await end.event.receive() }.value
         await self.pump(pipe, number, to: node)
         await Task { try? await self.send(.close, number, [], to: node) }.value
-        if !Task.isCancelled { await call.value }
-        call.cancel()
+        await withTaskCancellationHandler {
+            await call.value
+        } onCancel: {
+            call.cancel()
+        }
+    }
+
+    /// Returns once the other end has gone without notice. A single miss may be an end that is just opening or closing.
+    private func untilLost(_ number: UInt64, on node: NodeID) async throws {
+        let probe: [UInt8] = [Verb.probe.rawValue] + Self.bytes(number)
+        var misses = 0
+        while misses < 2 {
+            try await Task.sleep(for: Self.probePeriod)
+            let answer = try? await self.mesh.request(probe, of: self.name, on: node, timeout: Self.probePeriod)
+            if let answer { misses = answer.isEmpty ? misses + 1 : 0 }
+        }
     }
 
     private func serve(_ number: UInt64, _ body: ArraySlice<UInt8>) async {
@@ -130,6 +156,10 @@ public final class PipeService: MeshService {
             }
             group.addTask {
                 _ = try? await end.event.receive()
+                return true
+            }
+            group.addTask {
+                try? await self.untilLost(number, on: peer)
                 return true
             }
             while await group.next() == false {}
@@ -172,12 +202,15 @@ public final class PipeService: MeshService {
             }
         }
         if batch.isEmpty { end.event.finish() }
-        for message in messages { try? await end.pipe.incoming.send(message) }
+        for message in messages {
+            do { try await end.pipe.incoming.send(message) } catch { return }
+        }
     }
 
     private func send(_ verb: Verb, _ number: UInt64, _ body: [UInt8], to node: NodeID) async throws {
+        let timeout = verb == .open ? Self.life : Self.pushTimeout
         _ = try await self.mesh.request(
-            [verb.rawValue] + Self.bytes(number) + body, of: self.name, on: node, timeout: Self.life)
+            [verb.rawValue] + Self.bytes(number) + body, of: self.name, on: node, timeout: timeout)
     }
 
     private static func bytes(_ value: UInt64) -> [UInt8] {
