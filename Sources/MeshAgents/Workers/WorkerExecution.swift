@@ -220,7 +220,15 @@ final class WorkerExecution: Sendable {
     private func updateSlot() async {
         let changed = self.state.withLock { state -> Bool? in
             let open = state.open.lazy.filter { $0.key != WorkerFrame.body }
-            let isWaiting = !open.isEmpty && open.allSatisfy { $0.value.frames == nil }
+            // A step with an open step inside waits for that one. Otherwise parents could hold every slot that their
+            // children need.
+            let isWaiting =
+                !open.isEmpty
+                && open.allSatisfy { entry in
+                    guard entry.value.frames != nil else { return true }
+                    let prefix = entry.key + "/"
+                    return open.contains { $0.key.hasPrefix(prefix) }
+                }
             return exchange(&state.isWaiting, with: isWaiting) == isWaiting ? nil : isWaiting
         }
         if let changed { try? await self.channel.setWaiting(changed) }
