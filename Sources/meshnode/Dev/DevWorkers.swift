@@ -4,8 +4,8 @@ internal import MeshAPI
 internal import Subprocess
 internal import SystemPackage
 
-/// Runs each Python file of a directory that declares agents or actors as a worker, and restarts them all when any
-/// Python file below the directory is saved.
+/// Runs each Python file of a directory that declares agents, actors or flows as a worker, and restarts them all when
+/// any Python file below the directory is saved.
 struct DevWorkers: Sendable {
     private struct Source: Equatable {
         var modified: Date?
@@ -27,11 +27,17 @@ struct DevWorkers: Sendable {
                 let data = FileManager.default.contents(atPath: self.project + "/" + name)
             else { return false }
             return String(decoding: data, as: UTF8.self).split(whereSeparator: \.isNewline).contains { line in
-                // `@mesh.agent` or `@mesh.actor`, whatever the mesh is called.
-                let words = line.split { "@.( ".contains($0) }
-                return line.hasPrefix("@") && words.count > 1 && (words[1] == "agent" || words[1] == "actor")
+                Self.declaresWork(line)
             }
         }
+    }
+
+    /// `@mesh.agent` or `@mesh.actor`, whatever the mesh is called, or the marker of a flow.
+    private static func declaresWork(_ line: Substring) -> Bool {
+        let text = String(line).filter { !$0.isWhitespace }
+        guard line.hasPrefix("@") else { return text.hasSuffix("#asya:flow") }
+        let decorator: Substring = text.dropFirst().prefix { $0 != "(" && $0 != "#" }
+        return decorator == "flow" || [".flow", ".agent", ".actor"].contains { decorator.hasSuffix($0) }
     }
 
     /// Until the task is cancelled.
