@@ -15,6 +15,8 @@ if TYPE_CHECKING:
     from ._execution import Execution
 
 Start = Awaitable[Any] | Callable[[], Awaitable[Any]]
+# A run may have 250 steps in progress. This leaves room for those beside the branches.
+_RUNNING_MAX = 200
 
 
 async def run_branches(execution: Execution, scope: Scope, key: str, starts: Sequence[Start], kind: str) -> Any:
@@ -23,11 +25,13 @@ async def run_branches(execution: Execution, scope: Scope, key: str, starts: Seq
     When one branch decides the outcome, by winning or by failing, the others are canceled and its number is recorded.
     A replay then executes only that branch.
     """
+    room = asyncio.Semaphore(len(starts) if kind == "race" else _RUNNING_MAX)
 
     async def branch(number: int) -> Any:
         current_scope.set(scope.below(f"{key}/{number}"))
         start = starts[number]
-        return await (start() if callable(start) else start)
+        async with room:
+            return await (start() if callable(start) else start)
 
     try:
         recorded = await execution.request("peek", key, {})

@@ -414,3 +414,24 @@ async def test_plain_functions_run_concurrently_in_threads(mesh: AgentMesh) -> N
 
     async with FakeNode(mesh):
         assert await asyncio.gather(*(mesh.call(meet, n) for n in range(20))) == [[n, n, []] for n in range(20)]
+
+
+async def test_a_long_sequence_stays_below_the_limit_of_open_steps(mesh: AgentMesh) -> None:
+    running: set[int] = set()
+    peak = 0
+
+    @mesh.agent
+    async def wide(count: int, ctx: Context) -> list[int]:
+        async def branch(number: int) -> int:
+            nonlocal peak
+            running.add(number)
+            peak = max(peak, len(running))
+            await ctx.step("echo", echo, number)
+            running.remove(number)
+            return number
+
+        return await ctx.sequence(branch(number) for number in range(count))
+
+    async with FakeNode(mesh):
+        assert await mesh.call("wide", 300) == list(range(300))
+    assert peak == 200
