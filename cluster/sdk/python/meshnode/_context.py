@@ -133,7 +133,9 @@ class Context:
         return self._recorded("uuid", uuid.UUID, uuid.uuid4)
 
     def sleep(self, seconds: Seconds) -> Pending[None]:
-        """Waits without holding a worker, for seconds or for months."""
+        """Waits without holding a worker, for seconds or for up to a year."""
+        if milliseconds(seconds) > 365 * 86_400_000:
+            raise ValueError(f"a sleep lasts at most 365 days, not {seconds!r}; sleep several times")
         return self._wait("sleep", self._scope().key("sleep"), {"ms": milliseconds(seconds)}, lambda _: None)
 
     def call(
