@@ -79,6 +79,12 @@ final class WorkerExecution: Sendable {
                     let frame = try JSON.decode(WorkerFrame.self, from: line)
                     if frame.type == "finish" { return frame }
                     try self.handle(frame)
+                } catch let error as DecodingError where Self.isAboutValue(error) {
+                    // A rejected worker exits, and the run would go on to end the next one.
+                    let failure = AgentError(
+                        "invalid_output", "the function produced a value that the node cannot read",
+                        hint: "a number may be too large; send it as a string")
+                    return WorkerFrame(type: "finish", error: WorkerFrame.Failure(failure))
                 } catch {
                     let start = String(decoding: line.prefix(100), as: UTF8.self)
                     await self.channel.reject(because: "invalid frame: \(describe(decodingError: error)): \(start)")
@@ -88,6 +94,17 @@ final class WorkerExecution: Sendable {
             await self.updateSlot()
         }
         return nil
+    }
+
+    /// Whether the function's data is at fault, and not the worker.
+    private static func isAboutValue(_ error: DecodingError) -> Bool {
+        switch error {
+        case .dataCorrupted: return true
+        case .typeMismatch(_, let context):
+            let field: String = context.codingPath.first?.stringValue ?? ""
+            return ["output", "value", "data", "input", "schema"].contains(field)
+        default: return false
+        }
     }
 
     private func handle(_ frame: WorkerFrame) throws {
