@@ -140,4 +140,19 @@ import Testing
             #expect(error.code == "model_provider_override_failed")
         }
     }
+
+    @Test("a caller's key does not reach another host through a role")
+    func keyInRole() async throws {
+        let yaml = """
+            primary: {model: a, endpoint: 'http://localhost:1'}
+            roles: {planner: {candidates: [{model: b, endpoint: 'URL'}]}}
+            """
+        try await ModelFixture.run(yaml, hello) { model in
+            var request = Self.question
+            request.role = "planner"
+            request.providerKey = try ProviderKey(provider: "openai", secret: "sk-of-the-caller")
+            let error = try await model.failure(request)
+            #expect(error.code == "model_provider_override_failed" && model.server.requests.isEmpty)
+        }
+    }
 }

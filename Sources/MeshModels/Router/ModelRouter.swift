@@ -55,15 +55,17 @@ final class ModelRouter: ChatModel {
             group.spec.candidates, for: request, latencies: group.health.withLock { $0.map(\.latency) },
             turn: group.requests.wrappingAdd(1, ordering: .relaxed).oldValue)
         guard let key = request.providerKey else { return order }
-        // A key is for one service, and `openai_compat` names many, so it goes to one host only.
-        let host = group.spec.candidates.first(where: key.fits)?.endpoint?.host
+        // A key is for one service, and `openai_compat` names many, so it goes to one host only, in every role.
+        let groups: [Group] = [self.standard] + self.roles.keys.sorted().compactMap { self.roles[$0] }
+        let candidates: [ModelCandidate] = groups.flatMap { $0.spec.candidates }
+        let host = candidates.first(where: key.fits)?.endpoint?.host
         let chosen = order.filter {
             key.fits(group.spec.candidates[$0]) && group.spec.candidates[$0].endpoint?.host == host
         }
         guard !chosen.isEmpty else {
             throw AgentError(
                 "model_provider_override_failed",
-                "the request has a key for \(key.provider), but the agent has no such model for this step",
+                "the request has a key for \(key.provider), but this step has no model at the key's host",
                 hint: "send a key for one of its providers, or none")
         }
         return chosen
