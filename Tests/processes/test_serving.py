@@ -154,6 +154,14 @@ class OneNode(ServingCase):
         self.assert_unavailable("exiting", "exited with status 1", "out of memory")
         self.assert_unavailable("unhealthy", "did not become healthy", "loading the weights")
 
+    def test_children_in_other_process_groups_end_with_their_engine(self):
+        launcher = "import os, subprocess; subprocess.Popen(['sleep', '300'], preexec_fn=os.setpgrp); exit('gave up')"
+        self.deploy("launcher", command=[sys.executable, "-c", launcher])
+        self.assert_unavailable("launcher", "gave up")
+        self.delete_all()
+        self.deployed.clear()
+        self.assertEqual(self.programs(), [])
+
     def test_downloads_resume_and_are_verified_and_cached(self):
         hub = ThreadingHTTPServer(("127.0.0.1", 0), Hub)
         hub.starts = []

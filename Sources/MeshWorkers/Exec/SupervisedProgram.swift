@@ -14,7 +14,7 @@ public final class SupervisedProgram: Sendable {
 
     private init(_ execution: ExecProcess.Running) { self.execution = execution }
 
-    /// Starts the program and lends it to `body`. Its whole process group is dead when this returns.
+    /// Starts the program and lends it to `body`. Its whole session has been killed when this returns.
     ///
     /// - Parameter logger: receives the program's output.
     public static func run<Value: Sendable>(
@@ -41,9 +41,11 @@ public final class SupervisedProgram: Sendable {
     /// Sends SIGTERM to the program, which is expected to end its children.
     public func terminate() { try? self.execution.send(signal: .terminate, toProcessGroup: false) }
 
-    /// Kills the process group, and returns the last lines that it wrote.
+    /// Kills the program and its children, and returns the last lines that it wrote.
     public func kill() async -> [String] {
         try? self.execution.send(signal: .kill, toProcessGroup: true)
+        // A launcher may give its children process groups of their own, and they hold the GPU memory.
+        ProcessSession.killAll(of: self.execution.processIdentifier.value)
         for _ in 0..<50 where self.output.withLock({ $0.openStreams > 0 }) {
             try? await Task.sleep(for: .milliseconds(20))
         }
