@@ -13,19 +13,21 @@ struct HubDownload {
     private static let redirectsMax = 5
     /// Broken transfers in a row that got no further.
     private static let stallsMax = 3
+    private static let bytesBetweenRoomChecks = 8 << 20
 
     let file: ModelSource.HubFile
     let path: String
     let endpoint: String
     let token: String?
     let http: HTTPClient
+    let host: any ServingHost
 
     private var partial: String { self.path + ".part" }
     private var partialSize: Int {
         (try? FileManager.default.attributesOfItem(atPath: self.partial)[.size] as? UInt).map { Int($0) } ?? 0
     }
 
-    func run(sha256: String?, diskRoom: Int?, progress: (String) -> Void) async throws {
+    func run(sha256: String?, progress: (String) -> Void) async throws {
         progress("downloading")
         try ModelFiles.makeParent(of: self.path)
         let head = try await self.request(.HEAD, from: 0)
@@ -34,7 +36,7 @@ struct HubDownload {
         )
         // Without a checksum nothing would show that the two parts come from different versions.
         if expected == nil || self.partialSize > size ?? 0 { try? FileManager.default.removeItem(atPath: self.partial) }
-        if let size, let diskRoom, size - self.partialSize > diskRoom {
+        if let size, let diskRoom = self.host.diskRoom, size - self.partialSize > diskRoom {
             throw self.failure(
                 "the disk is too full: \(Human.bytes(size - self.partialSize)) needed, and the data directory has room "
                     + "for \(Human.bytes(diskRoom))")
@@ -45,6 +47,8 @@ struct HubDownload {
                 try await self.transfer(size: size, progress: progress)
                 break
             } catch let error as Errno {
+                // The node's database needs the room more.
+                if error == Errno.noSpace { try? FileManager.default.removeItem(atPath: self.partial) }
                 throw self.failure("cannot write \(self.partial): \(error)")
             } catch  where !(error is ReplicaFailure) && !Task.isCancelled {
                 stalls = self.partialSize > furthest ? 0 : stalls + 1
@@ -71,10 +75,15 @@ struct HubDownload {
             options: [.create, .closeOnExec, response.status.code == 206 ? .append : .truncate],
             permissions: .ownerReadWrite)
         defer { try? output.close() }
-        var written = self.partialSize
+        var (written, checked) = (self.partialSize, 0)
         for try await buffer in response.body {
             written += try await NIOThreadPool.singleton.runIfActive { try output.writeAll(buffer.readableBytesView) }
             guard written <= size ?? .max else { throw self.failure("the server sent more than it announced") }
+            // Other downloads and the database take from the room that there was at the start.
+            if written - checked >= Self.bytesBetweenRoomChecks {
+                checked = written
+                if self.host.diskRoom == 0 { throw Errno.noSpace }
+            }
             progress("downloading " + Human.bytes(written, of: size))
         }
         try await NIOThreadPool.singleton.runIfActive { _ = fsync(output.rawValue) }

@@ -67,8 +67,8 @@ final class ModelFiles: Sendable {
             let variables = ProcessInfo.processInfo.environment.merging(replica.deployment.environment) { $1 }
             let download = HubDownload(
                 file: file, path: path, endpoint: variables["HF_ENDPOINT"] ?? "https://huggingface.co",
-                token: variables["HF_TOKEN"], http: self.http)
-            try await download.run(sha256: sha256, diskRoom: self.host.diskRoom) { replica.progress = $0 }
+                token: variables["HF_TOKEN"], http: self.http, host: self.host)
+            try await download.run(sha256: sha256) { replica.progress = $0 }
             return path
         }
     }
