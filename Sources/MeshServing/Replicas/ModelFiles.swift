@@ -64,7 +64,9 @@ final class ModelFiles: Sendable {
             {
                 return path
             }
-            let variables = ProcessInfo.processInfo.environment.merging(replica.deployment.environment) { $1 }
+            let (own, inherited) = (replica.deployment.environment, ProcessInfo.processInfo.environment)
+            // The node's token is only for the node's endpoint.
+            let variables: [String: String] = own["HF_ENDPOINT"] == nil ? inherited.merging(own) { $1 } : own
             let download = HubDownload(
                 file: file, path: path, endpoint: variables["HF_ENDPOINT"] ?? "https://huggingface.co",
                 token: variables["HF_TOKEN"], http: self.http, host: self.host)
