@@ -13,6 +13,8 @@ final class ModelFiles: Sendable {
     private let http: HTTPClient
     /// The paths that are being downloaded.
     private let downloads = Mutex<Set<String>>([])
+    /// The modification times of the files that `removeIfCorrupt` has found intact, by path.
+    private let intact = Mutex<[String: Date]>([:])
 
     init(host: any ServingHost, http: HTTPClient) {
         self.directory = host.dataDirectory + "/models"
@@ -30,11 +32,20 @@ final class ModelFiles: Sendable {
     }
 
     /// Checks a cached file against the checksum that it had when it was downloaded.
+    ///
+    /// That can take minutes, during which the GPU stays reserved, so an unchanged file is checked only once.
     func removeIfCorrupt(_ source: ModelSource?) async -> Bool {
-        guard case .hub(let file)? = source, let recorded = self.recordedChecksum(of: file),
-            let actual = try? await Self.sha256(of: self.path(of: file)), actual != recorded
-        else { return false }
-        return (try? FileManager.default.removeItem(atPath: self.path(of: file))) != nil
+        guard case .hub(let file)? = source, let recorded = self.recordedChecksum(of: file) else { return false }
+        let path = self.path(of: file)
+        let attributes = try? FileManager.default.attributesOfItem(atPath: path)
+        let modified = attributes?[.modificationDate] as? Date
+        let known: Date? = self.intact.withLock { $0[path] }
+        guard known == nil || known != modified, let actual = try? await Self.sha256(of: path) else { return false }
+        guard actual != recorded else {
+            self.intact.withLock { $0[path] = modified }
+            return false
+        }
+        return (try? FileManager.default.removeItem(atPath: path)) != nil
     }
 
     private func fetch(_ source: ModelSource?, sha256: String?, for replica: LocalReplica) async throws -> String {
