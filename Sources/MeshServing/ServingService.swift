@@ -102,7 +102,12 @@ public final class ServingService: Sendable {
     }
 
     /// A mesh without models and workers has no traffic from this service.
-    var isInUse: Bool { !self.catalog.all.isEmpty || !self.ledger.current.replicas.isEmpty }
+    var isInUse: Bool {
+        let ledger = self.ledger.current
+        // The planner must still remove what the ledger knows about the last deleted definition.
+        return !ledger.replicas.isEmpty || !ledger.failures.isEmpty || !ledger.started.isEmpty
+            || !self.catalog.all.isEmpty
+    }
 
     private static func client(silenceMax: TimeAmount) -> HTTPClient {
         var configuration = HTTPClient.Configuration(redirectConfiguration: .disallow)
