@@ -36,6 +36,10 @@ class Backup(AgentCase, MachineCase):
         file = self.mesh.folder / "mesh.backup"
         self.succeed(self.nodes[2].command("backup", file))
         after = [load.done for load in loads]
+        link = self.mesh.folder / "link.backup"
+        link.symlink_to(file)
+        self.assertIn("not a regular file", self.nodes[2].command("backup", link).stderr)
+        self.assertTrue(link.is_symlink())
         alpha.wait_until("writes go on", lambda: loads[0].done > after[0] or loads[0].error)
         for load in loads:
             load.stop()

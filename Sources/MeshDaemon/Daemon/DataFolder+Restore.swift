@@ -83,6 +83,13 @@ extension FileIO {
     package static func create(_ path: String, _ produce: (_ write: ([UInt8]) throws -> Void) async throws -> Void)
         async throws
     {
+        // The rename would replace a device or a link, such as /dev/null or /dev/stdout.
+        var status = stat()
+        let exists = unsafe lstat(path, &status) == 0
+        guard path != "-", !exists || status.st_mode & S_IFMT == S_IFREG else {
+            throw MeshError(
+                .invalidArgument, "cannot write \(path): it is not a regular file", hint: "give the name of a new file")
+        }
         let temporary = path + ".partial"
         let descriptor = unsafe open(temporary, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0o600)
         guard descriptor >= 0 else { throw fileFailure("write", temporary) }
