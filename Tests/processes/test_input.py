@@ -112,6 +112,10 @@ class Requests(NodeCase):
         response = self.node.request("POST", "/v1/send/meshnode/echo/a", gzip.compress(b"a\nb\n"), headers)
         self.assertEqual((response.status, response.headers["Accept-Encoding"]), (415, "identity"))
 
+    def test_a_character_set_as_content_encoding_is_ignored(self):
+        response = self.node.request("POST", "/v1/send/meshnode/echo/a", "1", {"Content-Encoding": "UTF-8"})
+        self.assertEqual(response.status, 202)
+
     def test_media_types_are_compared_whole_and_in_any_case(self):
         def send(kind, body, **headers):
             return self.node.request("POST", "/v1/send/meshnode/echo/a", body, {"Content-Type": kind, **headers})

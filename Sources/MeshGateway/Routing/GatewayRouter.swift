@@ -37,6 +37,13 @@ private struct RouteResponder: HTTPResponder {
     let route: Route
     let limits: HTTPGateway.Limits
 
+    /// Other values are ignored, because some clients put the character set into `Content-Encoding`.
+    private static func isCompression(_ coding: String) -> Bool {
+        let known: Set<String> = ["gzip", "x-gzip", "deflate", "br", "zstd", "compress", "x-compress", "snappy", "lz4"]
+        let names = coding.lowercased().split(whereSeparator: { $0 == "," || $0.isWhitespace })
+        return names.contains { known.contains(String($0)) }
+    }
+
     @concurrent
     func respond(to request: Request, context: GatewayContext) async throws -> Response {
         let exchange = context.exchange
@@ -46,7 +53,7 @@ private struct RouteResponder: HTTPResponder {
             parameters: parameters, headers: request.headers, query: request.uri.query, accepted: self.route.query)
         routed.connection = exchange.connection
         if !self.route.options.isDisjoint(with: [.body, .largeBody]) {
-            if let coding = request.headers[.contentEncoding], !["", "identity"].contains(coding.lowercased()) {
+            if let coding = request.headers[.contentEncoding], Self.isCompression(coding) {
                 throw HTTPFailure(
                     .unsupportedMediaType, "unsupported_encoding",
                     "the Content-Encoding '\(coding.prefix(64))' is not supported", hint: "send the body uncompressed",
