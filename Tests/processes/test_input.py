@@ -130,8 +130,8 @@ class Requests(NodeCase):
             response = self.node.request("POST", "/v1/call/meshnode/counter/k", '{"add":1}', {"Idempotency-Key": key})
             self.assertEqual(response.json, {"value": 1})
 
-    def test_a_dot_segment_is_refused_and_a_plus_in_a_query_is_a_space(self):
-        self.assertEqual(self.node.request("POST", "/v1/send/meshnode/echo/..", "1").status, 400)
+    def test_a_dot_segment_is_a_name_and_a_plus_in_a_query_is_a_space(self):
+        self.assertEqual(self.node.request("POST", "/v1/send/meshnode/echo/..", "1").status, 202)
         self.assertIn("'a b+c'", self.node.request("GET", "/v1/logs?node=a+b%2Bc").json["error"]["message"])
 
     def test_the_connection_closes_when_the_request_asks_for_it(self):

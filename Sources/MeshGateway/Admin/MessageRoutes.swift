@@ -15,21 +15,13 @@ struct MessageRoutes: RouteGroup {
         routes.add(.post, "/v1/call/**", label: "call", options: .body) { try await self.call($0, to: $0["**"]) }
     }
 
-    /// Most clients remove dot segments (RFC 3986, 5.2.4), so they could not reach such an actor.
-    private func checked(_ path: String) throws -> ActorPath {
-        guard !path.split(separator: "/").contains(where: { $0 == "." || $0 == ".." }) else {
-            throw MeshError(.invalidArgument, "a path cannot have the segment '.' or '..'", hint: "use another name")
-        }
-        return try ActorPath(path)
-    }
-
     private func send(_ request: RoutedRequest, to path: String) async throws -> Response {
-        let receipt = try await self.control.send(request.message(to: self.checked(path), isCall: false))
+        let receipt = try await self.control.send(request.message(to: ActorPath(path), isCall: false))
         return .json(receipt, status: .accepted, headers: [.messageID: receipt.id])
     }
 
     private func call(_ request: RoutedRequest, to path: String) async throws -> Response {
-        let reply = try await self.control.call(request.message(to: self.checked(path), isCall: true))
+        let reply = try await self.control.call(request.message(to: ActorPath(path), isCall: true))
         let type = isJSON(reply.body) ? "application/json" : "application/octet-stream"
         return Response(
             status: .ok, headers: [.contentType: type, .messageID: reply.id],
