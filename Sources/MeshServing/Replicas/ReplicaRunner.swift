@@ -138,6 +138,7 @@ struct ReplicaRunner: Sendable {
                 return nil
             }
         } catch {
+            if error.isShortage { throw ReplicaFailure("\(error.message); \(error.hint)") }
             let field = self.deployment.command.isEmpty ? "spec.program" : "spec.command"
             throw ReplicaFailure("\(error.message); install it on that node, or correct \(field)")
         }

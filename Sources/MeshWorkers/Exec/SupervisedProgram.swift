@@ -21,14 +21,17 @@ public final class SupervisedProgram: Sendable {
         _ exec: ActorDefinition.Exec, guardian: OrphanGuard?, logger: Logger,
         _ body: (SupervisedProgram) async -> Value
     ) async throws(HandlerStartError) -> Value {
+        guard let permit = SpawnPermit.take() else { throw ExecHandlers.shortage("file descriptors") }
         do {
             return try await Subprocess.run(
                 ExecHandlers.configuration(of: exec), input: .inputWriter, output: .sequence, error: .sequence
             ) { execution in
-                await SupervisedProgram(execution).lend(to: body, guardian: guardian, logger: logger)
+                permit.release()
+                return await SupervisedProgram(execution).lend(to: body, guardian: guardian, logger: logger)
             }.closureResult
         } catch let error as SubprocessError {
             let failure = ExecHandlers.startError(error, exec)
+            if failure.isShortage { throw failure }
             throw HandlerStartError(failure.message.replacing(" on the node where the actor runs", with: ""))
         } catch {
             throw HandlerStartError("cannot run '\(exec.command.first ?? "")': \(error)")
