@@ -141,7 +141,7 @@ class Mistakes(AgentCase):
 
     @with_mesh
     async def test_a_large_value_survives_a_replay(self, mesh):
-        text = '"é' * 30_000
+        text = '"é' * 400_000
 
         @mesh.agent
         async def bulky(ctx: Context) -> str:
