@@ -112,6 +112,13 @@ import Testing
         #expect(output == ["answer": "hi! it broke {'n': [1], 's': 'x'}", "data": .null])
     }
 
+    @Test("a workflow may have the largest number of parallel steps")
+    func widestWorkflow() throws {
+        let steps = (0..<32).map { "{name: s\($0), agent: echo, when: '{{ true }}'}" }.joined(separator: ", ")
+        let spec = try Self.spec("steps: [{name: all, when: '{{ true }}', parallel: [\(steps)]}]", kind: "Workflow")
+        #expect(spec.flow.callees == ["echo"])
+    }
+
     @Test("the checker finds missing agents, contracts that do not fit, and loops without an end")
     func checker() throws {
         var (text, number) = (AgentContract(name: "text"), AgentContract(name: "number"))

@@ -107,11 +107,13 @@ extension WorkflowStep: Decodable {
     /// Sets the action that runs the steps of `parallel`.
     mutating func runInParallel() {
         let outputs = self.parallel.map { "'\($0.name)': input['\($0.name)'].output" }
-        let errors = self.parallel.filter { $0.onError != "continue" }.map { "input['\($0.name)'].error or " }
+        let errors = self.parallel.filter { $0.onError != "continue" }.map { "parts['\($0.name)'].error or " }
         self.type = "parallel"
         self.action = .steps([
             .fields(Dictionary(self.parallel.map { ($0.name, $0.result) }) { first, _ in first }),
-            .expression("{parts: input, results: {\(outputs.joined(separator: ", "))}, error: \(errors.joined())none}"),
+            // One expression for both would have too many tokens.
+            .expression("{parts: input, results: {\(outputs.joined(separator: ", "))} }"),
+            .expression("{parts: parts, results: results, error: \(errors.joined())none}"),
         ])
     }
 
