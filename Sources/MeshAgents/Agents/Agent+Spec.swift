@@ -27,7 +27,10 @@ extension Agent {
             guard let tool = ToolSpec.builtin(named: name) else { return try await run.call(name, arguments) }
             let call = ToolCall(id: "", name: name, arguments: arguments.json)
             let text = try await Toolbox(only: tool, environment: tools).perform(call, key: run.key("tool"), in: run)
-            return (try? JSON.decode(JSONValue.self, from: text.utf8)) ?? .string(text)
+            guard let value = try? JSON.decode(JSONValue.self, from: text.utf8),
+                value.depth <= AgentLimits.valueDepthMax
+            else { return .string(text) }
+            return value
         }
     }
 }

@@ -88,12 +88,18 @@ extension Pattern {
     /// The whole text as JSON, or else what stands between its outermost brackets: models add prose and code fences.
     static func json(in text: String) -> JSONValue? {
         let bytes = Array(text.utf8)
-        if let value = try? JSON.decode(JSONValue.self, from: bytes) { return value }
+        // JSON that is nested hundreds of levels deep cannot be encoded again.
+        func decode(_ part: ArraySlice<UInt8>) -> JSONValue? {
+            guard let value = try? JSON.decode(JSONValue.self, from: part), value.depth <= 2 * AgentLimits.valueDepthMax
+            else { return nil }
+            return value
+        }
+        if let value = decode(bytes[...]) { return value }
         guard let first = bytes.firstIndex(where: "{[".utf8.contains),
             let last = bytes.lastIndex(where: "}]".utf8.contains),
             first < last
         else { return nil }
-        return try? JSON.decode(from: bytes[first...last])
+        return decode(bytes[first...last])
     }
 
     /// Providers repeat or omit the ids of tool calls, and refuse a history in which they do.

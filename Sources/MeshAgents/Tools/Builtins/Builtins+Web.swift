@@ -57,7 +57,7 @@ extension Builtin.Kind {
             guard !page.body.contains(0) else { throw AgentError("tool_failed", "the page is not text") }
             let text =
                 page.contentType.contains("html") ? HTMLText.of(page.body) : String(decoding: page.body, as: UTF8.self)
-            return .string(text.clipped(to: arguments["max_length"]?.integer ?? 10_000))
+            return .string(text.clipped(to: Swift.max(0, arguments["max_length"]?.integer ?? 10_000)))
         }
     }
 
