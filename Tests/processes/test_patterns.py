@@ -94,6 +94,13 @@ class Patterns(AgentCase):
             self.assertEqual((run["output"], self.chunks(run)), (expected, expected))
             self.assertNotIn("zed", json.dumps([event.fields for event in self.events(run["id"])]).lower())
 
+    def test_prose_around_a_structured_answer_does_not_pass_the_guardrails(self):
+        model = self.model(['For zed@b.org: {"ok": true}'])
+        agent = self.agent(model, output_schema={"type": "object"}, guardrails={"output": [{"type": "pii_detection"}]})
+        run = self.ask(agent, session="s")
+        self.assertEqual((run["output"], self.chunks(run)), ({"ok": True}, '{"ok":true}'))
+        self.assertEqual(self.conversation(agent, "s")[-1], ("assistant", '{"ok":true}'))
+
     def test_a_session_stops_at_its_cost_limit(self):
         rule = {"type": "cost_limit", "max_tokens_per_session": 30}
         agent = self.agent(self.model(echo), guardrails={"input": [rule]})

@@ -50,7 +50,8 @@ struct Pattern: Sendable {
             }
         let value = try await self.value(of: &draft, in: run)
         let output = try await self.spec.guardrails.output(value, in: run)
-        let text = output == value ? draft.text : output.text
+        // The rules have seen only the value, and not the prose that a model may put around its JSON.
+        let text = self.spec.guardrails.outputRules.isEmpty ? draft.text : output.text
         if draft.streamed.isEmpty, !text.isEmpty {
             _ = try await run.step("answer") { step in
                 step.chunk(text)
