@@ -15,13 +15,16 @@ struct Guardrails: Sendable {
     /// The run as the pattern sees it: with the input, and a conversation that the caller keeps, redacted.
     func input(of run: RunContext) async throws -> RunContext {
         // A child's events would show what the rules remove from the answer.
-        if self.outputRules.contains(where: { $0.action != .warn && (!$0.detectors.isEmpty || $0.classifier != nil) }) {
+        let enforced = self.outputRules.filter { $0.action != .warn }
+        if enforced.contains(where: { !$0.detectors.isEmpty || $0.classifier != nil || $0.allowed != nil }) {
             run.attempt.state.withLock { $0.hidesChildren = true }
         }
         guard !self.inputRules.isEmpty else { return run }
         let (input, detectors) = try await self.apply(self.inputRules, to: run.input, side: "input", in: run)
+        // A client sends a message that was blocked again, as part of the conversation.
+        let hidden: [Detector] = detectors + self.inputRules.filter { $0.action == .block }.flatMap(\.detectors)
         let earlier = try SuppliedConversation(in: run.variables).messages.map { message in
-            message.role == .user ? ChatMessage(.user, try Self.redact(message.content, detectors)) : message
+            message.role == .user ? ChatMessage(.user, try Self.redact(message.content, hidden)) : message
         }
         let variables = run.variables.merging(SuppliedConversation(earlier).variables) { $1 }
         return RunContext(run.attempt, input: input, variables: variables)
