@@ -132,6 +132,13 @@ import Testing
             ])
     }
 
+    @Test("a tool node calls an agent, unless a built-in of its name works without a config")
+    func toolNodes() throws {
+        let spec = try Self.spec("flow: [{tool: datetime_now}, {tool: read_file}, {tool: web_search}]")
+        #expect(spec.flow.callees == ["read_file", "web_search"])
+        #expect(FlowChecker.problems(of: spec, among: [:], callees: [:]).count == 2)
+    }
+
     @Test(
         "a malformed flow is refused",
         arguments: [

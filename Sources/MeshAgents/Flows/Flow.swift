@@ -97,6 +97,7 @@ public indirect enum Flow: Hashable, Sendable {
     public var callees: [String] {
         switch self {
         case .agent(let name, _), .subflow(let name): [name]
+        case .tool(let name) where ToolSpec.builtin(named: name) == nil: [name]
         default: Set(self.parts.flatMap(\.callees)).sorted()
         }
     }

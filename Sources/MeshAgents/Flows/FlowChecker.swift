@@ -35,6 +35,7 @@ public struct FlowChecker {
             }
             self.check(input, fits: contract.inputSchema, as: "the input of '\(name)'")
             return contract.outputSchema
+        case .tool(let name) where !flow.callees.isEmpty: return self.output(of: .subflow(name), given: input)
         case .map(let expression): return expression.isTemplate ? ["type": "string"] : Self.unknown
         case .steps(let flows): return flows.reduce(input) { self.output(of: $1, given: $0) }
         case .zip, .each:
