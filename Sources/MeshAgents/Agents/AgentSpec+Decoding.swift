@@ -53,6 +53,10 @@ extension AgentSpec: Decodable {
         self.permissions = try ToolPermissions(spec.section("permissions"))
         self.memory = try MemorySpec(in: spec)
         self.channels = try spec.optional("channels", as: [Tolerated<Channel>].self)?.compactMap(\.value) ?? []
+        // The sessions of a channel belong to different people.
+        if !self.channels.isEmpty, self.memory.semantic?.isPerSession == nil {
+            self.memory.semantic?.isPerSession = true
+        }
         self.inputSchema = try spec.optional("input_schema", as: JSONSchema.Shorthand.self)?.schema
         self.outputSchema = try spec.optional("output_schema", as: JSONSchema.Shorthand.self)?.schema
         self.concurrencyMax = try spec.integer("max_concurrency", in: 1...4_096)

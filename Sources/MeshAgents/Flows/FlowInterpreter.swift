@@ -37,14 +37,17 @@ public struct FlowInterpreter: Sendable {
             guard let inputs = input.array, inputs.count == flows.count else {
                 throw AgentError.flow("zip takes a list of \(flows.count) values", got: input)
             }
-            return .array(try await run.all(Array(flows.indices)) { try await self.run(flows[$0], inputs[$0], in: $1) })
-        case .all(let flows): return .array(try await run.all(flows) { try await self.run($0, input, in: $1) })
+            let values = try await run.all(Array(flows.indices)) { try await self.run(flows[$0], inputs[$0], in: $1) }
+            return try Self.bounded(.array(values))
+        case .all(let flows):
+            return try Self.bounded(.array(try await run.all(flows) { try await self.run($0, input, in: $1) }))
         case .fields(let flows):
             let values = try await run.all(flow.parts) { try await self.run($0, input, in: $1) }
-            return .object(Dictionary(uniqueKeysWithValues: Swift.zip(flows.keys.sorted(), values)))
+            return try Self.bounded(.object(Dictionary(uniqueKeysWithValues: Swift.zip(flows.keys.sorted(), values))))
         case .each(let body, let concurrency): return try await self.each(body, input, lanes: concurrency, in: run)
         case .race(let flows): return try await run.race(flows) { try await self.run($0, input, in: $1) }
-        case .atLeast(let count, let flows): return .object(try await self.quorum(count, flows, input, in: run).members)
+        case .atLeast(let count, let flows):
+            return try Self.bounded(.object(try await self.quorum(count, flows, input, in: run).members))
         case .branch(let cases, let key, let otherwise):
             let name = try key?.value(run.scope(of: input)).text ?? input["type"]?.string ?? input.kindName
             guard let chosen = cases[name] ?? otherwise else {
@@ -95,6 +98,12 @@ public struct FlowInterpreter: Sendable {
         return input
     }
 
+    /// A loop of nodes that combine values would otherwise grow them without a limit.
+    private static func bounded(_ value: JSONValue) throws -> JSONValue {
+        try value.checkSize(as: "a value of the flow")
+        return value
+    }
+
     private func count(in run: RunContext) async throws {
         let nodes = self.counter.nodes.add(1, ordering: .relaxed).newValue
         guard nodes <= Counter.nodesMax else {
@@ -138,7 +147,7 @@ public struct FlowInterpreter: Sendable {
             }
             return values
         }
-        return .array(items.indices.map { outputs[$0 % lanes][$0 / lanes] })
+        return try Self.bounded(.array(items.indices.map { outputs[$0 % lanes][$0 / lanes] }))
     }
 
     private func loop(_ body: Flow, _ input: JSONValue, state: JSONValue?, limit: Int, in run: RunContext) async throws

@@ -16,7 +16,8 @@ struct MemorySpec: Sendable {
         let store: (any ExternalVectorStore)?
         let threshold: Double
         let resultsMax: Int
-        private let isPerSession: Bool
+        /// Nil if the definition does not say.
+        var isPerSession: Bool?
 
         init(from decoder: any Decoder) throws {
             let fields = try FieldReader(decoder)
@@ -28,12 +29,12 @@ struct MemorySpec: Sendable {
             self.store = try VectorStores.read(fields)
             self.threshold = try fields.similarityThreshold() ?? 0.75
             self.resultsMax = try fields.integer("max_results", in: 1...50) ?? 10
-            self.isPerSession = try fields.choice("scope", among: ["agent", "session"]) == "session"
+            self.isPerSession = try fields.choice("scope", among: ["agent", "session"]).map { $0 == "session" }
         }
 
         /// A run recalls only what runs with the same scope have stored.
         func scope(agent: String, session: String?) -> String {
-            self.isPerSession ? "\(agent)/\(session ?? "")" : agent
+            self.isPerSession == true ? "\(agent)/\(session ?? "")" : agent
         }
     }
 
