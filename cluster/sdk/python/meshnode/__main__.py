@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import argparse
 import os
+import signal
 import sys
 from pathlib import Path
 from typing import Any
@@ -119,4 +120,6 @@ def _meshes(target: str) -> list[AgentMesh]:
 
 
 if __name__ == "__main__":
+    # A signal mask survives exec. With SIGTERM and SIGINT blocked, the worker could not be stopped.
+    signal.pthread_sigmask(signal.SIG_SETMASK, ())
     sys.exit(main())
