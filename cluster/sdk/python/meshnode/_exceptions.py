@@ -7,6 +7,7 @@ import importlib
 import json
 import traceback
 from collections.abc import Iterator, Mapping
+from types import TracebackType
 from typing import Any
 
 from pydantic import ValidationError
@@ -23,7 +24,7 @@ def describe(error: BaseException) -> dict[str, Any]:
     details: dict[str, Any] = {
         "type": _name(kind),
         "mro": [_name(base) for base in kind.__mro__[1:] if issubclass(base, BaseException)],
-        "traceback": _clean("".join(traceback.format_exception(error))[-_TEXT_MAX:]),
+        "traceback": _clean("".join(traceback.format_exception(kind, error, _user_frames(error)))[-_TEXT_MAX:]),
     }
     if not isinstance(error, MeshError):
         return {"code": "handler_error", "message": f"{kind.__name__}: {_text(error)}", "details": details}
@@ -62,6 +63,14 @@ def rebuild(error: Mapping[str, Any]) -> Exception:
                 setattr(rebuilt, name, value)
             return rebuilt
     return from_wire(error)
+
+
+def _user_frames(error: BaseException) -> TracebackType | None:
+    """The traceback without the SDK's frames that lead to the handler, or all of it if it has no other frames."""
+    entry = error.__traceback__
+    while entry is not None and entry.tb_frame.f_globals.get("__name__", "").partition(".")[0] == __package__:
+        entry = entry.tb_next
+    return entry or error.__traceback__
 
 
 def _instantiate(kind: type[Exception], arguments: list[Any]) -> Exception:

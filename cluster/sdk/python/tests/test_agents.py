@@ -165,7 +165,7 @@ async def test_failures_are_typed_and_leave_the_worker_running(mesh: AgentMesh) 
         with pytest.raises(HandlerError) as failed:
             await mesh.call(broken, "lookup")
         assert (failed.value.type, failed.value.details["mro"][0]) == ("KeyError", "LookupError")
-        assert "in broken" in (failed.value.traceback or "")
+        assert (failed.value.traceback or "").splitlines()[1].endswith("in broken")
         with pytest.raises(HandlerError, match="SystemExit"):
             await mesh.call(broken, "exit")
         with pytest.raises(InvalidOutput, match="the output of 'broken'"):
