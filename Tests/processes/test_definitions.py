@@ -242,6 +242,18 @@ class Dev(DirectoryCase):
         self.stop(dev)
         self.assertEqual(self.mesh.processes(), [])
 
+    def test_the_worker_command_stops_on_a_signal(self):
+        sdk = pathlib.Path(__file__).resolve().parents[2] / "cluster/sdk/python"
+        node = self.mesh.create("alpha")
+        self.environment |= {"MESHNODE_PYTHON": sys.executable, "PYTHONPATH": str(sdk), "MESHNODE_DATA": str(node.data)}
+        self.save("texts.py", "def clean(payload: dict) -> dict:\n    return payload\n")
+        worker = subprocess.Popen([self.mesh.binary, "worker", "texts:clean"], cwd=self.project, env=self.environment)
+        self.addCleanup(worker.wait)
+        self.addCleanup(worker.kill)
+        node.wait_until("the worker attaches", lambda: "clean" in node.command("workers").stdout)
+        worker.terminate()
+        self.assertEqual(worker.wait(PATIENCE), 0)
+
     def test_a_killed_node_is_replaced_in_commands_and_restarted(self):
         dev = self.start("project")
         self.assertIn("No definitions in project yet", dev.text())

@@ -35,7 +35,7 @@ public final class AgentCatalog: Sendable {
             throw MeshError(
                 .notFound, "there is no agent '\(name.prefix(64))'",
                 hint: guess.map { "did you mean '\($0)'?" }
-                    ?? "'meshnode agents' lists them, and 'meshnode apply -f FILE' adds one")
+                    ?? "'meshnode agents' lists them, and 'meshnode apply -f FILE' or a worker adds one")
         }
         return (try self.load(stored), stored)
     }

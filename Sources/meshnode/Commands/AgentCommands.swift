@@ -54,6 +54,7 @@ struct RunCommand: FolderCommand {
         let body = try self.call.body(input ?? .null, session: self.call.session)
         let (started, json) = try await runs.start(self.call.agent, body: body, key: self.idempotencyKey)
         guard !self.detach else { return try output.show(json) { printLine(printable(started.id)) } }
+        if contract.workers == 0 { warn(raw: printable("[no worker serves \(contract.name); the run waits for one]")) }
         let isTyped = isatty(STDIN_FILENO) == 1 && output.isText
         let ended = try await runs.converse(in: started.id, streams: contract.printsChunks, prints: output.isText) {
             isTyped ? readMessage(prompt: "? ") : nil

@@ -43,7 +43,7 @@ struct NewCommand: ParsableCommand {
           identity: {description: Answers questions.}
           model:
             # For a hosted model: {provider: openai, model: gpt-4o-mini, api_key_env: OPENAI_API_KEY}
-            primary: {provider: ollama, model: llama3}
+            primary: {provider: ollama, model: llama3.2}
           prompts: {system: You are a helpful assistant. Answer briefly.}
           orchestration: {pattern: react, max_iterations: 10}
         """

@@ -18,6 +18,10 @@ struct WorkerCommand: AsyncParsableCommand {
     func run() async throws {
         let python = PythonWorker.interpreter(in: ".")
         let words = [python] + PythonWorker.arguments(self.arguments, stopsWithInput: false)
+        // This thread blocks signals, and Python would inherit that. The pointers are valid during each call.
+        var none = sigset_t()
+        _ = unsafe sigemptyset(&none)
+        _ = unsafe pthread_sigmask(SIG_SETMASK, &none, nil)
         // The C strings live until this process is replaced or exits.
         let vector = unsafe words.map { unsafe strdup($0) } + [nil]
         _ = unsafe execvp(python, vector)
