@@ -63,9 +63,7 @@ extension PartitionNode {
             warnings.append(
                 Warning(
                     "\(health.leaderless) partitions with a replica here have no leader",
-                    mend:
-                        "start the nodes that hold their replicas; if those are gone for good, run 'meshnode recover'",
-                    isGrave: true))
+                    mend: "start their nodes; if gone for good, run 'meshnode recover'", isGrave: true))
         }
         return warnings + self.drainWarnings
     }
