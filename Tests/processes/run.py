@@ -4,10 +4,8 @@ usage: MESHNODE=.build/debug/meshnode Tests/processes/run.py [FILE...]
 
 What the tests of a file say comes in one piece when they have ended, and at the end how long each file took.
 """
-import os
 import pathlib
 import re
-import signal
 import subprocess
 import sys
 import threading
@@ -23,14 +21,6 @@ class Lanes:
         self.waiting = sorted(files, key=lambda file: file.stat().st_size)
         self.lock = threading.Lock()
         self.took, self.failed, self.count = [], [], 0
-        self.running = []
-
-    def interrupt(self, number, _):
-        """The files have sessions of their own, which a signal to this process's group does not reach."""
-        self.waiting.clear()
-        self.failed.append("(interrupted)")
-        for process in list(self.running):
-            os.killpg(process.pid, number)
 
     def run(self):
         while True:
@@ -39,18 +29,13 @@ class Lanes:
                     return
                 file = self.waiting.pop()
             began = time.monotonic()
-            # Linux shares CPU time between sessions first, so a file with many processes cannot starve the other lane.
-            result = subprocess.Popen(
+            result = subprocess.run(
                 [sys.executable, "-m", "unittest", "--verbose", file.stem], cwd=FOLDER, stdin=subprocess.DEVNULL,
-                stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, start_new_session=True)
+                stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
             with self.lock:
-                self.running.append(result)
-            output = result.communicate()[0]
-            with self.lock:
-                self.running.remove(result)
-                print(f"-- {file.name}\n{output}", flush=True)
+                print(f"-- {file.name}\n{result.stdout}", flush=True)
                 self.took.append((time.monotonic() - began, file.name))
-                ran = re.search(r"^Ran (\d+) tests?", output, re.MULTILINE)
+                ran = re.search(r"^Ran (\d+) tests?", result.stdout, re.MULTILINE)
                 self.count += int(ran.group(1)) if ran else 0
                 if result.returncode != 0 or not ran:
                     self.failed.append(file.name)
@@ -59,8 +44,6 @@ class Lanes:
 def main():
     files = [FOLDER / pathlib.Path(name).name for name in sys.argv[1:]] or list(FOLDER.glob("test_*.py"))
     lanes = Lanes(files)
-    for number in (signal.SIGINT, signal.SIGTERM):
-        signal.signal(number, lanes.interrupt)
     threads = [threading.Thread(target=lanes.run) for _ in range(LANES)]
     for thread in threads:
         thread.start()

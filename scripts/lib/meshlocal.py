@@ -32,14 +32,19 @@ class Failure(Exception):
 
 def wait_until(what, condition, seconds=PATIENCE, poll=POLL):
     """The first true value of `condition()`."""
-    deadline = time.monotonic() + seconds
+    began = time.monotonic()
+    deadline = began + seconds
     while True:
+        asked = time.monotonic()
         value = condition()
         if value:
             return value
         if time.monotonic() > deadline:
             raise Failure(f"not within {seconds:g} s: {what}")
-        time.sleep(poll)
+        # A costly question, such as a listing of all partitions, must not take the CPU time that the nodes need to
+        # elect their leaders. So a longer wait spends at most a tenth of its time asking.
+        now = time.monotonic()
+        time.sleep(max(poll, min(9 * (now - asked), now - began, 3)))
 
 
 class UnixConnection(http.client.HTTPConnection):
