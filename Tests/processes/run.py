@@ -13,6 +13,9 @@ import time
 
 FOLDER = pathlib.Path(__file__).resolve().parent
 LANES = 2
+# These keep a mesh of debug builds busy. With less than two cores its leaders miss heartbeats, and so do those of a
+# mesh beside it, so they run when all other files have ended.
+ALONE = {"test_backup", "test_drain", "test_machines", "test_sdk_faults", "test_serving_mesh", "test_status"}
 
 
 class Lanes:
@@ -43,12 +46,14 @@ class Lanes:
 
 def main():
     files = [FOLDER / pathlib.Path(name).name for name in sys.argv[1:]] or list(FOLDER.glob("test_*.py"))
-    lanes = Lanes(files)
+    lanes = Lanes(file for file in files if file.stem not in ALONE)
     threads = [threading.Thread(target=lanes.run) for _ in range(LANES)]
     for thread in threads:
         thread.start()
     for thread in threads:
         thread.join()
+    lanes.waiting = [file for file in files if file.stem in ALONE]
+    lanes.run()
     for seconds, name in sorted(lanes.took, reverse=True):
         print(f"{name:28s} {seconds:5.0f} s")
     print(f"{lanes.count} tests in {len(files)} files; failed: {', '.join(sorted(lanes.failed)) or 'none'}")
