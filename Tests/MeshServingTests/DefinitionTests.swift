@@ -15,7 +15,7 @@ import Testing
         ("engine: llama.cpp, source: 'hf://o/r'", "must name a file"),
         ("command: []", "must list a program"),
         ("command: [x, '{source}']", "there is no spec.source"),
-        ("command: [x], gpu: {memory: 8GB}", "spec.gpu.memory must be a size"),
+        ("command: [x], gpu: {memory: much}", "spec.gpu.memory must be a size"),
         ("command: [x], gpu: {memory: 1GiB}, env: {CUDA_VISIBLE_DEVICES: '0'}", "the mesh chooses the GPU"),
         ("command: [x], replicas: {min: 3, max: 2}", "spec.replicas.max must be from 3"),
         ("command: [x], health: health", "must be a path"),

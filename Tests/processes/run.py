@@ -4,10 +4,12 @@ usage: MESHNODE=.build/debug/meshnode Tests/processes/run.py [FILE...]
 
 What the tests of a file say comes in one piece when they have ended, and at the end how long each file took.
 """
+import os
 import pathlib
 import re
 import subprocess
 import sys
+import tempfile
 import threading
 import time
 
@@ -15,7 +17,7 @@ FOLDER = pathlib.Path(__file__).resolve().parent
 LANES = 2
 # These keep a mesh of debug builds busy. With less than two cores its leaders miss heartbeats, and so do those of a
 # mesh beside it, so they run when all other files have ended.
-ALONE = {"test_agents_mesh", "test_drain", "test_status"}
+ALONE = {"test_agents_mesh", "test_drain", "test_getting_started", "test_status"}
 
 
 class Lanes:
@@ -46,6 +48,8 @@ class Lanes:
 
 def main():
     files = [FOLDER / pathlib.Path(name).name for name in sys.argv[1:]] or list(FOLDER.glob("test_*.py"))
+    lock = tempfile.NamedTemporaryFile(prefix="meshnode-tests-")
+    os.environ["MESHNODE_TEST_LOCK"] = lock.name
     lanes = Lanes(file for file in files if file.stem not in ALONE)
     threads = [threading.Thread(target=lanes.run) for _ in range(LANES)]
     for thread in threads:

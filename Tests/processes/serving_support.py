@@ -63,13 +63,13 @@ class ServingCase(MeshCase):
         """Applies a definition, by default of the stand-in engine. Returns the command's warnings."""
         spec = spec if "engine" in spec else {"command": ENGINE, **spec}
         document = {"apiVersion": "meshnode/v1", "kind": kind, "metadata": {"name": name}, "spec": spec}
-        self.deployed.add(name)
+        self.deployed.add((kind, name))
         return self.succeed(self.node.command("apply", "-f", "-", input=json.dumps(document))).stderr
 
     def delete_all(self):
         """Every test ends with the proof that it has leaked no reservation and no process."""
-        for name in self.deployed:
-            self.succeed(self.node.command("delete", name))
+        for kind, name in self.deployed:
+            self.succeed(self.node.command("delete", "--kind", kind, name))
         self.node.wait_until("no replica is left", lambda: not self.programs(), poll=0.1)
         self.node.wait_until("nothing is reserved", lambda: self.count_capabilities("gpu.reserved") == 0, poll=0.1)
 

@@ -14,6 +14,9 @@ sys.path.insert(0, SDK)
 os.environ["PYTHONPATH"] = os.pathsep.join(filter(None, [SDK, os.environ.get("PYTHONPATH")]))
 
 from meshlocal import MARK, PATIENCE, Failure, Mesh, Node, Spawned, UnixConnection, wait_until  # noqa: E402,F401 (re-exported)
+from forming import take_turns  # noqa: E402
+
+take_turns(Mesh)
 
 
 class MeshCase(unittest.TestCase):

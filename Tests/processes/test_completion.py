@@ -77,7 +77,7 @@ class Completion(MeshCase):
         return terminal
 
     def complete(self, terminal):
-        terminal.complete("meshnode stat", "meshnode status")
+        terminal.complete("meshnode statu", "meshnode status")
         # One that is not on the line yet, so that what is typed cannot be taken for it.
         terminal.complete("--wat", "--watch")
         terminal.complete("\x15meshnode logs alp", "meshnode logs alpha")

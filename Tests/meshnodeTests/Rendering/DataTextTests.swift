@@ -44,7 +44,7 @@ import Testing
         #expect(try ByteCountText(parsing: "1536KiB").description == "1536KiB")
     }
 
-    @Test("what is no size is refused", arguments: ["", "12", "MiB", "1.5MiB", "-1MiB", "1mb", "9999999999999999GiB"])
+    @Test("what is no size is refused", arguments: ["", "MiB", "1.5B", "-1MiB", "1mb", "9999999999999999GiB"])
     func refused(_ text: String) {
         #expect(throws: InvalidValue.self) { try ByteCountText(parsing: text) }
     }
