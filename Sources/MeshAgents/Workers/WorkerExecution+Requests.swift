@@ -73,7 +73,8 @@ extension WorkerExecution {
             for event in batch where event.body.run == child && [.chunk, .reset].contains(event.kind) {
                 self.run.attempt.noteActivity()
                 try await self.send([
-                    "type": .string(event.kind.rawValue), "key": .string(key), "step": event.body.step.map(JSONValue.string) ?? .null, "data": event.body.data,
+                    "type": .string(event.kind.rawValue), "key": .string(key),
+                    "step": event.body.step.map(JSONValue.string) ?? .null, "data": event.body.data,
                 ])
             }
         }

@@ -276,10 +276,13 @@ extension MetaOutcome {
                 group: { groups[Int($0.index)] })
             let plan = planner.plan(view)
             if !plan.changes.isEmpty { #expect(replica(.place(plan.changes, expects: replica.state.version)) == .done) }
-            for step in plan.steps {
-                let place = Int(step.partition.index)
-                switch step.action {
-                case .transfer(let heir): groups[place].leader = heir
+            for (place, group) in groups.enumerated() {
+                let step = ReplicaPlan.next(
+                    in: group.replicas, ledBy: ReplicaID(node: node(1), addedAt: 0),
+                    wanted: replica.state.placement[place].replicas, isReachable: { _ in true },
+                    hasCaughtUp: group.caughtUp.contains)
+                switch step {
+                case nil, .transfer: continue
                 case .change(let change):
                     guard let next = groups[place].replicas.applying(change, at: LogIndex(round)) else { continue }
                     groups[place].replicas = next
