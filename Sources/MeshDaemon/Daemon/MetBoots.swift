@@ -4,7 +4,7 @@ internal import MeshStorage
 internal import MeshTransport
 internal import Synchronization
 
-/// Lets in whoever holds the token, except an evicted node and one that repeats a boot: that came back from an old copy of its disk, and has
+/// Admits any node with the token, except an evicted one and one that repeats a boot: that came back from an old copy of its disk, and has
 /// forgotten what it voted.
 ///
 /// What was met is on the disk before long, not before the node is let in: what a crash takes of it is met again, unless

@@ -68,7 +68,7 @@ extension Runtime: ActorAdministration {
         return RestartView(name: name, missing: missing.sorted())
     }
 
-    /// Whoever applies an unchanged definition has usually fixed its program. A lost notice only lets the pause run out.
+    /// Applying an unchanged definition usually follows a fix to its program. A lost notice only lets the pause run out.
     func endPauses(of definitions: [AppliedDefinition]) {
         let actors = definitions.filter { $0.definition?.kind == ActorDefinition.actorKind }
         guard !actors.isEmpty else { return }
