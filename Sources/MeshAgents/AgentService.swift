@@ -14,6 +14,10 @@ public struct AgentService: Sendable {
     let live = RunService()
     let providerKeys = ProviderKeys()
     let workers: WorkerHub?
+    /// Limits the agents, runs and sessions that this value offers.
+    public var caller = Caller.admin
+    /// The W3C `traceparent` that new runs continue, or an empty string.
+    public var trace = ""
 
     public init(
         mesh: any MeshClient, catalog: AgentCatalog, workers: WorkerHub? = nil,

@@ -73,10 +73,11 @@ public struct AgentRoutes: RouteGroup {
 extension Routes {
     /// Adds a route that answers 503 until every member can run agents.
     mutating func add(
-        _ method: HTTPRequest.Method, _ path: String, label: String, query: [String] = [], options: Route.Options = [],
+        _ method: HTTPRequest.Method, _ path: String, label: String, access: Route.Access = .admin,
+        query: [String] = [], options: Route.Options = [],
         on service: AgentService, handler: @escaping @Sendable (RoutedRequest) async throws -> Response
     ) {
-        self.add(method, path, label: label, query: query, options: options) { request in
+        self.add(method, path, label: label, access: access, query: query, options: options) { request in
             try await service.checkAvailable()
             do { return try await handler(request) } catch let refusal as InputRequired {
                 return .inputRequired(refusal.run)

@@ -29,11 +29,14 @@ public struct Routes {
     ///   - label: the value of `route` in the HTTP metrics.
     ///   - query: the query parameters that the route accepts; any other gets 400.
     mutating func add(
-        _ method: HTTPRequest.Method, _ path: String, label: String, query: [String] = [], options: Route.Options = [],
+        _ method: HTTPRequest.Method, _ path: String, label: String, access: Route.Access = .admin,
+        query: [String] = [], options: Route.Options = [],
         handler: @escaping @Sendable (RoutedRequest) async throws -> Response
     ) {
         self.all.append(
-            Route(method: method, path: path, label: label, query: query, options: options, handler: handler))
+            Route(
+                method: method, path: path, label: label, access: access, query: query, options: options,
+                handler: handler))
     }
 }
 
@@ -52,9 +55,23 @@ struct Route: Sendable {
         let rawValue: UInt8
     }
 
+    /// The callers that may use a route.
+    enum Access {
+        /// No credentials are needed.
+        case anyone
+        /// Reading: every role.
+        case read
+        /// Starting, answering and canceling runs: invokers, workers and admins.
+        case invoke
+        /// Serving agents and actors: workers and admins.
+        case work
+        case admin
+    }
+
     var method: HTTPRequest.Method
     var path: String
     var label: String
+    var access: Access
     var query: [String]
     var options: Options
     var handler: @Sendable (RoutedRequest) async throws -> Response

@@ -1,5 +1,6 @@
 internal import HTTPTypes
 internal import MeshAPI
+internal import MeshAgents
 internal import MeshCore
 
 extension HTTPField.Name {
@@ -27,6 +28,7 @@ struct RoutedRequest: Sendable {
     var headers: HTTPFields
     var query: [String: Substring]
     var body: [UInt8] = []
+    var caller = Caller.admin
     /// Nil for a request that did not come over a connection.
     var connection: Connection?
     /// Returns the next piece of the body, or nil at its end. See `Route.Options.upload`.
@@ -56,6 +58,13 @@ struct RoutedRequest: Sendable {
     subscript(name: String) -> String {
         guard let value = self.parameters[name] else { preconditionFailure("the route has no parameter \(name)") }
         return value
+    }
+
+    /// The service as this request's caller may use it. It continues the request's trace.
+    func agents(_ service: AgentService) -> AgentService {
+        var service = service
+        (service.caller, service.trace) = (self.caller, self.trace)
+        return service
     }
 
     func prefix() throws(MeshError) -> String {
