@@ -142,10 +142,9 @@ class Ways(Diagnosed, WireCase):
     def test_a_narrow_path_and_a_closed_door_are_named(self):
         alpha, beta, gamma = self.start(3)
         one, two, three = self.wire.hosts
-        # While replicas are copied, a large packet would block the stream before the doctor can use it.
         self.mesh.wait_replicas()
-        # A tunnel that is too narrow, seen from its other end: large packets vanish on their way.
-        two.drop(f"ip saddr {one.address} ip length 1301-65535")
+        # A narrow tunnel that clamps TCP's segment size: large datagrams vanish, and the stream still works.
+        two.drop(f"ip saddr {one.address} ip protocol udp ip length 1301-65535")
         # New connections to alpha are dropped, those that are open stay.
         one.drop(f"ip saddr {three.address} tcp flags & (syn|ack) == syn")
         found = self.doctor(alpha)
