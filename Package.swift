@@ -92,6 +92,7 @@ let programs: [Target] = [
             "MeshAgents", "MeshServing", "MeshDaemon", arguments, signals, httpClient, subprocess, systemPackage,
             logging,
         ] + nio),
+    program("meshlibbench", ["MeshActors"]),
     program("meshsim", ["MeshCore", "MeshSimulation", arguments], linking: staticRuntime),
     program(
         "meshbench",
@@ -137,6 +138,7 @@ let package = Package(
         ? []
         : [
             .executable(name: "meshnode", targets: ["meshnode"]),
+            .executable(name: "meshlibbench", targets: ["meshlibbench"]),
             .executable(name: "meshsim", targets: ["meshsim"]),
             .executable(name: "meshbench", targets: ["meshbench"]),
         ],
@@ -196,9 +198,11 @@ let package = Package(
                 "MeshCore", "MeshAPI", "MeshDocuments", "MeshModels", "MeshWorkers", "CSodium", httpClient, http1,
                 logging, metrics, systemPackage,
             ] + nio, resources: [.embedInCode("Replicas/onnx_server.py")]),
+        module("MeshActors", [logging, lifecycle] + collections),
         module("MeshSimulation", ["MeshAPI", "MeshCore", "MeshRuntime"] + collections),
 
         tests("MeshCore", ["MeshCore"]),
+        tests("MeshActors", ["MeshActors", logging]),
         tests("MeshTransport", ["MeshTransport", "MeshCore", logging] + nio),
         tests("MeshStorage", ["MeshStorage", "MeshCore"]),
         tests("MeshDocuments", ["MeshDocuments", "MeshAPI", "MeshCore"]),

@@ -1,0 +1,86 @@
+/// A pattern such as `/carts/{user}`, with the spelling and limits of paths on a mesh.
+struct PathPattern: Sendable {
+    private let text: String
+    /// Nil stands for a placeholder.
+    private let segments: [Substring?]
+
+    init(_ text: String) throws(ActorError) {
+        let parts = text.split(separator: "/", omittingEmptySubsequences: false).dropFirst()
+        self.text = text
+        self.segments = parts.map { $0.count > 2 && $0.first == "{" && $0.last == "}" ? nil : $0 }
+        let literals = self.segments.compactMap(\.self)
+        guard text.first == "/", parts.count <= 8, parts.first != "meshnode",
+            literals.allSatisfy({ !$0.isEmpty && $0.utf8.allSatisfy(Self.isUnreserved) })
+        else {
+            throw ActorError(
+                .invalidArgument, path: text,
+                "a pattern such as /carts/{user} has up to 8 segments, each a {placeholder} or made of A-Za-z0-9._~-, "
+                    + "and does not begin with /meshnode")
+        }
+    }
+
+    /// Whether some path matches both patterns.
+    func overlaps(_ other: Self) -> Bool {
+        self.segments.count == other.segments.count
+            && zip(self.segments, other.segments).allSatisfy { $0 == nil || $1 == nil || $0 == $1 }
+    }
+
+    func path(for keys: [String]) throws(ActorError) -> String {
+        let expected = self.segments.count { $0 == nil }
+        guard keys.count == expected else {
+            throw ActorError(.invalidArgument, path: self.text, "expected \(expected) keys, but got \(keys.count)")
+        }
+        var encoded = keys.map(Self.encode)[...]
+        let fits = encoded.allSatisfy { (1...128).contains($0.utf8.count) }
+        let path = self.segments.map { "/" + ($0.map(String.init) ?? encoded.removeFirst()) }.joined()
+        guard fits, path.utf8.count <= 512 else {
+            throw ActorError(
+                .invalidArgument, path: self.text,
+                "a key must have 1 to 128 bytes when it is percent-encoded, and a path at most 512")
+        }
+        return path
+    }
+
+    /// Returns the decoded keys of a path, or nil if it does not match.
+    func keys(of path: String) -> [String]? {
+        let parts = path.split(separator: "/", omittingEmptySubsequences: false).dropFirst()
+        guard path.first == "/", parts.count == self.segments.count else { return nil }
+        var keys: [String] = []
+        for (part, segment) in zip(parts, self.segments) where part != segment {
+            guard segment == nil, !part.isEmpty, let key = Self.decode(part) else { return nil }
+            keys.append(key)
+        }
+        return keys
+    }
+
+    private static func isUnreserved(_ byte: UInt8) -> Bool {
+        switch Unicode.Scalar(byte) {
+        case "a"..."z", "A"..."Z", "0"..."9", ".", "_", "~", "-": true
+        default: false
+        }
+    }
+
+    private static func encode(_ key: String) -> String {
+        if key.utf8.allSatisfy(self.isUnreserved) { return key }
+        return key.utf8.map { byte in
+            self.isUnreserved(byte)
+                ? String(Unicode.Scalar(byte)) : (byte < 16 ? "%0" : "%") + String(byte, radix: 16, uppercase: true)
+        }.joined()
+    }
+
+    private static func decode(_ segment: Substring) -> String? {
+        var bytes: [UInt8] = []
+        var rest = Array(segment.utf8)[...]
+        while let byte = rest.popFirst() {
+            guard byte == UInt8(ascii: "%") else {
+                bytes.append(byte)
+                continue
+            }
+            guard let high = rest.popFirst().flatMap({ Character(Unicode.Scalar($0)).hexDigitValue }),
+                let low = rest.popFirst().flatMap({ Character(Unicode.Scalar($0)).hexDigitValue })
+            else { return nil }
+            bytes.append(UInt8(high << 4 | low))
+        }
+        return String(decoding: bytes, as: UTF8.self)
+    }
+}
