@@ -44,9 +44,13 @@ public struct ActorError: Error, CustomStringConvertible {
 }
 
 /// Restores the type of a value that has passed through middleware or an interpreter.
-func cast<Value>(_ value: any Sendable, to _: Value.Type = Value.self, at path: String) throws(ActorError) -> Value {
+func cast<Value>(_ value: any Sendable, to _: Value.Type = Value.self, at path: @autoclosure () -> String)
+    throws(ActorError) -> Value
+{
+    // The usual case needs no optional, whose metadata is slow to find in generic code.
+    if type(of: value) == Value.self { return value as! Value }
     guard let value = value as? Value else {
-        throw ActorError(.wrongType, path: path, "expected \(Value.self), but got \(type(of: value))")
+        throw ActorError(.wrongType, path: path(), "expected \(Value.self), but got \(type(of: value))")
     }
     return value
 }

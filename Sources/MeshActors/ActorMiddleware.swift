@@ -4,9 +4,7 @@ public protocol ActorMiddleware: Sendable {
     ///
     /// It may pass another message, return another reply, or not call `next`. A value of another type than the actor's
     /// gives ``ActorError/Code/wrongType``.
-    func receive(
-        _ envelope: Envelope, at path: String, next: (any Sendable) async throws -> any Sendable
-    ) async throws -> any Sendable
+    func receive(_ envelope: Envelope, at path: String, next: MiddlewareChain) async throws -> any Sendable
 
     /// Runs once, before the actor's first `started` hook.
     func started(_ path: String) async
@@ -24,3 +22,26 @@ extension ActorMiddleware {
     /// Does nothing.
     public func stopped(_ path: String) async {}
 }
+
+/// The middleware that follows, and then the actor. Call it like a function.
+public struct MiddlewareChain {
+    let envelope: Envelope
+    let turn: Turn
+    var index = 0
+
+    /// Passes a message on, and returns the reply.
+    public func callAsFunction(_ message: any Sendable) async throws -> any Sendable {
+        let cell = self.turn.cell
+        guard self.index < cell.middleware.count else {
+            guard let instance = cell.instance else { throw cell.stoppedError }
+            return try await instance.receive(message, in: self.turn)
+        }
+        let envelope = Envelope(
+            message: message, reply: self.envelope.reply, events: self.envelope.events, origin: self.envelope.origin)
+        return try await cell.middleware[self.index].receive(
+            envelope, at: cell.path, next: Self(envelope: envelope, turn: self.turn, index: self.index + 1))
+    }
+}
+
+/// A chain must stay in its task, or the actor could be entered twice at once.
+@available(*, unavailable) extension MiddlewareChain: Sendable {}

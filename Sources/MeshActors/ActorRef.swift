@@ -16,7 +16,9 @@ public struct ActorRef<Behavior: ActorBehavior>: Sendable, Hashable, CustomStrin
     ///   - timeout: How long to wait for room in a full mailbox whose policy is ``MailboxOverflow/wait``.
     /// - Throws: ``ActorError`` or `CancellationError`. The message is then a dead letter.
     public func tell(_ message: Behavior.Message, timeout: Duration = .seconds(30)) async throws {
-        try await self.cell.tellOrBury(message, timeout: timeout)
+        let posting = try self.cell.post(message)
+        if case .done = posting { return }
+        try await self.cell.complete(posting, of: message, timeout: timeout)
     }
 
     /// Sends a message from synchronous code. Returns false, and records a dead letter, if the actor cannot take it now.

@@ -36,10 +36,17 @@ public enum MailboxOverflow: Sendable {
 public protocol Mailbox: Sendable {
     /// What `tell` does when ``offer(_:)`` returns false.
     var overflow: MailboxOverflow { get }
+    /// How many messages the actor may take out at once. More are faster, but later messages cannot overtake them.
+    var batchSize: Int { get }
     /// Adds a message, or returns false if there is no room.
     mutating func offer(_ envelope: Envelope) -> Bool
     /// Removes the message that the actor should handle next.
     mutating func next() -> Envelope?
+}
+
+extension Mailbox {
+    /// One message at a time.
+    public var batchSize: Int { 1 }
 }
 
 /// A first-in, first-out mailbox with a limit.
@@ -55,6 +62,9 @@ public struct BoundedMailbox: Mailbox {
         self.capacity = capacity
         self.overflow = overflow
     }
+
+    /// An eighth of the capacity, up to 64, if senders wait for room. Where they do not, the limit is exact.
+    public var batchSize: Int { self.overflow == .wait ? max(1, min(self.capacity / 8, 64)) : 1 }
 
     /// Appends a message, or returns false if there is no room.
     public mutating func offer(_ envelope: Envelope) -> Bool {

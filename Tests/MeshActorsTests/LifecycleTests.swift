@@ -59,6 +59,22 @@ import Testing
         }
     }
 
+    @Test("a stop and a restart take effect within a batch of messages") func batch() async throws {
+        try await withSystem(.init(supervision: .oneForOne())) { system in
+            let (gate, journal) = (Gate(), Journal())
+            let actor = try await system.spawn("a") { Probe(journal: journal) }
+            try await actor.hold(gate)
+            try await actor.tell { _ in throw Boom() }
+            try await actor.tell { _ in journal.add("handled") }
+            try await actor.tell { $0.stop() }
+            for _ in 0..<100 { try await actor.tell { _ in journal.add("too late") } }
+            gate.open()
+            try await actor.waitUntilStopped()
+            #expect(journal.all.suffix(4) == ["restarted /s/a", "started /s/a", "handled", "stopped /s/a"])
+            #expect(system.deadLetters.recent.count == 100)
+        }
+    }
+
     @Test("a start or a turn that does not end is canceled") func deadlines() async throws {
         try await withSystem(.init(startTimeout: .milliseconds(5))) { system in
             await expect(.timeout) { try await system.spawn { Probe(onStart: { _ in try await Gate().wait() }) } }

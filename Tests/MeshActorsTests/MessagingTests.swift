@@ -151,9 +151,7 @@ import Testing
         struct Change: ActorMiddleware {
             let change: @Sendable (Int) -> any Sendable
             var journal = Journal()
-            func receive(_ envelope: Envelope, at path: String, next: (any Sendable) async throws -> any Sendable)
-                async throws -> any Sendable
-            {
+            func receive(_ envelope: Envelope, at path: String, next: MiddlewareChain) async throws -> any Sendable {
                 try await next(self.change(envelope.message as? Int ?? 0))
             }
             func started(_ path: String) { self.journal.add("started") }

@@ -72,11 +72,12 @@ extension Cell {
         if isNeeded != true { await self.termination().result() }
     }
 
-    func requestStop(draining: Bool = false) {
+    func requestStop(draining: Bool = false, unlessBusy: Bool = false) {
         var rejected: [Envelope] = []
         var blocked: [Promise] = []
         let generation: Int? = self.state.withLock { state in
             guard state.phase == .open || (state.phase == .draining && !draining) else { return nil }
+            if unlessBusy, state.isRunning { return nil }
             if state.phase == .open {
                 Alarms.shared.cancel(state.alarm)
                 state.alarm = Alarms.shared.set(after: self.environment.configuration.stopTimeout) { self.abort() }
@@ -93,14 +94,17 @@ extension Cell {
             }
             let generation = state.claim()
             state.signals = generation == nil ? [.stop] : []
+            self.isSignaled.store(true, ordering: .relaxed)
             return generation
         }
-        for envelope in rejected {
-            if !envelope.isAsk { self.bury(envelope.message, from: envelope.origin, self.stoppedError) }
-            envelope.answer(.failure(self.stoppedError))
-        }
+        for envelope in rejected { self.reject(envelope) }
         for sender in blocked { sender.resolve(.failure(self.stoppedError)) }
         if let generation { self.launch(.stop, generation: generation) }
+    }
+
+    func reject(_ envelope: Envelope) {
+        if !envelope.isAsk { self.bury(envelope.message, from: envelope.origin, self.stoppedError) }
+        envelope.answer(.failure(self.stoppedError))
     }
 
     /// Stops the cell and its descendants without waiting for their turns.

@@ -1,3 +1,4 @@
+internal import DequeModule
 internal import Logging
 internal import Synchronization
 
@@ -5,48 +6,85 @@ internal import Synchronization
 extension Cell {
     /// How often an actor without a supervisor may fail in a row.
     private static let failureLimit = 10
+    /// How many pieces of work a task does before it lets other tasks use its thread.
+    private static let quantum = 1024
 
-    func perform(_ work: Work, depth: Int) async {
-        switch work {
-        case .message(let envelope):
-            let turn = Turn(self, depth: depth, sender: envelope.origin, reply: envelope.reply, events: envelope.events)
-            do {
-                let reply = try await Turn.$current.withValue(turn) {
-                    try await self.receive(envelope, in: turn, through: 0)
-                }
-                turn.end()
-                envelope.answer(.success(reply))
-                self.failuresInARow.store(0, ordering: .relaxed)
-            } catch {
-                turn.end()
-                envelope.answer(.failure(error))
-                self.logger.log(
-                    level: envelope.isAsk ? .debug : .warning, "a message failed", metadata: ["error": "\(error)"])
-                await self.supervise(error, depth: depth)
+    func run(_ first: Work, depth: Int) async {
+        var (next, depth) = (Optional(first), depth)
+        // A caller below this task on the stack must not wait for more than its own reply.
+        var allowance = depth > 0 ? 1 : Self.quantum
+        var batch = Deque<Envelope>()
+        while let work = next {
+            if allowance <= 0 {
+                await Task.yield()
+                (allowance, depth) = (Self.quantum, 0)
             }
-        case .start(let promise): await self.start(promise, depth: depth)
-        case .restart(let error): await self.restart(after: error, depth: depth)
-        case .fail(let error): await self.supervise(error, depth: depth)
-        case .stop:
-            await self.hook(depth: depth) { turn in
-                await self.stopChildren()
-                await self.instance?.stop(in: turn)
-                for middleware in self.middleware.reversed() { await middleware.stopped(self.path) }
+            allowance -= 1
+            switch work {
+            case .message(let envelope):
+                next = await self.handle(envelope, depth: depth, allowance: &allowance, batch: &batch)
+                continue
+            case .start(let promise): await self.start(promise, depth: depth)
+            case .restart(let error): await self.restart(after: error, depth: depth)
+            case .fail(let error): await self.supervise(error, depth: depth)
+            case .stop:
+                while let envelope = batch.popFirst() { self.reject(envelope) }
+                await self.end(depth: depth)
             }
-            self.finish()
+            next = self.nextWork(&batch)
         }
     }
 
-    private func receive(_ envelope: Envelope, in turn: Turn, through index: Int) async throws -> any Sendable {
-        guard index < self.middleware.count else {
-            guard let instance = self.instance else { throw self.stoppedError }
-            return try await instance.receive(envelope.message, in: turn)
+    /// Handles a message and returns the next work. Consecutive tells of one sender share a `Turn`, since binding the
+    /// task-local value costs more than a short handler does.
+    private func handle(_ first: Envelope, depth: Int, allowance: inout Int, batch: inout Deque<Envelope>) async
+        -> Work?
+    {
+        let turn = Turn(self, depth: depth, sender: first.origin, reply: first.reply, events: first.events)
+        var envelope = first
+        defer { turn.end() }
+        do {
+            return try await Turn.$current.withValue(turn) {
+                while true {
+                    let reply =
+                        if let instance = self.instance, self.middleware.isEmpty {
+                            try await instance.receive(envelope.message, in: turn)
+                        } else {
+                            try await MiddlewareChain(envelope: envelope, turn: turn)(envelope.message)
+                        }
+                    if self.failuresInARow.load(ordering: .relaxed) > 0 {
+                        self.failuresInARow.store(0, ordering: .relaxed)
+                    }
+                    if envelope.isAsk {
+                        turn.end()
+                        envelope.answer(.success(reply))
+                        return self.nextWork(&batch)
+                    }
+                    let next = self.nextWork(&batch)
+                    guard allowance > 0, case .message(let more) = next, !more.isAsk, more.origin === turn.sender else {
+                        return next
+                    }
+                    allowance -= 1
+                    envelope = more
+                }
+            }
+        } catch {
+            turn.end()
+            envelope.answer(.failure(error))
+            self.logger.log(
+                level: envelope.isAsk ? .debug : .warning, "a message failed", metadata: ["error": "\(error)"])
+            await self.supervise(error, depth: depth)
+            return self.nextWork(&batch)
         }
-        return try await self.middleware[index].receive(envelope, at: self.path) { message in
-            let changed = Envelope(
-                message: message, reply: envelope.reply, events: envelope.events, origin: envelope.origin)
-            return try await self.receive(changed, in: turn, through: index + 1)
+    }
+
+    private func end(depth: Int) async {
+        await self.hook(depth: depth) { turn in
+            await self.stopChildren()
+            await self.instance?.stop(in: turn)
+            for middleware in self.middleware.reversed() { await middleware.stopped(self.path) }
         }
+        self.finish()
     }
 
     private func hook(depth: Int, reply: Promise? = nil, _ body: (Turn) async throws -> Void) async rethrows {

@@ -51,6 +51,12 @@ final class Cell: Sendable {
         }
     }
 
+    enum Posting {
+        case done
+        case blocked(Promise)
+        case stopped
+    }
+
     private enum Admission {
         case launch(generation: Int)
         case queued
@@ -71,6 +77,8 @@ final class Cell: Sendable {
     let middleware: [any ActorMiddleware]
     let state: Mutex<State>
     let failuresInARow = Atomic(0)
+    /// Set with each signal, so that the task does not finish its batch first.
+    let isSignaled = Atomic(false)
 
     init(
         name: String, path: String, parent: Cell?, environment: Environment, instance: (any AnyInstance)?,
@@ -100,28 +108,33 @@ final class Cell: Sendable {
         return logger
     }
 
-    func tellOrBury(_ message: any Sendable, timeout: Duration) async throws {
-        guard try await self.tell(message, timeout: timeout) else {
-            throw self.bury(message, from: Turn.current?.cell, self.stoppedError)
-        }
-    }
-
     /// Concurrent, so that the turn never begins on the executor of the caller's Swift actor, such as the main thread.
     @concurrent func reply(to message: any Sendable, timeout: Duration) async throws -> any Sendable {
         guard let reply = try self.ask(message) else { throw self.stoppedError }
         return try await reply.value(timeout: timeout, path: self.path)
     }
 
-    /// Returns false, without a dead letter, if the cell has stopped.
-    func tell(_ message: any Sendable, timeout: Duration) async throws -> Bool {
-        let turn = Turn.current
-        let envelope = Envelope(message: message, reply: nil, events: nil, origin: turn?.cell)
+    /// Admits a told message without suspending, which is all that most need.
+    func post(_ message: any Sendable) throws(ActorError) -> Posting {
+        let sender = Turn.current?.cell
+        let envelope = Envelope(message: message, reply: nil, events: nil, origin: sender)
         switch self.admit(envelope, mayWait: true) {
         case .launch(let generation): self.launch(.message(envelope), generation: generation)
         case .queued: break
-        case .stopped: return false
-        case .full(.drop): self.bury(message, from: turn?.cell, self.fullError)
-        case .full: throw self.bury(message, from: turn?.cell, self.fullError)
+        case .stopped: return .stopped
+        case .full(.drop): self.bury(message, from: sender, self.fullError)
+        case .full: throw self.bury(message, from: sender, self.fullError)
+        case .blocked(let admitted): return .blocked(admitted)
+        }
+        return .done
+    }
+
+    /// Waits for room in the mailbox, or throws if the cell has stopped.
+    func complete(_ posting: Posting, of message: any Sendable, timeout: Duration) async throws {
+        let turn = Turn.current
+        switch posting {
+        case .done: break
+        case .stopped: throw self.bury(message, from: turn?.cell, self.stoppedError)
         case .blocked(let admitted):
             do {
                 if turn?.blocks(where: { $0 === self }) == true { throw self.deadlockError }
@@ -137,7 +150,6 @@ final class Cell: Sendable {
                 if isWithdrawn || isStopping { throw error }
             }
         }
-        return true
     }
 
     func offer(_ message: any Sendable) -> Bool {
@@ -185,6 +197,7 @@ final class Cell: Sendable {
             guard state.phase == .open || state.phase == .draining else { return nil }
             if let generation = state.claim() { return generation }
             state.signals.append(work)
+            self.isSignaled.store(true, ordering: .relaxed)
             return nil
         }
         if let generation { self.launch(work, generation: generation) }
@@ -216,35 +229,30 @@ final class Cell: Sendable {
         if isCanceled { task.cancel() }
     }
 
-    private func run(_ first: Work, depth: Int) async {
-        await self.perform(first, depth: depth)
-        // A caller below this task on the stack has its reply, and must not wait for the messages of others.
-        var untilYield = depth > 0 ? 0 : 1024
-        while let work = self.nextWork() {
-            if untilYield == 0 {
-                await Task.yield()
-                untilYield = 1024
-            }
-            untilYield -= 1
-            await self.perform(work, depth: 0)
-        }
-    }
-
-    /// Returns nil if the task must end.
-    private func nextWork() -> Work? {
-        var admitted: Promise?
-        defer { admitted?.resolve() }
+    /// Returns nil if the task must end. `batch` holds messages that the task has already taken from the mailbox.
+    func nextWork(_ batch: inout Deque<Envelope>) -> Work? {
+        if !self.isSignaled.load(ordering: .relaxed), let envelope = batch.popFirst() { return .message(envelope) }
+        var admitted: [Promise] = []
+        defer { for sender in admitted { sender.resolve() } }
         return self.state.withLock { state in
             if !state.signals.isEmpty { return state.signals.removeFirst() }
+            self.isSignaled.store(false, ordering: .relaxed)
             if state.phase == .open || state.phase == .draining {
+                if let envelope = batch.popFirst() { return .message(envelope) }
                 if let envelope = state.mailbox.next() {
-                    if let first = state.blocked.first, state.mailbox.offer(first.envelope) {
-                        admitted = state.blocked.removeFirst().admitted
+                    // A lock for each message would make a busy sender and the task wait for each other.
+                    var room = envelope.isAsk ? 0 : state.mailbox.batchSize
+                    while room > 1, let more = state.mailbox.next() {
+                        room = more.isAsk ? 0 : room - 1
+                        batch.append(more)
+                    }
+                    while let first = state.blocked.first, state.mailbox.offer(first.envelope) {
+                        admitted.append(state.blocked.removeFirst().admitted)
                     }
                     return .message(envelope)
                 }
                 if let first = state.blocked.popFirst() {
-                    admitted = first.admitted
+                    admitted.append(first.admitted)
                     return .message(first.envelope)
                 }
             }
@@ -270,7 +278,6 @@ final class Cell: Sendable {
             if remaining > .zero { state.alarm = Alarms.shared.set(after: remaining) { self.stopIfIdle() } }
             return remaining <= .zero
         }
-        // A message that has arrived since the check is still handled.
-        if isIdle { self.requestStop(draining: true) }
+        if isIdle { self.requestStop(unlessBusy: true) }
     }
 }

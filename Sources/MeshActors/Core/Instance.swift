@@ -7,8 +7,15 @@ protocol AnyInstance: AnyObject, Sendable {
 
 /// Unchecked: only the cell's task calls it, a cell has one task at a time, and the cell's lock orders those tasks.
 final class Instance<Behavior: ActorBehavior>: AnyInstance, @unchecked Sendable {
+    /// A class, since an optional of a generic type needs a metadata lookup for each use.
+    private final class Living {
+        var behavior: Behavior
+
+        init(_ behavior: Behavior) { self.behavior = behavior }
+    }
+
     private let make: @Sendable () -> Behavior
-    private var behavior: Behavior?
+    private var living: Living?
     private var isLast: (@Sendable (Behavior.Message) -> Bool)?
 
     init(_ make: @escaping @Sendable () -> Behavior) { self.make = make }
@@ -26,20 +33,18 @@ final class Instance<Behavior: ActorBehavior>: AnyInstance, @unchecked Sendable 
         turn.cell.adopt(supervision: behavior.supervision, idleTimeout: idleTimeout)
         if let error { try await behavior.restarted(after: error, context: ActorContext(turn: turn)) }
         try await behavior.started(context: ActorContext(turn: turn))
-        self.behavior = behavior
+        self.living = Living(behavior)
     }
 
     func receive(_ message: any Sendable, in turn: Turn) async throws -> any Sendable {
         let message = try cast(message, to: Behavior.Message.self, at: turn.cell.path)
-        guard let reply = try await self.behavior?.receive(message, context: ActorContext(turn: turn)) else {
-            throw turn.cell.stoppedError
-        }
+        guard let living = self.living else { throw turn.cell.stoppedError }
+        let reply = try await living.behavior.receive(message, context: ActorContext(turn: turn))
         if self.isLast?(message) == true { turn.cell.requestStop() }
         return reply
     }
 
     func stop(in turn: Turn) async {
-        await self.behavior?.stopped(context: ActorContext(turn: turn))
-        self.behavior = nil
+        await self.living.take()?.behavior.stopped(context: ActorContext(turn: turn))
     }
 }

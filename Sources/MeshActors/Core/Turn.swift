@@ -1,6 +1,6 @@
 internal import Synchronization
 
-/// One message or hook in progress. Turns that wait for each other form a chain, which reveals deadlocks.
+/// A message or hook in progress. Turns that wait for each other form a chain, which reveals deadlocks.
 final class Turn: Sendable {
     @TaskLocal static var current: Turn?
 

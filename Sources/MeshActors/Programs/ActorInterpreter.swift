@@ -61,7 +61,9 @@ extension ActorSystem: ActorInterpreter {
         switch operation {
         case .spawn(_, let start): return try await start(self)
         case .lookup(let path): return try find(path).path
-        case .tell(let path, let message): try await find(path).tellOrBury(message, timeout: .seconds(30))
+        case .tell(let path, let message):
+            let cell = try find(path)
+            try await cell.complete(try cell.post(message), of: message, timeout: .seconds(30))
         case .ask(let path, let message, let timeout): return try await find(path).reply(to: message, timeout: timeout)
         case .stop(let path): await self.cell(at: path)?.stop(draining: false)
         }

@@ -114,7 +114,12 @@ public final class VirtualActorRegistry: Sendable {
     }
 
     func tell(_ message: any Sendable, to address: Address, timeout: Duration = .seconds(30)) async throws {
-        while try await !self.cell(for: address).tell(message, timeout: timeout) {}
+        while true {
+            let cell = try self.cell(for: address)
+            let posting = try cell.post(message)
+            if case .stopped = posting { continue }
+            return try await cell.complete(posting, of: message, timeout: timeout)
+        }
     }
 
     /// Delivers a message of a committed turn. It passes through JSON, as on a mesh.
