@@ -65,6 +65,18 @@ public enum StopPolicy<Message: Sendable>: Sendable {
     case afterMessage(where: @Sendable (Message) -> Bool)
     /// The actor stops when it has had nothing to do for this long.
     case afterIdle(Duration)
+
+    @inlinable var idleTimeout: Duration? {
+        if case .afterIdle(let timeout) = self { timeout } else { nil }
+    }
+
+    @inlinable var isLast: (@Sendable (Message) -> Bool)? {
+        switch self {
+        case .never, .afterIdle: return nil
+        case .oneTime: return { _ in true }
+        case .afterMessage(let isLast): return isLast
+        }
+    }
 }
 
 extension StopPolicy where Message: Equatable {

@@ -4,6 +4,8 @@ public import Logging
 public struct ActorContext<Behavior: ActorBehavior>: Sendable {
     let turn: Turn
 
+    @usableFromInline init(turn: Turn) { self.turn = turn }
+
     /// A reference to this actor.
     public var ref: ActorRef<Behavior> { ActorRef(cell: self.turn.cell) }
     /// This actor's path.
@@ -22,11 +24,17 @@ public struct ActorContext<Behavior: ActorBehavior>: Sendable {
     /// Starts a child that this actor supervises, and that stops with it.
     ///
     /// The parameters are those of ``ActorSystem/spawn(_:mailbox:middleware:_:)``.
-    @discardableResult public func spawn<Child: ActorBehavior>(
+    @discardableResult @inlinable public func spawn<Child: ActorBehavior>(
         _ name: String? = nil, mailbox: any Mailbox = .bounded(), middleware: [any ActorMiddleware] = [],
         _ make: @escaping @Sendable () -> Child
     ) async throws -> ActorRef<Child> {
-        ActorRef(cell: try await self.turn.cell.spawn(name, Instance(make), mailbox: mailbox, middleware: middleware))
+        try await self.spawn(name, .of(make), mailbox: mailbox, middleware: middleware)
+    }
+
+    @usableFromInline func spawn<Child>(
+        _ name: String?, _ instance: Instance, mailbox: any Mailbox, middleware: [any ActorMiddleware]
+    ) async throws -> ActorRef<Child> {
+        ActorRef(cell: try await self.turn.cell.spawn(name, instance, mailbox: mailbox, middleware: middleware))
     }
 
     /// Returns the child with this name.

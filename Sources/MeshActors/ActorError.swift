@@ -44,7 +44,7 @@ public struct ActorError: Error, CustomStringConvertible {
 }
 
 /// Restores the type of a value that has passed through middleware or an interpreter.
-func cast<Value>(_ value: any Sendable, to _: Value.Type = Value.self, at path: @autoclosure () -> String)
+@inlinable func cast<Value>(_ value: any Sendable, to _: Value.Type = Value.self, at path: @autoclosure () -> String)
     throws(ActorError) -> Value
 {
     // The usual case needs no optional, whose metadata is slow to find in generic code.

@@ -33,8 +33,8 @@ public struct MiddlewareChain {
     public func callAsFunction(_ message: any Sendable) async throws -> any Sendable {
         let cell = self.turn.cell
         guard self.index < cell.middleware.count else {
-            guard let instance = cell.instance else { throw cell.stoppedError }
-            return try await instance.receive(message, in: self.turn)
+            guard let actor = cell.instance?.current else { throw cell.stoppedError }
+            return try await actor.receive(message, self.turn)
         }
         let envelope = Envelope(
             message: message, reply: self.envelope.reply, events: self.envelope.events, origin: self.envelope.origin)

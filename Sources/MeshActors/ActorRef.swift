@@ -71,7 +71,7 @@ public struct ActorRef<Behavior: ActorBehavior>: Sendable, Hashable, CustomStrin
 extension ActorRef {
     init(checking cell: Cell?, path: String) throws(ActorError) {
         guard let cell else { throw ActorError(.notFound, path: path, "no actor has this path") }
-        guard cell.instance is Instance<Behavior> else {
+        guard cell.instance?.type is Behavior.Type else {
             throw ActorError(.wrongType, path: path, "the actor is not a \(Behavior.self)")
         }
         self.cell = cell

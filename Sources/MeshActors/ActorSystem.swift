@@ -64,11 +64,17 @@ public struct ActorSystem: Sendable {
     ///   - make: Creates the first instance, and a new one for each restart.
     /// - Returns: A reference to the actor.
     /// - Throws: ``ActorError`` or `CancellationError`.
-    @discardableResult public func spawn<Behavior: ActorBehavior>(
+    @discardableResult @inlinable public func spawn<Behavior: ActorBehavior>(
         _ name: String? = nil, mailbox: any Mailbox = .bounded(), middleware: [any ActorMiddleware] = [],
         _ make: @escaping @Sendable () -> Behavior
     ) async throws -> ActorRef<Behavior> {
-        ActorRef(cell: try await self.root.spawn(name, Instance(make), mailbox: mailbox, middleware: middleware))
+        try await self.spawn(name, .of(make), mailbox: mailbox, middleware: middleware)
+    }
+
+    @usableFromInline func spawn<Behavior>(
+        _ name: String?, _ instance: Instance, mailbox: any Mailbox, middleware: [any ActorMiddleware]
+    ) async throws -> ActorRef<Behavior> {
+        ActorRef(cell: try await self.root.spawn(name, instance, mailbox: mailbox, middleware: middleware))
     }
 
     /// Returns the actor at a path such as `/shop/orders/worker`, or `orders/worker` relative to the system.

@@ -20,7 +20,7 @@ extension Cell {
     }
 
     @concurrent func spawn(
-        _ name: String?, _ instance: any AnyInstance, mailbox: any Mailbox, middleware: [any ActorMiddleware]
+        _ name: String?, _ instance: Instance, mailbox: any Mailbox, middleware: [any ActorMiddleware]
     ) async throws -> Cell {
         try Task.checkCancellation()
         if let name, name.isEmpty || name.utf8.first == UInt8(ascii: "$") || name.utf8.contains(UInt8(ascii: "/")) {
@@ -47,7 +47,7 @@ extension Cell {
 
     /// Creates a child and begins its start. Its messages wait until that is done.
     func add(
-        _ name: String, path: String, _ instance: (any AnyInstance)?, mailbox: any Mailbox,
+        _ name: String, path: String, _ instance: Instance?, mailbox: any Mailbox,
         middleware: [any ActorMiddleware] = [], started: Promise? = nil, depth: Int = 0
     ) throws(ActorError) -> Cell {
         let child = Cell(

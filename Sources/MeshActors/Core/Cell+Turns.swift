@@ -41,14 +41,15 @@ extension Cell {
         -> Work?
     {
         let turn = Turn(self, depth: depth, sender: first.origin, reply: first.reply, events: first.events)
+        let direct = self.middleware.isEmpty ? self.instance?.current?.receive : nil
         var envelope = first
         defer { turn.end() }
         do {
             return try await Turn.$current.withValue(turn) {
                 while true {
                     let reply =
-                        if let instance = self.instance, self.middleware.isEmpty {
-                            try await instance.receive(envelope.message, in: turn)
+                        if let direct {
+                            try await direct(envelope.message, turn)
                         } else {
                             try await MiddlewareChain(envelope: envelope, turn: turn)(envelope.message)
                         }

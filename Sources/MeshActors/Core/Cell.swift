@@ -73,7 +73,7 @@ final class Cell: Sendable {
     let parent: Cell?
     let environment: Environment
     /// Nil for a cell that only holds children.
-    let instance: (any AnyInstance)?
+    let instance: Instance?
     let middleware: [any ActorMiddleware]
     let state: Mutex<State>
     let failuresInARow = Atomic(0)
@@ -81,7 +81,7 @@ final class Cell: Sendable {
     let isSignaled = Atomic(false)
 
     init(
-        name: String, path: String, parent: Cell?, environment: Environment, instance: (any AnyInstance)?,
+        name: String, path: String, parent: Cell?, environment: Environment, instance: Instance?,
         mailbox: any Mailbox, middleware: [any ActorMiddleware]
     ) {
         self.name = name

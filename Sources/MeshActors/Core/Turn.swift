@@ -1,7 +1,7 @@
 internal import Synchronization
 
 /// A message or hook in progress. Turns that wait for each other form a chain, which reveals deadlocks.
-final class Turn: Sendable {
+@usableFromInline final class Turn: Sendable {
     @TaskLocal static var current: Turn?
 
     let cell: Cell

@@ -56,8 +56,8 @@ private struct VirtualActivation<Actor: VirtualActor>: ActorBehavior {
 extension VirtualActor {
     func instance(
         at address: VirtualActorRegistry.Address, in registry: VirtualActorRegistry, after predecessor: Promise?
-    ) -> any AnyInstance {
-        Instance { VirtualActivation(actor: self, address: address, registry: registry, predecessor: predecessor) }
+    ) -> Instance {
+        .of { VirtualActivation(actor: self, address: address, registry: registry, predecessor: predecessor) }
     }
 
     func message(from json: Data) throws -> any Sendable { try JSONDecoder().decode(Message.self, from: json) }
