@@ -18,6 +18,8 @@ private struct ShoppingCart: VirtualActor {
             try context.setTimer("reminder", after: .zero)
             context.cancelTimer("reminder")
         case "hurry": try context.setTimer("poll", every: .zero)
+        case "nameless": try context.setTimer("", after: .zero)
+        case "astray": try context.send(1, toPath: "/stock//tea")
         default: break
         }
         return context.state
@@ -84,7 +86,7 @@ private struct Stock: VirtualActor {
             try await cart.tell("lost")
             try await eventually { try await cart.ask("?").last == "failed" }
             #expect(system.deadLetters.recent.map(\.recipient) == ["/nowhere"])
-            await expect(.invalidArgument) { try await cart.ask("hurry") }
+            for item in ["hurry", "nameless", "astray"] { await expect(.invalidArgument) { try await cart.ask(item) } }
         }
     }
 

@@ -53,6 +53,16 @@ struct PathPattern: Sendable {
         return keys
     }
 
+    /// Throws if a mesh would refuse the path.
+    static func check(path: String) throws(ActorError) {
+        let keys = path.split(separator: "/", omittingEmptySubsequences: false).dropFirst().map(self.decode)
+        guard path.first == "/", keys.count <= 8, !keys.contains(nil) else {
+            throw ActorError(
+                .invalidArgument, path: path, "a path begins with '/', and has up to 8 percent-encoded segments")
+        }
+        _ = try Self(String(repeating: "/{key}", count: keys.count)).path(for: keys.compactMap(\.self))
+    }
+
     private static func isUnreserved(_ byte: UInt8) -> Bool {
         switch Unicode.Scalar(byte) {
         case "a"..."z", "A"..."Z", "0"..."9", ".", "_", "~", "-": true

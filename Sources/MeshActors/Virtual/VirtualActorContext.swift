@@ -42,6 +42,7 @@ public struct VirtualActorContext<Actor: VirtualActor>: Sendable {
     public mutating func send(
         _ message: some Encodable & Sendable, toPath path: String, after delay: Duration? = nil
     ) throws(ActorError) {
+        try PathPattern.check(path: path)
         if let delay { try self.check(delay, least: .zero, "the delay of a message") }
         self.effects.messages.append(Effects.Message(path: path, body: message, delay: delay))
     }
@@ -49,17 +50,24 @@ public struct VirtualActorContext<Actor: VirtualActor>: Sendable {
     /// Sets or replaces a timer that fires once.
     public mutating func setTimer(_ name: String, after delay: Duration) throws(ActorError) {
         try self.check(delay, least: .zero, "the delay of the timer '\(name)'")
-        self.effects.timers[name] = .after(delay)
+        try self.set(name, .after(delay))
     }
 
     /// Sets or replaces a timer that fires repeatedly, at most once a second.
     public mutating func setTimer(_ name: String, every interval: Duration) throws(ActorError) {
         try self.check(interval, least: .seconds(1), "the interval of the timer '\(name)'")
-        self.effects.timers[name] = .every(interval)
+        try self.set(name, .every(interval))
     }
 
     /// Cancels a timer, if there is one of this name.
-    public mutating func cancelTimer(_ name: String) { self.effects.timers[name] = .canceled }
+    public mutating func cancelTimer(_ name: String) { try? self.set(name, .canceled) }
+
+    private mutating func set(_ name: String, _ timer: Effects.Timer) throws(ActorError) {
+        guard (1...128).contains(name.utf8.count) else {
+            throw ActorError(.invalidArgument, path: self.path, "the name of a timer must have 1 to 128 bytes")
+        }
+        self.effects.timers[name] = timer
+    }
 
     /// Applies the limits of a mesh everywhere, so that code which works in process also works there.
     private func check(_ duration: Duration, least: Duration, _ what: @autoclosure () -> String) throws(ActorError) {
