@@ -96,7 +96,7 @@ public struct AgentService: Sendable {
     public func start(_ start: RunStart) async throws -> String {
         var request = try self.request(for: start)
         request.watchers = [self.actors.mesh.localNode.description]
-        let id = start.idempotencyKey.map { digest(start.agent, $0) } ?? randomID()
+        let id = start.id ?? start.idempotencyKey.map { digest(start.agent, $0) } ?? randomID()
         request.keyMarker = try start.providerKey.map { try self.providerKeys.hold($0, on: self.actors.mesh.localNode) }
         defer { if let marker = request.keyMarker { self.providerKeys.release(marker, after: id, of: self) } }
         if start.session != nil, let session = request.gates.first?.actor {
@@ -227,6 +227,8 @@ public struct RunStart: Sendable {
     public var session: String?
     /// The same agent and key give the same run, for as long as that run is kept.
     public var idempotencyKey: String?
+    /// Replaces the key for a protocol that must find the run without knowing its agent: 32 hexadecimal digits.
+    package var id: String?
     /// For the models of this run, but not of its children. Only this node's memory has it.
     public var providerKey: ProviderKey?
     public var budget: Budget?

@@ -18,6 +18,8 @@ public struct AgentSettings: Sendable {
     public var stallPause = Duration.seconds(60)
     /// How often readers and attempts read the run without having received a notice.
     public var pollPeriod = Duration.seconds(5)
+    /// Where the webhooks of runs may lead.
+    public var webhookAddresses = AddressGuard()
     /// The runs exist in memory only, and execute at most once.
     var isEphemeral = false
     var chunks = ChunkActor()

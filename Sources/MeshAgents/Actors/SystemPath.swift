@@ -2,7 +2,7 @@ internal import MeshCore
 
 /// The kinds of system actors, and where each lives below `/meshnode/`.
 enum SystemPath: String {
-    case memory, tool
+    case memory, tool, webhook
     case run, attempt, session, limit, segment, index
     case indexPage = "index-page"
     case blob, range, feed, files
@@ -32,9 +32,9 @@ enum SystemPath: String {
 }
 
 /// 32 hexadecimal digits that depend only on the parts.
-func digest(_ parts: String...) -> String {
+package func digest(_ parts: String...) -> String {
     let fingerprint = Fingerprint(of: parts.map { "\($0.utf8.count):\($0)" }.joined().utf8)
     return hexadecimal(fingerprint.high) + hexadecimal(fingerprint.low)
 }
 
-func randomID() -> String { hexadecimal(.random(in: 0 ... .max)) + hexadecimal(.random(in: 0 ... .max)) }
+package func randomID() -> String { hexadecimal(.random(in: 0 ... .max)) + hexadecimal(.random(in: 0 ... .max)) }

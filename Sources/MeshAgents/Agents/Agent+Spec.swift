@@ -45,6 +45,7 @@ extension AgentSpec {
         contract.inputSchema = self.inputSchema?.json ?? [:]
         contract.outputSchema = self.outputSchema?.json ?? ["type": "string"]
         contract.tools = self.tools.map(\.name)
+        contract.mcp = self.mcp
         return contract
     }
 }

@@ -41,13 +41,15 @@ public struct AgentContract: Codable, Sendable {
     public var invocable = true
     public var tags: [String] = []
     public var tools: [String] = []
+    /// False if the agent is no tool of the MCP server.
+    public var mcp: Bool?
     /// Of a function, how many workers serve it now.
     @Nullable public var workers: Int?
 
     public init(name: String) { self.name = name }
 
     private enum CodingKeys: String, CodingKey {
-        case name, kind, description, namespace, labels, version, streaming, invocable, tags, tools, workers
+        case name, kind, description, namespace, labels, version, streaming, invocable, tags, tools, workers, mcp
         case chunkSchema = "chunk_schema"
         case inputSchema = "input_schema"
         case outputSchema = "output_schema"

@@ -84,6 +84,8 @@ struct Toolbox: Sendable {
             let input = arguments.object?.count == 1 ? arguments["query"] ?? arguments : arguments
             let variables = try run.variables.merging(Self.context(transform, of: arguments)) { $1 }
             return try await run.call(name, input, variables: variables, timeout: tool.timeout, key: key).text
+        case .remote(let agent):
+            return try await agent.call(tool, arguments, key: key, in: run, using: self.environment.http)
         case .mcp: throw AgentError("unknown_tool", "\(tool.name) is an MCP server, not one of its tools")
         }
     }

@@ -44,6 +44,7 @@ public struct FlowSpec: Sendable, Decodable {
         self.contract.inputSchema = self.inputSchema?.json ?? [:]
         self.contract.outputSchema = self.outputSchema?.json ?? [:]
         self.concurrencyMax = try spec.integer("max_concurrency", in: 1...4_096)
+        self.contract.mcp = try spec.optional("mcp")
         // `definition` reads these into the placement.
         for key in ["requires", "prefers"] { _ = try spec.has(key) }
     }

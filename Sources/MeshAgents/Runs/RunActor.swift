@@ -13,6 +13,8 @@ struct RunActor: CommandActor {
         case answer(StepEnd)
         case cancel
         case delete
+        /// Answers the webhooks after the change.
+        case webhooks(put: RunWebhook?, remove: String?)
 
         // From attempts. These answer a `Verdict`.
         case claim(dispatch: Int, token: String, host: String, node: String)
@@ -80,6 +82,7 @@ struct RunActor: CommandActor {
         case .claim, .begin, .end, .record, .cancelWait, .park, .finish: turn.reply(Verdict.stale)
         case .admitted(let gate, _): turn.leave(Gate(path: gate, capacity: 1))
         case .indexed(let slot): turn.updateIndex(slot, nil)
+        case .webhooks: turn.reply([RunWebhook]())
         default: turn.reply(false)
         }
     }

@@ -61,6 +61,15 @@ public struct RunHistory: Sendable {
         (self.steps[key]?.end?.result, self.steps[key]?.end?.text)
     }
 
+    public var agent: String { self.record.agent }
+
+    /// The events after this cursor are what has happened since, and the chunks of the steps that were in progress.
+    public var eventCursor: String {
+        var cursor = EventCursor()
+        cursor[self.id].entries = self.count
+        return cursor.text
+    }
+
     public var status: RunStatus {
         self.end?.status ?? (self.attempt == nil ? .pending : self.questions.isEmpty ? .running : .inputRequired)
     }

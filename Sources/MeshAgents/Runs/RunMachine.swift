@@ -64,6 +64,7 @@ struct RunMachine {
         case .read: break
         case .watch(let node): self.watch(from: node)
         case .cancel: self.stop(RunEnd(status: .canceled))
+        case .webhooks(let put, let remove): try self.changeWebhooks(put: put, remove: remove)
         case .delete, .expired: try self.delete()
         case .claim, .begin, .end, .record, .cancelWait, .park, .finish:
             let verdict = self.handleAttempt(command)
@@ -97,6 +98,7 @@ struct RunMachine {
         self.turn.store(self.record, as: RunActor.recordKey)
         if self.record.journal.count > self.entriesBefore {
             let hasSettled = self.record.open == nil || self.record.open?.questions != self.questionsBefore
+            if hasSettled { self.notifyWebhooks() }
             for node in self.watchers {
                 self.turn.notify(node, of: .journal(self.turn.runID))
                 if hasSettled { self.turn.notify(node, of: .status(self.turn.runID)) }

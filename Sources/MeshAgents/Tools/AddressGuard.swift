@@ -85,9 +85,9 @@ public struct AddressGuard: Sendable {
         throw AgentError("tool_failed", "the server redirected more than \(Self.redirectsMax) times")
     }
 
-    private func exchange(_ original: HTTPClientRequest, bodyBytesMax: Int) async throws -> (Answer, location: String?)
-    {
-        let (url, host) = try Self.parse(original.url)
+    /// Throws unless the URL may be reached. Returns the address to connect to.
+    func resolve(_ text: String) async throws -> (url: String, host: String, address: String) {
+        let (url, host) = try Self.parse(text)
         let addresses = try await BlockingWork.run { _ in Self.resolve(host) }
         // IPv4 comes first, since a node often has no route for IPv6.
         guard let address = addresses.first(where: { !$0.contains(":") }) ?? addresses.first else {
@@ -97,6 +97,12 @@ public struct AddressGuard: Sendable {
             throw AgentError(
                 "address_refused", "\(host) is not a public address", hint: "only allowed_hosts can permit it")
         }
+        return (url, host, address)
+    }
+
+    private func exchange(_ original: HTTPClientRequest, bodyBytesMax: Int) async throws -> (Answer, location: String?)
+    {
+        let (url, host, address) = try await self.resolve(original.url)
         // The connection goes to the address that was checked, whatever the name resolves to by then.
         var configuration = HTTPClient.Configuration(redirectConfiguration: .disallow)
         configuration.dnsOverride = [host: address]

@@ -14,6 +14,7 @@ public struct ToolSpec: Sendable {
         case client
         /// `Toolbox.listed` replaces it by the server's tools.
         case mcp(MCPServer)
+        case remote(RemoteAgent)
     }
 
     public var name: String
@@ -53,6 +54,7 @@ public struct ToolSpec: Sendable {
 
 extension ToolSpec: Decodable {
     private static let types: [String: @Sendable (FieldReader) throws -> Action] = [
+        "a2a": { .remote(try RemoteAgent($0)) },
         "agent": { try AgentTool.action($0) },
         "builtin": { .builtin(try Builtin($0)) },
         "client": { _ in .client },
@@ -64,7 +66,7 @@ extension ToolSpec: Decodable {
         "rag": { .builtin(try Builtin(.ragQuery, config: $0)) },
         "webhook": { .external(try WebhookTool($0)) },
     ]
-    private static let unsupportedTypes = ["internal", "integration", "api", "a2a", "mcp"]
+    private static let unsupportedTypes = ["internal", "integration", "api", "mcp"]
 
     public init(from decoder: any Decoder) throws {
         let fields = try FieldReader(decoder)
@@ -84,13 +86,16 @@ extension ToolSpec: Decodable {
         // A child run has its own limits.
         self.timeout =
             try fields.duration("timeout", in: .milliseconds(1) ... .seconds(86400))
-            ?? .seconds(type == "agent" ? 86400 : 30)
+            ?? .seconds(["agent": 86400, "a2a": 600][type] ?? 30)
         self.once = try fields.optional("once") ?? false
 
         var (description, parameters): (String, JSONValue) = ("", ["type": "object", "properties": [:]])
         if case .agent(let agent, _) = self.action {
             (description, parameters) = ("Asks the agent \(agent).", AgentTool.parameters)
             self.place = fields.place(of: "agent")
+        }
+        if case .remote = self.action {
+            (description, parameters) = ("Asks the remote agent \(self.name).", AgentTool.parameters)
         }
         if case .builtin(let builtin) = self.action {
             (description, parameters) = (builtin.kind.description, builtin.kind.parameters)

@@ -16,13 +16,14 @@ struct FunctionSpec: Codable, Sendable {
     var chunkSchema: JSONValue?
     var streaming: Bool?
     var invocable: Bool?
+    var mcp: Bool?
     var timeout: UInt32?
     var concurrencyMax: Int?
     /// The `kind: Worker` that registered it.
     var worker: String?
 
     private enum CodingKeys: String, CodingKey {
-        case name, description, version, namespace, labels, tags, streaming, invocable, worker
+        case name, description, version, namespace, labels, tags, streaming, invocable, mcp, worker
         case inputSchema = "input_schema"
         case outputSchema = "output_schema"
         case chunkSchema = "chunk_schema"
@@ -80,6 +81,7 @@ public struct WorkerRegistry: Sendable {
         (contract.inputSchema, contract.outputSchema) = (spec.inputSchema ?? [:], spec.outputSchema ?? [:])
         (contract.streaming, contract.chunkSchema) = (spec.streaming ?? false, spec.chunkSchema)
         contract.invocable = spec.invocable ?? true
+        contract.mcp = spec.mcp
         // A schema that this node cannot check is left to the worker.
         return Agent(
             contract, inputSchema: try? JSONSchema(contract.inputSchema),

@@ -37,6 +37,8 @@ public struct NodeConfiguration: Sendable {
     public var maxRuns = 10_000
     /// Of the runs that are started through this node, from their end.
     public var runRetention = Duration.seconds(7 * 86_400)
+    /// Names, addresses and CIDR blocks that push notifications may reach although they are not public.
+    public var pushHosts: [String] = []
     public var profile = Profile.lan
     public var zone = ""
     /// Sorted by key, keys unique; so are the capabilities.

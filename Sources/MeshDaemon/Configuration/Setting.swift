@@ -77,6 +77,14 @@ public struct Setting: Sendable {
             $0.runRetention.components.seconds % 3_600 == 0
                 ? "\($0.runRetention.components.seconds / 3_600)h" : "\($0.runRetention.components.seconds)s"
         },
+        .list(
+            "push-host", key: "push-hosts", "HOST|CIDR",
+            "A private host or network that A2A push notifications may reach; may be given several times."
+        ) {
+            $0.pushHosts = try $1.map { try word($0) }
+        } show: {
+            $0.pushHosts.joined(separator: ",")
+        },
         .one("profile", "lan|local|wan", "Timing of the failure detector. Default lan.") {
             $0.profile = try choice($1)
         } show: {

@@ -1,5 +1,6 @@
 internal import Logging
 internal import MeshAgents
+internal import MeshGateway
 internal import MeshModels
 internal import MeshRuntime
 internal import MeshServing
@@ -10,6 +11,7 @@ extension Daemon {
     func withAgents(_ body: (AgentService, WorkerRegistry, ToolEnvironment) async throws -> Void) async throws {
         var settings = AgentSettings()
         settings.retention = self.configuration.runRetention
+        settings.webhookAddresses = AddressGuard(allowing: self.configuration.pushHosts)
         // An executing run usually has a connection to a model.
         settings.activationsMax = min(self.configuration.maxRuns, max(1, OpenFiles.shared / 4))
         let models = ModelClient(connectionsMax: settings.activationsMax, served: self.serving)
@@ -32,6 +34,7 @@ extension Daemon {
         let service = AgentService(
             mesh: self.runtime, catalog: catalog, workers: hub, settings: settings, logger: Logger(label: "agents"))
         self.runtime.install(service.meshExtension)
+        self.runtime.install(WebhookDelivery(service, body: A2ARoutes.notification).meshExtension)
         self.runtime.install(hub.meshExtension)
         do { try await body(service, workers, tools) } catch {
             await tools.shutdown()

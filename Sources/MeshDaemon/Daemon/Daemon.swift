@@ -263,6 +263,7 @@ package struct Daemon: Sendable {
                     _ = try await runtime.apply(MeshDefinitions(runtime: runtime, serving: serving).read(files))
                 },
                 StateRoutes(self.runtime),
+                A2ARoutes(agents), MCPRoutes(agents, version: Self.version),
             ] + shared, metrics: metrics,
             limits: limits, logger: Logger(label: "http"))
     }

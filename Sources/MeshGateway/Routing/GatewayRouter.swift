@@ -52,6 +52,7 @@ private struct RouteResponder: HTTPResponder {
         var routed = try RoutedRequest(
             parameters: parameters, headers: request.headers, query: request.uri.query, accepted: self.route.query)
         routed.connection = exchange.connection
+        routed.authority = request.head.authority
         if !self.route.options.isDisjoint(with: [.body, .largeBody]) {
             if let coding = request.headers[.contentEncoding], Self.isCompression(coding) {
                 throw HTTPFailure(

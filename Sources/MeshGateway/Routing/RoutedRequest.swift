@@ -14,6 +14,7 @@ extension HTTPField.Name {
     static let batch = Self("Meshnode-Batch") ?? .eTag
     static let idempotencyKey = Self("Idempotency-Key") ?? .eTag
     static let traceParent = Self("traceparent") ?? .eTag
+    static let forwardedProto = Self("X-Forwarded-Proto") ?? .eTag
     static let lastEventID = Self("Last-Event-ID") ?? .eTag
 }
 
@@ -31,6 +32,8 @@ struct RoutedRequest: Sendable {
     var caller = Caller.admin
     /// Nil for a request that did not come over a connection.
     var connection: Connection?
+    /// The `Host` header.
+    var authority: String?
     /// Returns the next piece of the body, or nil at its end. See `Route.Options.upload`.
     var upload: @Sendable () async throws -> [UInt8]? = { nil }
 
@@ -65,6 +68,11 @@ struct RoutedRequest: Sendable {
         var service = service
         (service.caller, service.trace) = (self.caller, self.trace)
         return service
+    }
+
+    /// The scheme and host by which the caller has reached this node, also through a proxy.
+    var origin: String {
+        (self.headers[.forwardedProto] == "https" ? "https://" : "http://") + (self.authority ?? "localhost")
     }
 
     func prefix() throws(MeshError) -> String {

@@ -2,8 +2,9 @@ internal import HTTPTypes
 
 extension RoutedRequest {
     /// The W3C `traceparent` header as version 00, or an empty string if the header is missing or invalid.
-    var trace: String {
-        guard let header = self.headers[.traceParent] else { return "" }
+    var trace: String { self.headers[.traceParent].map { Self.trace(in: $0) } ?? "" }
+
+    static func trace(in header: String) -> String {
         let fields = header.split(separator: "-", maxSplits: 4, omittingEmptySubsequences: false)
         let known = fields.prefix(4)
         guard known.map(\.utf8.count) == [2, 32, 16, 2],

@@ -30,13 +30,15 @@ struct NodeClient: Sendable {
 
     /// A node that says nothing for `silenceMax` in the middle of an answer is taken to be away.
     static func with<Result>(
-        _ address: NodeAddress, silenceMax: Duration? = nil, _ body: (NodeClient) async throws -> Result
+        _ address: NodeAddress, silenceMax: Duration? = nil, connectionsMax: Int = 8,
+        _ body: (NodeClient) async throws -> Result
     ) async throws -> Result {
         var configuration = HTTPClient.Configuration()
         configuration.timeout.connect = TimeAmount(self.connectTimeout)
         configuration.timeout.read = silenceMax.map { TimeAmount($0) }
         configuration.redirectConfiguration = .disallow
         configuration.httpVersion = .http1Only
+        configuration.connectionPool.concurrentHTTP1ConnectionsPerHostSoftLimit = connectionsMax
         // Somebody waits for the answer, and "nobody there" is one.
         configuration.connectionPool.retryConnectionEstablishment = false
         return try await HTTPClient.withHTTPClient(configuration: configuration) { client in
@@ -109,6 +111,17 @@ struct NodeClient: Sendable {
                 if !parser.position.isEmpty { onPosition(parser.position) }
             }
         } catch {
+            throw self.failure(error, Self.streamSilenceMax, Self.mendOfSilence, mayHaveActed: false)
+        }
+    }
+
+    /// Lends the response to `read`, whatever its status. It may take as long as a run.
+    func post<Result>(
+        _ path: String, headers: [(String, String)], body: [UInt8], read: (HTTPClientResponse) async throws -> Result
+    ) async throws -> Result {
+        var request = self.prepared("POST", path, headers)
+        request.body = .bytes(body)
+        do { return try await read(self.client.execute(request, timeout: .hours(24 * 365))) } catch {
             throw self.failure(error, Self.streamSilenceMax, Self.mendOfSilence, mayHaveActed: false)
         }
     }

@@ -29,6 +29,8 @@ class AgentSpec(BaseModel):
     """Seconds that a run may take, without the time that it waits for a person."""
     max_concurrency: int | None = Field(default=None, gt=0)
     """Runs at once in the whole mesh."""
+    mcp: bool = True
+    """Whether the MCP server offers the agent as a tool."""
 
     @field_validator("name")
     @classmethod
@@ -62,6 +64,7 @@ class AgentContract(CatalogEntry):
     input_schema: dict[str, Any] | None = None
     output_schema: dict[str, Any] | None = None
     chunk_schema: dict[str, Any] | None = None
+    mcp: bool = True
     workers: int = 0
     """How many workers were attached when the contract was read."""
 

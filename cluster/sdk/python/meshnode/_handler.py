@@ -147,8 +147,10 @@ class Handler:
 
     def _contract(self) -> dict[str, Any]:
         """The agent's element of `hello`."""
-        contract = self.spec.model_dump(exclude={"timeout"}, exclude_none=True)
+        contract = self.spec.model_dump(exclude={"timeout", "mcp"}, exclude_none=True)
         contract.update(streaming=self.streaming, invocable=self.invocable)
+        if not self.spec.mcp:
+            contract["mcp"] = False
         if self.spec.timeout is not None:
             contract["timeout_ms"] = max(1, round(self.spec.timeout * 1000))
         if self._input is not None:

@@ -1,0 +1,103 @@
+internal import AsyncHTTPClient
+internal import Logging
+public import MeshAPI
+internal import MeshCore
+internal import MeshModels
+internal import NIOCore
+internal import NIOHTTP1
+
+/// The actor that posts to one webhook of a run. It has no state.
+///
+/// Each turn sends the run as it is then, so a receiver never gets an older state after a newer one. A failure sends the
+/// message again with a delay, and the mesh repeats a turn whose node has died.
+public struct WebhookDelivery: Sendable {
+    public typealias Body = @Sendable (RunView, _ format: String) -> JSONValue
+
+    struct Message: Codable {
+        var run: String
+        var webhook: String
+        var failures: Int
+    }
+
+    /// The pauses double from one second, so the last try comes after about 68 minutes.
+    private static let triesMax = 13
+    private static let timeout = Duration.seconds(15)
+
+    private let service: AgentService
+    private let body: Body
+
+    public init(_ service: AgentService, body: @escaping Body) {
+        self.service = service
+        self.body = body
+    }
+
+    public var meshExtension: MeshExtension {
+        let execution = HandlerKind.Execution.hosted(Handler(delivery: self), activationsMax: 256) { _ in
+            ActorPlacement()
+        }
+        let kind = HandlerKind(name: SystemPath.webhook.rawValue, execution: execution, idleTimeout: .milliseconds(100))
+        return MeshExtension(handlers: [kind])
+    }
+
+    /// Returns why another try is needed, or nil if none is.
+    private func deliver(_ message: Message) async -> String? {
+        do {
+            guard
+                let webhook = try await self.service.webhooks(of: message.run).first(where: { $0.id == message.webhook }
+                )
+            else { return nil }
+            let body = self.body(try await self.service.run(message.run).view, webhook.format)
+            var request = HTTPClientRequest(url: webhook.url)
+            request.method = .POST
+            for (name, value) in webhook.headers { request.headers.add(name: name, value: value) }
+            request.body = .bytes(ByteBuffer(bytes: JSON.encode(body)))
+            let status = try await withTimeout(Self.timeout) { [request] in
+                try await self.service.settings.webhookAddresses.send(request, bodyBytesMax: 1_024).status
+            }
+            guard status < 500, status != 408, status != 429 else { return "HTTP \(status)" }
+            if !(200..<300).contains(status) { self.report(message, "HTTP \(status)") }
+            return nil
+        } catch let error as MeshError where error.code == .notFound {
+            return nil
+        } catch {
+            return error is TimedOut ? "no response within \(Self.timeout)" : "\(error)"
+        }
+    }
+
+    private func report(_ message: Message, _ reason: String) {
+        self.service.logger.warning(
+            "a push notification was not delivered", metadata: ["run": "\(message.run)", "reason": "\(reason)"])
+    }
+
+    private struct Handler: ActorHandlers, ActorHandler {
+        let delivery: WebhookDelivery
+
+        func withHandler(
+            for path: ActorPath, definition: ActorDefinition, _ turns: (any ActorHandler) async -> Void
+        ) async throws(HandlerStartError) {
+            await turns(self)
+        }
+
+        func untilGone() async { await AttemptHandlers(service: self.delivery.service).untilGone() }
+
+        func handle(_ envelope: Envelope, path: ActorPath, state: inout ActorState) async throws(TurnFailure)
+            -> TurnAnswer
+        {
+            guard var message = try? JSON.decode(Message.self, from: envelope.message.body),
+                (0..<WebhookDelivery.triesMax).contains(message.failures)
+            else {
+                throw .refused(MeshError(.invalidArgument, "\(path) takes messages from its run only", accepted: .yes))
+            }
+            guard let reason = await self.delivery.deliver(message) else { return TurnAnswer([]) }
+            guard !Task.isCancelled else { throw .crashed("the node stopped the delivery") }
+            message.failures += 1
+            guard message.failures < WebhookDelivery.triesMax else {
+                self.delivery.report(message, reason)
+                return TurnAnswer([])
+            }
+            var again = TurnAnswer.Sending(to: path, JSON.encode(message))
+            again.start = .after(500 << UInt64(message.failures))
+            return TurnAnswer([], sendings: [again])
+        }
+    }
+}

@@ -1,0 +1,81 @@
+internal import AsyncHTTPClient
+internal import MeshAPI
+internal import MeshDocuments
+internal import MeshModels
+
+extension RemoteAgent {
+    /// Of one call.
+    private static let questionsMax = 16
+
+    /// Starts a remote task and returns its result. Its questions become questions of `run`.
+    ///
+    /// Sending and waiting are separate steps, so after a crash the run waits for the same task.
+    func call(_ tool: ToolSpec, _ arguments: JSONValue, key: String, in run: RunContext, using http: HTTPClient)
+        async throws -> String
+    {
+        func step(_ suffix: String, once: Bool = false, _ body: @escaping @Sendable (String) async throws -> Reply)
+            async throws -> Reply
+        {
+            try await run.step(
+                suffix.isEmpty ? "tool" : "a2a", name: tool.name, key: key + suffix, input: arguments, once: once
+            ) { step -> Reply in
+                do {
+                    return try await withTimeout(tool.timeout) { try await body(step.idempotencyKey) }
+                } catch is TimedOut {
+                    throw AgentError(
+                        "tool_timeout", "\(self.subject) did not finish within \(tool.timeout)",
+                        hint: "raise the tool's timeout")
+                }
+            }.value
+        }
+        let content = arguments.object?.count == 1 ? arguments["query"] ?? arguments : arguments
+        var reply = try await step("", once: tool.once) {
+            try await self.send(content, id: $0, to: self.interface(using: http), answering: nil, using: http)
+        }
+        var answered: String?
+        do {
+            for round in 0...Self.questionsMax {
+                if reply.isWorking || reply.status == answered {
+                    reply = try await step("/wait/\(round)") { [reply, answered] _ in
+                        try await self.wait(for: reply, answered: answered, using: http)
+                    }
+                }
+                guard reply.state == "input_required", round < Self.questionsMax else { break }
+                let answer = try await run.ask(
+                    "\(tool.name): \(reply.text)", schema: reply.schema ?? ["type": "string"],
+                    timeout: tool.approvalTimeout, key: "\(key)/question/\(round)")
+                answered = reply.status
+                reply = try await step("/answer/\(round)") { [reply] in
+                    try await self.send(answer.input, id: $0, to: reply.interface, answering: reply, using: http)
+                }
+            }
+        } catch {
+            // An attempt is also cancelled when its run parks or moves, and then the task must go on.
+            if error is AgentError || run.attempt.isStopping { self.abandon(reply, using: http) }
+            throw error
+        }
+        guard reply.state != "completed" else { return reply.text }
+        if reply.state.hasSuffix("_required") { self.abandon(reply, using: http) }
+        throw AgentError(
+            "tool_failed",
+            "the task of \(self.subject) is \(reply.state): \(excerpt(of: reply.text.utf8, hiding: nil))")
+    }
+
+    /// Polls, since every agent supports that. A task may still show the question that was just answered.
+    private func wait(for start: Reply, answered: String?, using http: HTTPClient) async throws -> Reply {
+        var (reply, pause) = (start, Duration.milliseconds(20))
+        while reply.isWorking || reply.status == answered {
+            try await Task.sleep(for: pause)
+            pause = min(pause * 1.5, .seconds(2))
+            do { reply = try await self.refresh(reply, using: http) } catch let error as AgentError
+                where error.code == "tool_unavailable"
+            {}
+        }
+        return reply
+    }
+
+    /// One try, in a task of its own, because the caller's may be cancelled.
+    private func abandon(_ reply: Reply, using http: HTTPClient) {
+        Task { try? await withTimeout(.seconds(10)) { try await self.cancel(reply, using: http) } }
+    }
+}

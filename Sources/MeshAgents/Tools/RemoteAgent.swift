@@ -1,0 +1,201 @@
+internal import AsyncHTTPClient
+internal import FoundationEssentials
+internal import MeshAPI
+internal import MeshDocuments
+internal import MeshModels
+internal import NIOCore
+internal import NIOHTTP1
+
+/// The fields of a tool of `type: a2a`, and the requests of A2A 1.0 and 0.3 that such a tool needs.
+public struct RemoteAgent: Sendable {
+    /// One of the interfaces in the agent's card.
+    struct Interface: Codable, Sendable {
+        var url: String
+        var isLegacy: Bool
+        var isREST: Bool
+        var tenant: String?
+    }
+
+    /// What the agent last said of a task. It is the result of a step, and so a stored format.
+    struct Reply: Codable, Sendable {
+        var interface: Interface
+        var task: String?
+        var context: String?
+        /// In lower case with underscores, such as `input_required`.
+        var state: String
+        /// The result of a completed task, and otherwise the text of its status.
+        var text: String
+        /// Of the answer to a question, if the agent gives one.
+        var schema: JSONValue?
+        /// A digest that tells one question from the next.
+        var status: String
+
+        var isWorking: Bool { self.state == "submitted" || self.state == "working" }
+    }
+
+    private static let responseBytesMax = 16 << 20
+
+    private let endpoint: ToolEndpoint
+
+    init(_ fields: FieldReader) throws {
+        // Astromesh's files name a stored connection instead, and are applied with a warning.
+        guard try fields.has("url") else {
+            throw fields.unsupported("type", "'a2a' is supported only with a 'url'", hint: "give the agent's address")
+        }
+        self.endpoint = try ToolEndpoint(fields)
+    }
+
+    var subject: String { "the A2A agent \(self.endpoint.url)" }
+
+    /// Reads the card, and chooses the first interface of 1.0 that it lists, or else JSON-RPC of 0.3.
+    func interface(using http: HTTPClient) async throws -> Interface {
+        let base = self.endpoint.url
+        let url = base.description.hasSuffix(".json") ? base : base.appending("/.well-known/agent-card.json")
+        let card = try await self.exchange(url.url, nil, version: "1.0", using: http)
+        let legacy: JSONValue = [
+            "url": card["url"] ?? .null, "protocolBinding": card["preferredTransport"] ?? "JSONRPC",
+            "protocolVersion": "0.3",
+        ]
+        let offers = ((card["supportedInterfaces"]?.array ?? []) + [legacy]).compactMap { offer -> Interface? in
+            let (version, binding) = (offer["protocolVersion"]?.string ?? "", offer["protocolBinding"])
+            guard let url = offer["url"]?.string,
+                binding == "JSONRPC" || binding == "HTTP+JSON" && !version.hasPrefix("0.")
+            else { return nil }
+            let tenant = offer["tenant"]?.string.flatMap { $0.isEmpty ? nil : $0 }
+            return Interface(url: url, isLegacy: version.hasPrefix("0."), isREST: binding != "JSONRPC", tenant: tenant)
+        }
+        guard let chosen = offers.first(where: { !$0.isLegacy }) ?? offers.first else {
+            throw AgentError("tool_failed", "the card of \(self.subject) offers neither JSON-RPC nor HTTP+JSON")
+        }
+        // Requests carry the key, so they go to no other server.
+        guard let (own, other) = URL(string: base.url).flatMap({ own in URL(string: chosen.url).map { (own, $0) } }),
+            (own.scheme, own.host, own.port) == (other.scheme, other.host, other.port)
+        else {
+            throw AgentError(
+                "tool_failed", "the card of \(self.subject) names another server: \(chosen.url.prefix(200))",
+                hint: "set the tool's url to that server")
+        }
+        return chosen
+    }
+
+    /// Returns without waiting for the task. `earlier` has the task that the message answers.
+    func send(
+        _ content: JSONValue, id: String, to interface: Interface, answering earlier: Reply?, using http: HTTPClient
+    ) async throws -> Reply {
+        let (kind, value) = content.object == nil ? ("text", JSONValue.string(content.text)) : ("data", content)
+        var part = [kind: value]
+        var message: [String: JSONValue] = [
+            "messageId": .string(id), "role": interface.isLegacy ? "user" : "ROLE_USER",
+        ]
+        if interface.isLegacy { (part["kind"], message["kind"]) = (.string(kind), "message") }
+        message["parts"] = [.object(part)]
+        message["taskId"] = earlier?.task.map(JSONValue.string)
+        message["contextId"] = earlier?.context.map(JSONValue.string)
+        let options: JSONValue = interface.isLegacy ? ["blocking": false] : ["returnImmediately": true]
+        return try await self.request(
+            ("SendMessage", "message/send", "message:send"), ["message": .object(message), "configuration": options],
+            at: interface, using: http)
+    }
+
+    func refresh(_ reply: Reply, using http: HTTPClient) async throws -> Reply {
+        try await self.request(
+            ("GetTask", "tasks/get", "tasks/" + Self.escaped(reply.task ?? "")), ["id": .string(reply.task ?? "")],
+            at: reply.interface, using: http)
+    }
+
+    func cancel(_ reply: Reply, using http: HTTPClient) async throws {
+        _ = try await self.request(
+            ("CancelTask", "tasks/cancel", "tasks/\(Self.escaped(reply.task ?? "")):cancel"),
+            ["id": .string(reply.task ?? "")], at: reply.interface, using: http)
+    }
+
+    private func request(
+        _ name: (current: String, legacy: String, path: String), _ fields: [String: JSONValue], at interface: Interface,
+        using http: HTTPClient
+    ) async throws -> Reply {
+        var params = fields
+        params["tenant"] = interface.tenant.map(JSONValue.string)
+        let result: JSONValue
+        if interface.isREST {
+            let path = (interface.tenant.map { "/" + Self.escaped($0) } ?? "") + "/" + name.path
+            result = try await self.exchange(
+                Endpoint(interface.url).appending(path).url, name.current == "GetTask" ? nil : .object(params),
+                version: "1.0", using: http)
+        } else {
+            let method = JSONValue.string(interface.isLegacy ? name.legacy : name.current)
+            let response = try await self.exchange(
+                interface.url, ["jsonrpc": "2.0", "id": 1, "method": method, "params": .object(params)],
+                version: interface.isLegacy ? "0.3" : "1.0", using: http)
+            if let error = response["error"], error != .null {
+                let text = excerpt(of: (error["message"] ?? error).text.utf8, hiding: nil)
+                throw AgentError("tool_failed", "\(self.subject) refused the request: \(text)")
+            }
+            result = response["result"] ?? .null
+        }
+        return try self.reply(result["task"] ?? result["message"] ?? result, from: interface)
+    }
+
+    /// `json` is a task, or a message that answers without one.
+    private func reply(_ json: JSONValue, from interface: Interface) throws -> Reply {
+        guard json["parts"] == nil else {
+            return Reply(interface: interface, state: "completed", text: Self.text(of: [json]), status: "")
+        }
+        guard let id = json["id"]?.string, let status = json["status"], let name = status["state"]?.string else {
+            throw AgentError("tool_failed", "\(self.subject) answered with neither a task nor a message")
+        }
+        let state = String(name.prefix(64)).lowercased().replacing("task_state_", with: "").replacing("-", with: "_")
+        let artifacts = state == "completed" ? json["artifacts"]?.array ?? [] : []
+        let message = status["message"] ?? .null
+        return Reply(
+            interface: interface, task: id, context: json["contextId"]?.string, state: state,
+            text: Self.text(of: artifacts.isEmpty ? [message] : artifacts), schema: message["metadata"]?["schema"],
+            status: digest(status.json))
+    }
+
+    /// The parts of an artifact may be the chunks of one text, so nothing goes between them.
+    private static func text(of containers: [JSONValue]) -> String {
+        let texts = containers.map { container in
+            (container["parts"]?.array ?? []).map { part in
+                (part["text"] ?? part["data"] ?? part["url"] ?? part["file"]?["uri"])?.text ?? "[a file is left out]"
+            }.joined()
+        }
+        return ToolLimits.text(of: Array(texts.joined(separator: "\n\n").utf8))
+    }
+
+    private static func escaped(_ segment: String) -> String {
+        guard !segment.isIdentifier(bytesMax: 1_024, punctuation: "-_") else { return segment }
+        return segment.utf8.map { "%" + ($0 < 16 ? "0" : "") + String($0, radix: 16) }.joined()
+    }
+
+    /// A GET if there is no body.
+    private func exchange(_ url: String, _ body: JSONValue?, version: String, using http: HTTPClient) async throws
+        -> JSONValue
+    {
+        var request: HTTPClientRequest
+        let key: APIKey?
+        do { (request, key) = try self.endpoint.request(posting: body ?? .null) } catch {
+            throw AgentError(error.code, "\(self.subject) \(error.message)", hint: error.hint)
+        }
+        request.url = url
+        if body == nil { (request.method, request.body) = (.GET, nil) }
+        request.headers.replaceOrAdd(name: "A2A-Version", value: version)
+        let (status, bytes): (UInt, [UInt8])
+        do {
+            let response = try await http.execute(request, deadline: .distantFuture)
+            (status, bytes) = (response.status.code, try await response.body.first(bytes: Self.responseBytesMax))
+        } catch {
+            try Task.checkCancellation()
+            let failure = NetworkFailure(error, hiding: key)
+            throw AgentError("tool_unavailable", "\(self.subject): \(failure.message)", hint: failure.hint)
+        }
+        guard (200..<300).contains(status) else {
+            throw AgentError(
+                status >= 500 || status == 429 ? "tool_unavailable" : "tool_failed",
+                "\(self.subject) answered HTTP \(status): \(excerpt(of: bytes, hiding: key))")
+        }
+        guard let json = try? JSON.decode(JSONValue.self, from: key?.redact(bytes, parts: false) ?? bytes) else {
+            throw AgentError("tool_failed", "\(self.subject) answered with invalid JSON, or with more than 16 MiB")
+        }
+        return json
+    }
+}

@@ -1,0 +1,87 @@
+"""A2A and MCP with a server of the official SDK, across nodes, and when a node dies."""
+
+import concurrent.futures
+import contextlib
+import json
+import pathlib
+import re
+import unittest
+
+from protocol_support import ProtocolCase, rpc
+from sdk_support import spawn_python
+from support import PATIENCE, UnixConnection, wait_until
+
+# isort: split
+from scripted import Call, echo
+
+HELLO = {"input": "hello"}
+
+
+class PushCase(ProtocolCase):
+    def send_with_push(self, agent, receiver):
+        message = {"messageId": "m", "role": "ROLE_USER", "parts": [{"text": "hello"}]}
+        push = {"url": f"http://localhost:{receiver.server_port}"}
+        body = {"message": message, "configuration": {"returnImmediately": True, "taskPushNotificationConfig": push}}
+        return self.request("POST", f"/a2a/{agent}/message:send", body)["task"]["id"]
+
+
+class OneNode(PushCase):
+    def test_an_agent_on_the_official_server_is_a_tool(self):
+        for interface in [("JSONRPC", "1.0"), ("HTTP+JSON", "1.0"), ("JSONRPC", "0.3")]:
+            with self.subTest(interface):
+                server = spawn_python(self.mesh, pathlib.Path(__file__).with_name("a2a_server.py"), *interface)
+                url = wait_until("the server listens", lambda server=server: re.search(r"http://\S+\n", server.text()))
+                tool = {"name": "greeter", "type": "a2a", "url": url[0].strip()}
+                agent = self.agent(self.model([Call("greeter", {"query": "go"})], echo), tools=[tool])
+                run = self.ask(agent, status="input_required")
+                self.assertEqual(run["question"]["prompt"], "greeter: Your name?")
+                self.request("POST", f"/v1/runs/{run['id']}/resume", {"input": "Ann"})
+                self.assertEqual(self.wait_run(run["id"])["output"], "re: Hello, Ann")
+
+    def test_a_push_notification_that_a_crash_interrupts_is_sent_after_the_restart(self):
+        receiver = self.webhook([self.gate()], [""])
+        task = self.send_with_push(self.agent(self.model(echo)), receiver)
+        receiver.wait_requests(1)
+        self.node.kill()
+        self.node.start()
+        self.assertEqual(receiver.wait_requests(2).body["task"]["id"], task)
+
+
+class ThreeNodes(PushCase):
+    node_names = ("alpha", "beta", "gamma")
+
+    def test_each_message_of_an_mcp_session_may_go_to_another_node(self):
+        alpha, beta, gamma = self.nodes
+        start = rpc("initialize", {"protocolVersion": "2025-11-25", "capabilities": {"elicitation": {}}})
+        session = {"Mcp-Session-Id": self.post("/mcp", start, node=alpha).headers["Mcp-Session-Id"]}
+        call = rpc("tools/call", {"name": self.approving_agent(), "arguments": HELLO}, id=2)
+        with contextlib.closing(UnixConnection(beta.data / "api.sock", PATIENCE)) as connection:
+            connection.request("POST", "/mcp", json.dumps(call), {**session, "Accept": "text/event-stream"})
+            messages = (json.loads(line[6:]) for line in connection.getresponse() if line.startswith(b"data: {"))
+            result = {"action": "accept", "content": {"answer": True}}
+            answer = {"jsonrpc": "2.0", "id": next(messages)["id"], "result": result}
+            self.assertEqual(self.post("/mcp", answer, session, gamma).status, 202)
+            self.assertEqual(next(messages)["result"]["content"][0]["text"], "re: shipped")
+
+        model = self.model([self.gate()])
+        call = rpc("tools/call", {"name": self.agent(model), "arguments": HELLO}, id=3)
+        with concurrent.futures.ThreadPoolExecutor() as pool:
+            response = pool.submit(self.post, "/mcp", call, session, beta)
+            model.wait_requests(1)
+            cancel = {"jsonrpc": "2.0", "method": "notifications/cancelled", "params": {"requestId": 3}}
+            self.post("/mcp", cancel, session, gamma)
+            self.assertIn("was canceled", response.result().json["result"]["content"][0]["text"])
+
+    def test_the_end_is_pushed_after_the_node_that_took_the_task_has_died(self):
+        model, receiver = self.model([self.gate()], ["done"]), self.webhook([""])
+        task = self.send_with_push(self.agent(model, prefers='name == "alpha"'), receiver)
+        model.wait_requests(1)
+        self.addCleanup(self.mesh.wait_members, 3)
+        self.addCleanup(self.node.start, "--bind", self.node.address)
+        self.node.kill()
+        pushed = receiver.wait_requests(1).body["task"]
+        self.assertEqual((pushed["id"], pushed["artifacts"][0]["parts"]), (task, [{"text": "done"}]))
+
+
+if __name__ == "__main__":
+    unittest.main()

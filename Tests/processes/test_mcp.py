@@ -1,0 +1,216 @@
+"""The MCP server with the official client, in both versions of the protocol, over HTTP and over stdio."""
+
+import asyncio
+import contextlib
+import functools
+import json
+import pathlib
+import unittest
+
+import mcp
+from mcp.types import ElicitResult
+
+from protocol_support import MALFORMED, ProtocolCase, asynchronous, mcp_client, rpc
+from sdk_support import start_worker
+from support import UnixConnection
+
+# isort: split
+from scripted import Status, echo
+
+STATELESS, WITH_SESSION = "2026-07-28", "2025-11-25"
+MODES = {STATELESS: "auto", WITH_SESSION: "legacy"}
+HELLO = {"input": "hello"}
+META = {"io.modelcontextprotocol/protocolVersion": STATELESS, "io.modelcontextprotocol/clientCapabilities": {}}
+
+
+def each_version(*transports):
+    """Runs a test for each version and transport, with a function that connects."""
+
+    def decorate(test):
+        @functools.wraps(test)
+        def run(self):
+            for version in MODES:
+                for transport in transports:
+                    connect = functools.partial(self.connect, version, transport)
+                    with self.subTest(version=version, transport=transport):
+                        asynchronous(functools.partial(test, connect=connect))(self)
+
+        return run
+
+    return decorate
+
+
+def person(*results):
+    """An elicitation callback that gives these results in turn, and keeps the forms in `asked`."""
+
+    async def callback(_, params):
+        callback.asked.append(params)
+        result = results[len(callback.asked) - 1]
+        return ElicitResult(action=result) if isinstance(result, str) else ElicitResult(action="accept", content=result)
+
+    callback.asked = []
+    return callback
+
+
+class OfficialClient(ProtocolCase):
+    @classmethod
+    def setUpClass(cls):
+        super().setUpClass()
+        start_worker(cls.mesh, cls.nodes, pathlib.Path(__file__).with_name("mcp_agents.py"))
+
+    @contextlib.asynccontextmanager
+    async def connect(self, version, transport, **options):
+        if transport == "http":
+            connection = mcp_client(self.node, MODES[version], **options)
+        else:
+            server = mcp.StdioServerParameters(
+                command=str(self.mesh.binary), args=["mcp", "--data", str(self.node.data)]
+            )
+            connection = mcp.Client(server, mode=MODES[version], **options)
+        async with connection as client:
+            self.assertEqual(client.protocol_version, version)
+            yield client
+
+    @each_version("http")
+    async def test_agents_are_tools_with_their_schemas_unless_they_opt_out(self, connect):
+        schema = {"n": {"type": "integer", "required": True}}
+        typed = self.agent(self.model(['{"n": 2}'], [Status(400, "broken")]), input_schema=schema, output_schema=schema)
+        hidden = self.agent(self.model(echo), mcp=False)
+        async with connect() as client:
+            tools = {tool.name: tool for tool in (await client.list_tools()).tools}
+            self.assertEqual(tools.keys() & {hidden, "private"}, set())
+            self.assertEqual(tools[typed].input_schema["required"], ["n"])
+            self.assertEqual(tools["count"].description, "Counts addresses.")
+            self.assertEqual(tools["count"].input_schema["properties"]["input"]["type"], "array")
+            self.assertIn("Address", tools["count"].input_schema["$defs"])
+
+            counted = await client.call_tool("count", {"input": [{"city": "Oslo"}]})
+            self.assertEqual((counted.structured_content, counted.content[0].text), ({"result": 1}, "1"))
+            self.assertEqual((await client.call_tool(typed, {"n": 1})).structured_content, {"n": 2})
+            for name, arguments, text in [
+                (typed, {"n": 1}, "broken"),
+                (typed, {}, "contract"),
+                ("count", {}, "missing"),
+            ]:
+                result = await client.call_tool(name, arguments)
+                self.assertTrue(result.is_error)
+                self.assertIn(text, result.content[0].text)
+            with self.assertRaisesRegex(mcp.MCPError, "there is no tool"):
+                await client.call_tool(hidden, HELLO)
+
+    @each_version("http", "stdio")
+    async def test_text_streams_as_progress_and_a_call_can_be_canceled(self, connect):
+        gate, seen = self.gate(), []
+        model = self.model(["one ", gate, "two"], ["partial", self.gate()])
+        agent, is_partial = self.agent(model), asyncio.Event()
+
+        async def on_progress(progress, _, message):
+            seen.append((progress, message))
+            {"one ": gate, "partial": is_partial}.get(message, asyncio.Event()).set()
+
+        async with connect() as client:
+            result = await client.call_tool(agent, HELLO, progress_callback=on_progress)
+            self.assertEqual((result.content[0].text, model.requests[0].hung_up), ("one two", None))
+            self.assertEqual([progress for progress, _ in seen], list(range(1, len(seen) + 1)))
+            call = asyncio.create_task(client.call_tool(agent, HELLO, progress_callback=on_progress))
+            await is_partial.wait()
+            call.cancel()
+            await asyncio.to_thread(self.runs, f"agent={agent}&status=canceled", 1)
+        self.wait_hang_up(model.requests[1])
+
+    @each_version("http", "stdio")
+    async def test_questions_are_elicited_as_forms(self, connect):
+        callback = person({"city": "Oslo"}, {"answer": "[1, 2]"})
+        async with connect(elicitation_callback=callback) as client:
+            self.assertEqual((await client.call_tool("interview")).content[0].text, "Oslo 3")
+        fields = [
+            {name: field["type"] for name, field in form.requested_schema["properties"].items()}
+            for form in callback.asked
+        ]
+        self.assertEqual(fields, [{"city": "string", "floor": "integer"}, {"answer": "string"}])
+
+    @each_version("http")
+    async def test_a_person_approves_declines_or_dismisses(self, connect):
+        agent = self.approving_agent()
+        async with connect(elicitation_callback=person({"answer": True}, "decline", "cancel")) as client:
+            for text in ["re: shipped", "rejected the call", "was canceled"]:
+                self.assertIn(text, (await client.call_tool(agent, HELLO)).content[0].text)
+
+    @asynchronous
+    async def test_an_invalid_answer_is_asked_again_or_ends_the_call(self):
+        agent, callback = self.approving_agent(), person({"answer": 5}, {"answer": True}, {"answer": 5})
+        async with self.connect(STATELESS, "http", elicitation_callback=callback) as client:
+            self.assertEqual((await client.call_tool(agent, HELLO)).content[0].text, "re: shipped")
+        self.assertIn("the answer is invalid", callback.asked[1].message)
+        async with self.connect(WITH_SESSION, "http", elicitation_callback=callback) as client:
+            self.assertIn("was canceled", (await client.call_tool(agent, HELLO)).content[0].text)
+
+    @asynchronous
+    async def test_without_elicitation_the_run_stays_open_and_is_named(self):
+        agent = self.approving_agent()
+        async with self.connect(WITH_SESSION, "http") as client:
+            self.assertIn("meshnode runs resume", (await client.call_tool(agent, HELLO)).content[0].text)
+        async with self.connect(STATELESS, "http") as client:
+            with self.assertRaises(mcp.MCPError) as raised:
+                await client.call_tool(agent, HELLO)
+        self.assertEqual(raised.exception.code, -32021)
+        self.assertIn(raised.exception.error.data["run"], self.runs(f"agent={agent}&status=input_required", 2))
+
+    def session(self):
+        response = self.post("/mcp", rpc("initialize", {"protocolVersion": "1999-01-01", "capabilities": {}}))
+        self.assertEqual(response.json["result"]["protocolVersion"], WITH_SESSION)
+        return {"Mcp-Session-Id": response.headers["Mcp-Session-Id"]}
+
+    def test_a_call_in_a_session_survives_a_disconnect_and_is_resumed(self):
+        gate, session = self.gate(), {**self.session(), "Accept": "application/json, text/event-stream"}
+        call = rpc("tools/call", {"name": self.agent(self.model([gate, "done"])), "arguments": HELLO}, id="c")
+        with contextlib.closing(UnixConnection(self.node.data / "api.sock", 60)) as connection:
+            connection.request("POST", "/mcp", json.dumps(call), session)
+            with connection.getresponse() as response:
+                event = next(line for line in response if line.startswith(b"id: "))[4:].strip()
+        gate.set()
+        resumed = self.node.request("GET", "/mcp", None, {**session, "Last-Event-ID": event})
+        message = json.loads(resumed.body.split(b"data: ")[-1])
+        self.assertEqual((message["id"], message["result"]["content"][0]["text"]), ("c", "done"))
+        call["params"]["arguments"] = {"input": "other"}
+        self.assertIn("has used the id", self.post("/mcp", call, session).json["error"]["message"])
+
+    def test_bad_requests_get_errors_of_json_rpc(self):
+        for body, code in MALFORMED:
+            with self.subTest(body[:80]):
+                self.assertEqual(self.post("/mcp", body).json["error"]["code"], code)
+        session, listing = self.session(), rpc("tools/list", {"_meta": META})
+        headers = {"MCP-Protocol-Version": STATELESS, "Mcp-Method": "tools/list"}
+        future = {**META, "io.modelcontextprotocol/protocolVersion": "2099-01-01"}
+        forged = rpc("tools/call", {"_meta": META, "name": "interview", "requestState": "a.b"})
+        for body, sent, expected in [
+            (rpc("tools/list"), {}, (400, -32600)),
+            (rpc("tools/list"), {"Mcp-Session-Id": session["Mcp-Session-Id"] + "0"}, (404, -32600)),
+            (rpc("tools/list"), {**session, "MCP-Protocol-Version": "x"}, (400, -32022)),
+            (rpc("prompts/list"), session, (200, -32601)),
+            ({"jsonrpc": "2.0", "id": "a.b.c", "result": {}}, session, (400, -32600)),
+            (rpc("tools/list"), headers, (400, -32602)),
+            (listing, {**headers, "Mcp-Method": "tools/call"}, (400, -32020)),
+            (rpc("tools/list", {"_meta": future}), {**headers, "MCP-Protocol-Version": "2099-01-01"}, (400, -32022)),
+            ({**listing, "method": "ping"}, {**headers, "Mcp-Method": "ping"}, (404, -32601)),
+            (forged, {**headers, "Mcp-Method": "tools/call", "Mcp-Name": "interview"}, (400, -32602)),
+        ]:
+            with self.subTest(body=body, headers=sent):
+                response = self.post("/mcp", body, sent)
+                self.assertEqual((response.status, response.json["error"]["code"]), expected)
+        self.assertEqual([self.node.request(method, "/mcp").status for method in ("GET", "DELETE")], [405, 405])
+        refused = self.post_without_token("/mcp")
+        self.assertEqual((refused.status_code, refused.json()["error"]["code"]), (401, -32000))
+
+    def test_stdio_answers_bad_lines_and_reports_a_missing_node(self):
+        listing = json.dumps(rpc("tools/list", {"_meta": META}))
+        lines = self.succeed(self.node.command("mcp", input=f"{{\n{'x' * (2 << 20)}\n")).stdout.splitlines()
+        self.assertEqual([json.loads(line)["error"]["code"] for line in lines], [-32700, -32600])
+        self.node.wait_until("a request is answered", lambda: "count" in self.node.command("mcp", input=listing).stdout)
+        start = json.dumps(rpc("initialize"))
+        result = self.mesh.command("mcp", "--data", self.mesh.folder / "nowhere", input=start)
+        self.assertIn("no node", result.stdout + result.stderr)
+
+
+if __name__ == "__main__":
+    unittest.main()
