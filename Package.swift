@@ -28,6 +28,12 @@ let staticRuntime: [LinkerSetting] =
     [.unsafeFlags(["-static-stdlib", "-use-ld=lld"])]
     + ["_FoundationCShims", "_FoundationCollections", "swiftSynchronization"].map { .linkedLibrary($0) }
 
+/// `build_release --product meshnode` sets the variable, which changes only the link. It cannot be the default in
+/// release: the tests inherit meshnode's linker settings, and Swift Testing loads the shared runtime.
+let daemonRuntime: [LinkerSetting] =
+    Context.environment["MESHNODE_STATIC"] == "1"
+    ? staticRuntime + ["CoreFoundation", "_FoundationICU"].map { .linkedLibrary($0) } : []
+
 let collections: [Target.Dependency] = [
     .product(name: "DequeModule", package: "swift-collections"),
     .product(name: "HeapModule", package: "swift-collections"),
@@ -91,7 +97,7 @@ let programs: [Target] = [
             "MeshCore", "MeshAPI", "MeshDocuments", "MeshTransport", "MeshStorage", "MeshWorkers", "MeshGateway",
             "MeshAgents", "MeshServing", "MeshDaemon", arguments, signals, httpClient, subprocess, systemPackage,
             logging,
-        ] + nio),
+        ] + nio, linking: daemonRuntime),
     program("meshlibbench", ["MeshActors"]),
     program("meshsim", ["MeshCore", "MeshSimulation", arguments], linking: staticRuntime),
     program(

@@ -9,7 +9,12 @@ swift_build() { SWIFT_DETERMINISTIC_HASHING=1 swift build "$@"; }
 
 # Tests and the demo use debug, which compiles several times faster. Benchmarks and scripts/stress use release.
 build() { swift_build --configuration debug "${build_flags[@]}" -debug-info-format none "$@"; }
-build_release() { swift_build --configuration release "${build_flags[@]}" "$@"; }
+# Built alone, the daemon has the Swift runtime linked in, as in the packages.
+build_release() {
+    local is_static=0
+    [[ "$*" != "--product meshnode" ]] || is_static=1
+    MESHNODE_STATIC=$is_static swift_build --configuration release "${build_flags[@]}" "$@"
+}
 
 # Outside .build, so that a clean build does not need the network for it again.
 export MESHNODE_CACHE="${XDG_CACHE_HOME:-${HOME:-/tmp}/.cache}/meshnode"

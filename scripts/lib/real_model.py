@@ -90,7 +90,7 @@ def python_with(name: str, *packages: str) -> Path:
     return cached(name, install) / "bin/python3"
 
 
-def from_conda(package: str, version: str, program: str) -> str | None:
+def from_conda(package: str, version: str, program: str, build: str = "cpu*") -> str | None:
     """A program from conda-forge, or None if there is no conda client."""
     client = next(filter(None, map(shutil.which, ["micromamba", "mamba", "conda"])), None)
     if client is None:
@@ -99,7 +99,8 @@ def from_conda(package: str, version: str, program: str) -> str | None:
     def install(directory: Path, scratch: Path) -> None:
         say(f"installing {package} {version} from conda-forge into {directory}")
         flags = ["--quiet", "--yes", "--override-channels", "--channel", "conda-forge"]
-        run(client, "create", *flags, "--prefix", directory, f"{package}={version}=cpu*", CONDA_PKGS_DIRS=str(scratch))
+        wanted = f"{package}={version}={build}"
+        run(client, "create", *flags, "--prefix", directory, wanted, CONDA_PKGS_DIRS=str(scratch))
 
     return str(cached(f"{package}-{version}", install) / "bin" / program)
 

@@ -6,6 +6,7 @@ import asyncio
 import contextlib
 import os
 import shutil
+import sysconfig
 import tempfile
 from collections.abc import AsyncIterator, Callable
 from contextlib import AbstractAsyncContextManager
@@ -22,7 +23,7 @@ if TYPE_CHECKING:
 class LocalNode:
     """Serves a mesh through a temporary node: `async with mesh.local()`, or `async with AgentMesh.local() as mesh`.
 
-    The program is `$MESHNODE`, or `meshnode` on the PATH.
+    The program is `$MESHNODE`, or `meshnode` on the PATH or in this Python environment.
     """
 
     def __get__(
@@ -51,9 +52,12 @@ async def serving_through(mesh: AgentMesh, socket: str) -> AsyncIterator[AgentMe
 
 @contextlib.asynccontextmanager
 async def _temporary_node() -> AsyncIterator[str]:
-    program = shutil.which(os.environ.get("MESHNODE", "meshnode"))
+    path = os.pathsep.join([os.environ.get("PATH", os.defpath), sysconfig.get_path("scripts")])
+    program = shutil.which(os.environ.get("MESHNODE", "meshnode"), path=path)
     if program is None:
-        hint = "put it on the PATH, or use meshnode.testing.FakeNode"
+        hint = (
+            "install the wheel that has the daemon (Linux only), put it on the PATH, or use meshnode.testing.FakeNode"
+        )
         raise ConnectionFailed("a local mesh needs the program `meshnode`", hint=hint)
     environment = {name: value for name, value in os.environ.items() if not name.startswith("MESHNODE_")}
     with tempfile.TemporaryDirectory(prefix="meshnode-") as directory:

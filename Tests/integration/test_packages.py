@@ -1,0 +1,221 @@
+"""Each package installs in a bare Debian 12 root, and runs an agent there.
+
+MESHNODE_PACKAGES names a directory that scripts/package has filled. Without it, the packages are made from MESHNODE.
+"""
+
+import json
+import os
+import shutil
+import sys
+import tempfile
+import unittest
+from pathlib import Path
+
+from deployment_support import require_sandbox, run
+from real_model import cached, python_with
+from scripted import ModelHandler, ScriptedServer, echo
+from support import ROOT
+
+# For every script. The root shares this machine's network, so nodes take free ports on loopback.
+PRELUDE = """
+export MESHNODE_BIND=127.0.0.1:0 MESHNODE_HTTP=none DEBIAN_FRONTEND=noninteractive
+eventually() {
+    for _ in $(seq 600); do "$@" 2>/tmp/error && return; sleep 0.2; done
+    cat /tmp/error /tmp/*.log >&2
+    return 1
+}
+"""
+# Reports how the daemon starts its programs.
+INSPECTOR = """
+import json, os, sys
+for line in sys.stdin:
+    reply = {"prefix": sys.prefix, "loader": [name for name in os.environ if name.startswith("LD_")]}
+    print(json.dumps({"id": json.loads(line)["id"], "reply": reply}), flush=True)
+"""
+
+
+def shell(root, script, mounts=(), check=True):
+    """Runs a script in the root. Whatever it has started ends with it."""
+    sandbox = ["bwrap", "--bind", root, "/", "--dev", "/dev", "--proc", "/proc", "--ro-bind", "/sys", "/sys"]
+    sandbox += ["--ro-bind", "/etc/resolv.conf", "/etc/resolv.conf", "--unshare-pid", "--die-with-parent"]
+    for source, target in mounts:
+        sandbox += ["--ro-bind", source, target]
+    environment = {"PATH": "/usr/local/bin:/usr/sbin:/usr/bin", "HOME": "/root"}
+    command = [*sandbox, "--cap-add", "ALL", "--chdir", "/root", "bash", "-euc", PRELUDE + script]
+    return run(*command, check=check, env=environment)
+
+
+def bare_root():
+    def install(directory, _):
+        run("nice", "debootstrap", "--variant=minbase", "bookworm", directory)
+
+    return cached("debian-12", install)
+
+
+def python_root():
+    def install(directory, _):
+        run("cp", "-a", bare_root(), directory)
+        (directory / ".complete").unlink()
+        shell(directory, "apt-get update; apt-get install --yes --no-install-recommends python3-venv git")
+
+    return cached("debian-12-python", install)
+
+
+class Packages(unittest.TestCase):
+    @classmethod
+    def setUpClass(cls):
+        require_sandbox(debootstrap="debootstrap")
+        cls.scratch = Path(cls.enterClassContext(tempfile.TemporaryDirectory(prefix="meshnode-")))
+        cls.packages = Path(os.environ.get("MESHNODE_PACKAGES") or cls.scratch / "packages").resolve()
+        if not os.environ.get("MESHNODE_PACKAGES"):
+            run(ROOT / "scripts/package", cls.packages)
+        # Downloaded outside the root, where pip has this machine's configuration.
+        cls.wheels = cls.scratch / "wheels"
+        (sdk,) = cls.packages.glob("*-any.whl")
+        download = ["download", "--only-binary=:all:", "--python-version", "3.11", "--dest", cls.wheels]
+        run(sys.executable, "-m", "pip", *download, sdk, "setuptools")
+        (cls.wheels / sdk.name).unlink()
+
+    def enter(self, base):
+        self.root = Path(self.enterContext(tempfile.TemporaryDirectory(dir=self.scratch))) / "root"
+        run("cp", "-a", "--reflink=auto", base, self.root)
+        self.assertEqual(self.shell(r"find /usr /opt -name '*swift*.so*' -o -name 'librocksdb*'"), "")
+
+    def attempt(self, script, check=False):
+        mounts = [(self.packages, "/mnt/packages"), (self.wheels, "/mnt/wheels"), (ROOT, "/mnt/repository")]
+        return shell(self.root, "export PIP_NO_INDEX=1 PIP_FIND_LINKS=/mnt/wheels\n" + script, mounts, check)
+
+    def shell(self, script):
+        return self.attempt(script, check=True).stdout
+
+    def assert_refuses(self, script, pattern):
+        result = self.attempt(script)
+        self.assertEqual(result.returncode, 1, result.stderr)
+        self.assertRegex(result.stderr, rf"\Ameshnode: .*{pattern}.*\n\Z")
+
+    def save_agent(self, path):
+        model = ScriptedServer(ModelHandler, [echo])
+        self.addCleanup(model.close)
+        spec = {"model": {"primary": {"provider": "openai_compat", "endpoint": f"{model.url}/v1", "model": "any"}}}
+        agent = {"apiVersion": "meshnode/v1", "kind": "Agent", "metadata": {"name": "support"}, "spec": spec}
+        (self.root / path).write_text(json.dumps(agent))
+
+    def test_checksums_and_licences_cover_everything(self):
+        checked = run("sha256sum", "--check", "--strict", "SHA256SUMS", cwd=self.packages).stdout
+        names = {line.removesuffix(": OK") for line in checked.splitlines()}
+        self.assertEqual(names, {file.name for file in self.packages.iterdir()} - {"SHA256SUMS"})
+        licences = (self.packages / "LICENSES.txt").read_text()
+        (tarball,) = self.packages.glob("*.tar.gz")
+        libraries = run("tar", "-xOf", tarball, "--wildcards", "*/required-files").stdout.split()[:-1]
+        from_swift = ("libswift", "libFoundation", "lib_Foundation", "libdispatch", "libBlocksRuntime")
+        for name in ["The Swift runtime", "swift-nio:", "hummingbird:", *(Path(path).name for path in libraries)]:
+            self.assertTrue(name.startswith(from_swift) or f"\n{name}" in licences, name)
+
+    def test_auditwheel_confirms_the_platform_tag(self):
+        (wheel,) = self.packages.glob("*manylinux*.whl")
+        report = run(python_with("auditwheel", "auditwheel==6.8.2"), "-m", "auditwheel", "show", wheel).stdout
+        self.assertRegex(" ".join(report.split()), rf'consistent with .* tag: "{wheel.stem.split("-")[-1]}"')
+
+    def test_the_wheel_runs_python_agents_without_activation(self):
+        self.enter(python_root())
+        project = self.root / "root/project"
+        shutil.copytree(ROOT / "cluster/examples/shout", project)
+        spec = {"path": "/inspector", "handler": {"exec": {"command": ["python3", "-c", INSPECTOR]}}}
+        actor = {"apiVersion": "meshnode/v1", "kind": "Actor", "metadata": {"name": "inspector"}, "spec": spec}
+        (project / "inspector.json").write_text(json.dumps(actor))
+        output = self.shell("""
+            python3 -m venv '/opt/my env' && '/opt/my env/bin/pip' install --quiet /mnt/packages/*manylinux*.whl
+            ln -s '/opt/my env/bin/meshnode' /usr/local/bin/
+            meshnode dev project --nodes 1 --http 127.0.0.1:0 >/tmp/dev.log 2>&1 &
+            eventually meshnode run shout "hello mesh"
+            eventually meshnode call /inspector --data '{}'
+            kill $!; wait $!
+        """)
+        answer, inspection = output.split("\n", 1)
+        self.assertEqual(answer.split(), ["HELLO", "MESH"])
+        self.assertEqual(json.loads(inspection), {"prefix": "/opt/my env", "loader": []})
+
+        (project / "local.py").write_text(
+            "import asyncio\nfrom shout import mesh\n"
+            "async def main():\n    async with mesh.local():\n"
+            "        print([chunk async for chunk in mesh.stream('shout', 'hi')])\n"
+            "asyncio.run(main())\n"
+        )
+        self.assertIn("HI", self.shell("rm /usr/local/bin/meshnode; '/opt/my env/bin/python' project/local.py"))
+
+        next(self.root.glob("opt/my env/**/librocksdb*")).unlink()
+        self.assert_refuses("'/opt/my env/bin/meshnode' version", "librocksdb.*--force-reinstall")
+
+    def test_the_sdk_installs_alone(self):
+        self.enter(python_root())
+        for source in ("/mnt/packages/*-any.whl", "'git+file:///mnt/repository#subdirectory=cluster/sdk/python'"):
+            output = self.shell(f"""
+                git config --global safe.directory '*'
+                python3 -m venv --clear sdk && sdk/bin/pip install --quiet {source}
+                test ! -e sdk/bin/meshnode
+                sdk/bin/python -c 'import meshnode; meshnode.AgentMesh(); print(meshnode.__version__)'
+            """)
+            self.assertTrue((self.packages / f"meshnode-{output.strip()}-py3-none-any.whl").exists(), output)
+
+    def test_the_tarball_runs_an_agent_and_checks_its_system(self):
+        self.enter(bare_root())
+        self.save_agent("root/support.json")
+        output = self.shell("""
+            mkdir '/opt/any where' && tar -xzf /mnt/packages/*.tar.gz -C '/opt/any where' --strip-components 1
+            ln -s '/opt/any where/bin/meshnode' /usr/local/bin/
+            # A library of the same name elsewhere must not be preferred.
+            mkdir decoys && touch decoys/librocksdb.so.7.8
+            LD_LIBRARY_PATH=$PWD/decoys meshnode start --definitions . >/tmp/node.log 2>&1 &
+            eventually meshnode run support hello
+            kill $!; wait $!
+        """)
+        self.assertEqual(output, "re: hello\n")
+
+        for program, answer, hint in [
+            ("uname", "Darwin arm64", "needs Linux.*install"),
+            ("uname", "Linux riscv64", "not Linux riscv64.*scripts/package"),
+            ("getconf", "glibc 2.31", "not glibc 2.31; install Debian 12"),
+            ("getconf", "", "needs glibc.*install Debian 12"),
+        ]:
+            fake = self.root / "usr/local/bin" / program
+            fake.write_text(f"#!/bin/sh\necho {answer}\n")
+            fake.chmod(0o755)
+            self.assert_refuses("meshnode version", hint)
+            fake.unlink()
+        self.assert_refuses("cp /usr/local/bin/meshnode .; ./meshnode version", "unpack the whole tarball")
+        self.assert_refuses("rm /opt/*/lib/libsodium*; meshnode version", "libsodium.* is missing; unpack")
+
+    def ask_service(self, command):
+        """Starts the daemon with the user, environment and command of the installed unit, as systemd would."""
+        return self.shell(f"""
+            unit() {{ sed -n "s/^$1=//p" /lib/systemd/system/meshnode.service; }}
+            set -a; eval "$(unit Environment)"; . "$(unit EnvironmentFile | tr -d -)"; set +a
+            cd /
+            setpriv --reuid "$(unit User)" --regid "$(unit User)" --init-groups $(unit ExecStart) >/tmp/node.log 2>&1 &
+            eventually env -i /usr/bin/meshnode {command}
+            kill $!; wait $!
+        """)
+
+    def test_the_deb_runs_an_agent_and_keeps_its_data(self):
+        self.enter(bare_root())
+        install = "apt-get install --yes --no-install-recommends --reinstall /mnt/packages/*.deb"
+        self.assertIn("systemctl enable --now meshnode", self.shell(f"apt-get update; {install}"))
+        verified = run("systemd-analyze", "verify", "--root", self.root, "--recursive-errors=no", "meshnode.service")
+        self.assertEqual(verified.stderr, "")
+        self.assertIn(r"meshnode runs show", self.shell("zcat /usr/share/man/man1/meshnode.1.gz"))
+        self.assertIn("meshnode", self.shell(". /usr/share/bash-completion/completions/meshnode; complete -p meshnode"))
+        self.assertIn("DeviceAllow", (self.root / "usr/share/meshnode/gpu.conf").read_text())
+
+        self.save_agent("etc/meshnode/definitions/support.json")
+        self.assertEqual(self.ask_service("run support hello"), "re: hello\n")
+        self.assertEqual(self.shell("stat -c '%U %a' /var/lib/meshnode"), "meshnode 700\n")
+
+        self.shell(f"echo MESHNODE_ZONE=mine >>/etc/meshnode/meshnode.env; {install}")
+        self.assertIn("mine", self.ask_service("status -o json"))
+        self.shell(f"dpkg --purge meshnode; test ! -e /usr/bin/meshnode; {install}")
+        (kept,) = json.loads(self.ask_service("runs list -o json"))["runs"]
+        self.assertEqual((kept["agent"], kept["status"]), ("support", "completed"))
+
+
+if __name__ == "__main__":
+    unittest.main()
