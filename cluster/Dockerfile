@@ -3,8 +3,9 @@
 #
 #   docker build -f cluster/Dockerfile --target run -t meshnode .                         builds from source
 #   docker build -f cluster/Dockerfile --target run -t meshnode --build-arg BINARY=host . takes cluster/.image/ as it is
+#   docker build -f cluster/Dockerfile --target python -t meshnode:python .               adds the Python SDK
 #
-# scripts/testbed does either. docs/guides/testbed.md tells how to build where there is no registry.
+# scripts/testbed builds them too. docs/guides/testbed.md tells how to build where there is no registry.
 ARG BUILD_IMAGE=swift:6.3-bookworm
 ARG RUN_IMAGE=debian:bookworm-slim
 # `build` or `host`; BuildKit leaves the other stage out.
@@ -16,7 +17,7 @@ RUN apt-get update -qq \
     && rm -rf /var/lib/apt/lists/*
 WORKDIR /source
 COPY . .
-RUN SWIFT_DETERMINISTIC_HASHING=1 swift build --configuration release --product meshnode \
+RUN MESHNODE_STATIC=1 SWIFT_DETERMINISTIC_HASHING=1 swift build --configuration release --product meshnode \
     && cluster/collect-binary "$(swift build --configuration release --show-bin-path)/meshnode" /image
 
 FROM scratch AS host
@@ -25,9 +26,9 @@ COPY cluster/.image/ /image/
 FROM ${BINARY} AS binary
 
 FROM ${RUN_IMAGE} AS base
-# What the daemon is linked against, and the interpreter of the example actors. An image that has all of it needs no
-# package archive.
-ARG RUN_PACKAGES="librocksdb7.8 libsodium23 liblz4-1 libstdc++6 libyaml-0-2 libpcre2-8-0 python3"
+# What the daemon is linked against, certificates for model providers, and the interpreter of the example actors. An
+# image that has all of it needs no package archive.
+ARG RUN_PACKAGES="librocksdb7.8 libsodium23 liblz4-1 libstdc++6 libyaml-0-2 libpcre2-8-0 ca-certificates python3"
 RUN dpkg -s ${RUN_PACKAGES} >/dev/null 2>&1 \
     || { apt-get update -qq && apt-get install -y -qq --no-install-recommends ${RUN_PACKAGES} \
     && rm -rf /var/lib/apt/lists/*; }
@@ -44,8 +45,19 @@ ENV MESHNODE_HTTP=0.0.0.0:7950
 USER 7946:7946
 VOLUME /data
 EXPOSE 7946/tcp 7946/udp 7950/tcp
+# As process 1, `meshnode start` passes on signals and reaps orphans.
 ENTRYPOINT ["meshnode"]
 CMD ["start"]
+
+# `python3` has the SDK here. Add your own packages with `pip install`, as root.
+FROM run AS python
+USER root
+COPY cluster/sdk/python /tmp/sdk
+RUN apt-get update -qq && apt-get install -y -qq --no-install-recommends python3-venv \
+    && python3 -m venv /opt/python && /opt/python/bin/pip install --no-cache-dir /tmp/sdk \
+    && rm -rf /tmp/sdk /var/lib/apt/lists/*
+ENV PATH=/opt/python/bin:$PATH
+USER 7946:7946
 
 # What scripts/testbed disturbs the network with, from inside a node's network namespace.
 FROM base AS faults

@@ -1,4 +1,4 @@
-# Five nodes in two zones. For docker-compose 1.29 and, by its documented syntax, Compose v2.
+# Five nodes in two zones, an agent and a Python worker. For docker-compose 1.29 and, by its documented syntax, Compose v2.
 #
 # scripts/testbed builds the image and brings this up; by hand, from this folder, it is `docker compose up -d`.
 # No node is the first: all get the same token and each other's names, and the mesh is whoever finds each other
@@ -54,8 +54,8 @@ services:
   node1:
     <<: *node
     hostname: node1
-    environment: {<<: *environment, MESHNODE_NAME: node1, MESHNODE_ZONE: east}
-    volumes: ["token:/mesh:ro", "node1:/data", "../examples/wordcount:/handlers:ro"]
+    environment: {<<: *environment, MESHNODE_NAME: node1, MESHNODE_ZONE: east, MESHNODE_DEFINITIONS: /definitions}
+    volumes: ["token:/mesh:ro", "node1:/data", "../examples/wordcount:/handlers:ro", "./testbed:/definitions:ro"]
 
   node2:
     <<: *node
@@ -80,6 +80,18 @@ services:
     hostname: node5
     environment: {<<: *environment, MESHNODE_NAME: node5, MESHNODE_ZONE: west, MESHNODE_CAPABILITY: "gpu.count=1,gpu.0.model=testbed"}
     volumes: ["token:/mesh:ro", "node5:/data", "../examples/wordcount:/handlers:ro"]
+
+  # Serves the agent `shout`, through a node of either zone.
+  worker:
+    <<: *hardened
+    image: ${MESHNODE_IMAGE:-meshnode:testbed}-python
+    command: [worker, shout.py]
+    init: true
+    working_dir: /agents
+    network_mode: none
+    depends_on: [node2, node4]
+    environment: {MESHNODE_NODE: "unix:/node2/api.sock,unix:/node4/api.sock"}
+    volumes: ["node2:/node2", "node4:/node4", "../examples/shout:/agents:ro"]
 
 networks:
   mesh:

@@ -1,0 +1,231 @@
+"""The Helm chart, the Argo CD example and the compose files, as far as they go without a cluster or an engine."""
+
+import json
+import os
+import secrets
+import shutil
+import signal
+import sys
+import tempfile
+import unittest
+from pathlib import Path
+from unittest import mock
+
+import yaml
+
+import namespaces
+from deployment_support import conda_program, require_sandbox, run
+from pods import Cluster
+from real_model import python_with
+from support import ROOT, NodeCase, wait_until
+from test_upgrade import Writer
+
+CHART = ROOT / "cluster/helm/meshnode"
+COMPOSE = ROOT / "cluster/compose"
+ARGO = yaml.safe_load((ROOT / "cluster/argocd/application.yaml").read_text())["spec"]["source"]
+GREETER = """
+apiVersion: meshnode/v1
+kind: Flow
+metadata: {name: greet}
+spec: {flow: [{map: "hello {{ input }}"}]}
+"""
+EVERYTHING = {
+    "replicas": 5,
+    "imagePullSecrets": [{"name": "registry"}],
+    "storage": {"className": "fast"},
+    "nodeSelector": {"disk": "ssd"},
+    "tolerations": [{"key": "dedicated", "operator": "Exists"}],
+    "gpu": {"replicas": 2, "image": "engine:1", "runtimeClassName": "nvidia"},
+    "zoneSpread": "DoNotSchedule",
+    "definitionsConfigMap": "mine",
+    "service": {"type": "LoadBalancer", "port": 80, "annotations": {"a": "b"}},
+    "serviceMonitor": {"enabled": True, "labels": {"release": "prometheus"}},
+    "extraArgs": ["--memory", "256MiB"],
+    "extraEnv": [{"name": "MESHNODE_LOG_FORMAT", "value": "json"}],
+    "extraEnvFrom": [{"secretRef": {"name": "model-keys"}}],
+    "extraVolumes": [{"name": "models", "persistentVolumeClaim": {"claimName": "models"}}],
+    "extraVolumeMounts": [{"name": "models", "mountPath": "/models"}],
+    "podAnnotations": {"a": "b"},
+    "serviceAccountName": "agents",
+}
+
+
+def helm(*arguments, values, check=True):
+    with tempfile.NamedTemporaryFile("w", suffix=".json") as file:
+        json.dump(values, file)
+        file.flush()
+        program = conda_program("kubernetes-helm", "4.2.0", "helm")
+        return run(program, *arguments, CHART, "--namespace", "agents", "--values", file.name, check=check)
+
+
+def render(values, release="shop"):
+    return [manifest for manifest in yaml.safe_load_all(helm("template", release, values=values).stdout) if manifest]
+
+
+class Chart(unittest.TestCase):
+    def validate(self, manifests, version):
+        program = python_with("kubernetes-validate", "kubernetes-validate==1.37.0").with_name("kubernetes-validate")
+        with tempfile.NamedTemporaryFile("w", suffix=".yaml") as file:
+            yaml.safe_dump_all(manifests, file)
+            file.flush()
+            return run(program, "--strict", "--kubernetes-version", version, file.name, check=False)
+
+    def test_it_lints_and_fits_the_schemas_of_kubernetes(self):
+        self.assertEqual(ROOT / ARGO["path"], CHART)
+        manifests = []
+        for values in ({}, EVERYTHING, ARGO["helm"]["valuesObject"]):
+            helm("lint", "--strict", values=values)
+            # The Prometheus Operator's kind is not among the schemas.
+            manifests += [manifest for manifest in render(values) if manifest["kind"] != "ServiceMonitor"]
+        result = self.validate(manifests, "1.36")
+        self.assertEqual(result.returncode, 0, result.stdout + result.stderr)
+        self.assertEqual(result.stdout.count("passed for resource"), len(manifests), result.stdout)
+
+        misspelt = next(manifest for manifest in manifests if manifest["kind"] == "StatefulSet")
+        misspelt["spec"]["replica"] = 3
+        self.assertNotEqual(self.validate([misspelt], "1.36").returncode, 0)
+
+    def test_selectors_and_names_fit_together(self):
+        manifests = render(EVERYTHING, release="x" * 53)
+        by_kind = {kind: [m for m in manifests if m["kind"] == kind] for kind in {m["kind"] for m in manifests}}
+        (budget,), (monitor,) = by_kind["PodDisruptionBudget"], by_kind["ServiceMonitor"]
+        selectors = [budget["spec"]["selector"]["matchLabels"], *(s["spec"]["selector"] for s in by_kind["Service"])]
+        self.assertEqual(sorted(pool["spec"]["replicas"] for pool in by_kind["StatefulSet"]), [2, 5])
+        for pool in by_kind["StatefulSet"]:
+            # The controller appends 11 characters, and uses the result as a label.
+            self.assertLessEqual(len(pool["metadata"]["name"]), 52)
+            for selector in [*selectors, pool["spec"]["selector"]["matchLabels"]]:
+                self.assertLessEqual(selector.items(), pool["spec"]["template"]["metadata"]["labels"].items())
+        wanted = monitor["spec"]["selector"]["matchLabels"].items()
+        (scraped,) = (service for service in by_kind["Service"] if wanted <= service["metadata"]["labels"].items())
+        self.assertIn(monitor["spec"]["endpoints"][0]["port"], [port["name"] for port in scraped["spec"]["ports"]])
+        self.assertEqual((scraped["spec"]["clusterIP"], scraped["spec"]["publishNotReadyAddresses"]), ("None", True))
+
+    def test_bad_values_are_named(self):
+        for values, named in [
+            ({"replicas": 2}, "replicas"),
+            ({"gpu": {"replica": 1}}, "replica"),
+            ({"secretName": ""}, "secretName"),
+            ({"definitions": {"a/b.yaml": ""}}, "a/b.yaml"),
+            ({"definitions": {"a.yaml": ""}, "definitionsConfigMap": "mine"}, "not both"),
+        ]:
+            result = helm("template", "shop", values=values, check=False)
+            self.assertNotEqual(result.returncode, 0, values)
+            self.assertIn(named, result.stderr)
+
+
+class Pods(unittest.TestCase):
+    def setUp(self):
+        require_sandbox()
+        if reason := namespaces.unavailable():
+            self.skipTest(f"NOT TESTED HERE: {reason}")
+        self.wire = namespaces.Wire(6)
+        self.addCleanup(self.wire.close)
+        self.token = secrets.token_hex(32)
+        join_token = run(os.environ["MESHNODE"], "token", "--new", "--nodes", "3").stdout
+        self.cluster = Cluster(
+            Path(self.enterContext(tempfile.TemporaryDirectory(prefix="meshnode-"))),
+            render({"definitions": {"greet.yaml": GREETER}}),
+            {"meshnode": {"join-token": join_token, "admin-token": self.token}},
+        )
+        self.addCleanup(self.cluster.close)
+        self.writers = []
+        self.addCleanup(self.stop_load)
+
+    def stop_load(self):
+        for writer in self.writers:
+            writer.stopped.set()
+        for writer in self.writers:
+            writer.join()
+
+    def wait_for_progress(self):
+        goals = [writer.count + 5 for writer in self.writers]
+
+        def reached():
+            self.assertEqual([writer.error for writer in self.writers if writer.error], [])
+            return all(writer.count >= goal for writer, goal in zip(self.writers, goals, strict=True))
+
+        wait_until("every writer goes on", reached)
+
+    def check_service(self, pod):
+        """What a client of the Service and Prometheus would do, with the token of the Secret."""
+        ask = ("http", "/v1/agents/greet/run", self.token, '{"input": "mesh"}')
+        answer = wait_until(f"{pod.name} runs the agent", lambda: pod.fetch(*ask, check=False).stdout, poll=0.5)
+        self.assertEqual(json.loads(answer)["output"], "hello mesh")
+        self.assertIn("meshnode_", pod.fetch("http", "/metrics", self.token).stdout)
+        self.assertIn("401", pod.fetch("http", "/v1/agents", check=False).stderr)
+
+    def test_three_pods_are_replaced_one_at_a_time_under_load(self):
+        addresses = iter(self.wire.hosts)
+        pods = [self.cluster.create(ordinal, next(addresses)) for ordinal in range(3)]
+        for pod in pods:
+            pod.wait_ready()
+        self.check_service(pods[0])
+        for number, verb in enumerate(["call", "call", "send"]):
+            self.writers.append(Writer(list(pods), verb, f"/meshnode/counter/{number}", '{"add":1}', '{"add":0}'))
+            self.writers[-1].start()
+        self.wait_for_progress()
+
+        # Two pods are updated, and the last is lost with its volume. Each comes back at a new address.
+        for ordinal in (2, 1, 0):
+            if ordinal > 0:
+                self.assertEqual(pods[ordinal].delete(), 0)
+            else:
+                pods[ordinal].delete(signal.SIGKILL)
+                shutil.rmtree(pods[ordinal].claim)
+            self.wait_for_progress()
+            pods[ordinal] = self.cluster.create(ordinal, next(addresses))
+            pods[ordinal].wait_ready()
+            self.check_service(pods[ordinal])
+
+        self.stop_load()
+        for writer in self.writers:
+            self.assertIsNone(writer.error)
+            self.assertEqual(writer.total(), writer.count, writer.actor)
+        members = json.loads(pods[0].execute("meshnode", "members", "-o", "json").stdout)["members"]
+        alive = {member["name"]: member["address"] for member in members if member["state"] == "alive"}
+        self.assertEqual(alive, {pod.name: f"{pod.host.address}:7946" for pod in pods})
+        self.assertEqual(pods[0].request("GET", "/readyz?replicated=true").status, 200)
+
+
+class Compose(NodeCase):
+    def services(self, *files):
+        program = conda_program("docker-compose", "5.5.1", "docker-compose")
+        arguments = [part for file in files for part in ("--file", COMPOSE / file)]
+        environment = {**os.environ, "MESHNODE_GPU_IMAGE": "engine"}
+        return json.loads(run(program, *arguments, "config", "--format", "json", env=environment).stdout)["services"]
+
+    def mounted(self, service, path):
+        (source,) = (volume["source"] for volume in service["volumes"] if volume["target"] == path)
+        return Path(source)
+
+    def test_the_testbeds_agent_answers_through_its_worker(self):
+        services = self.services("docker-compose.yaml")
+        node, worker = services["node1"], services["worker"]
+        self.cli("apply", "-f", self.mounted(node, node["environment"]["MESHNODE_DEFINITIONS"]))
+        verb, file = worker["command"]
+        self.enterContext(mock.patch.dict(os.environ, MESHNODE_PYTHON=sys.executable))
+        self.mesh.spawn(verb, self.mounted(worker, worker["working_dir"]) / file, node=self.node)
+        wait_until("the worker attaches", lambda: "shout" in self.cli("workers"), poll=0.2)
+        self.assertIn("GO MESH", self.cli("run", "cheer", "mesh"))
+
+    def test_the_gpu_node_has_a_model_and_an_agent(self):
+        node = self.services("docker-compose.yaml", "gpu.yaml")["gpu1"]
+        output = self.cli("apply", "--dry-run", "-f", self.mounted(node, node["environment"]["MESHNODE_DEFINITIONS"]))
+        self.assertIn("small", output)
+        self.assertIn("assistant", output)
+
+    def test_the_single_node_has_valid_settings_and_its_workers_file(self):
+        services = self.services("single/docker-compose.yaml")
+        node, worker = services["node"], services["worker"]
+        self.assertIn("/agents", self.cli("config", *node["command"][1:]))
+        self.assertTrue((self.mounted(worker, worker["working_dir"]) / worker["command"][1]).is_file())
+
+    def test_the_argo_cd_example_has_valid_definitions(self):
+        for name, text in ARGO["helm"]["valuesObject"]["definitions"].items():
+            file = self.save(f"argo/{name}", text)
+        self.assertIn("shout", self.cli("apply", "--dry-run", "-f", file.parent))
+
+
+if __name__ == "__main__":
+    unittest.main()

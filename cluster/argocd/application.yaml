@@ -1,0 +1,40 @@
+# Deploys the chart from your copy of this repository. Replace the two example.com addresses, and create the Secret
+# first (docs/guides/kubernetes.md).
+apiVersion: argoproj.io/v1alpha1
+kind: Application
+metadata:
+  name: meshnode
+  namespace: argocd
+spec:
+  project: default
+  destination:
+    server: https://kubernetes.default.svc
+    namespace: meshnode
+  syncPolicy:
+    automated: {prune: true, selfHeal: true}
+    syncOptions: [CreateNamespace=true]
+  source:
+    repoURL: https://git.example.com/meshnode.git
+    targetRevision: main
+    path: cluster/helm/meshnode
+    helm:
+      valuesObject:
+        # Built with `--target python`, for the worker below.
+        image: {repository: images.example.com/meshnode-python}
+        secretName: meshnode
+        definitions:
+          shout.yaml: |
+            apiVersion: meshnode/v1
+            kind: Worker
+            metadata: {name: shout, version: "1"}
+            spec:
+              command: [meshnode, worker, shout.py]
+              replicas: {min: 2, max: 4}
+          shout.py: |
+            from meshnode import AgentMesh
+
+            mesh = AgentMesh()
+
+            @mesh.agent
+            async def shout(text: str) -> str:
+                return text.upper()

@@ -1,0 +1,174 @@
+{{- $name := include "meshnode.name" . }}
+{{- $image := printf "%s:%s" .Values.image.repository (.Values.image.tag | default .Chart.AppVersion) }}
+{{- $main := pick .Values "replicas" "resources" "storage" "nodeSelector" "tolerations" }}
+{{- $pools := dict "main" $main }}
+{{- if .Values.gpu.replicas }}{{ $_ := set $pools "gpu" .Values.gpu }}{{ end }}
+{{- range $poolName, $pool := $pools }}
+---
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  name: {{ $name }}{{ if ne $poolName "main" }}-{{ $poolName }}{{ end }}
+  namespace: {{ $.Release.Namespace | quote }}
+  labels: {{- include "meshnode.labels" $ | nindent 4 }}
+spec:
+  replicas: {{ $pool.replicas }}
+  serviceName: {{ $name }}-members
+  # No pod is ready before the others exist: they bootstrap the mesh together.
+  podManagementPolicy: Parallel
+  updateStrategy:
+    type: {{ $pool.updateStrategy | default "RollingUpdate" }}
+  selector:
+    matchLabels:
+      {{- include "meshnode.selector" $ | nindent 6 }}
+      app.kubernetes.io/component: {{ $poolName }}
+  template:
+    metadata:
+      labels:
+        {{- include "meshnode.selector" $ | nindent 8 }}
+        app.kubernetes.io/component: {{ $poolName }}
+      {{- with $.Values.podAnnotations }}
+      annotations: {{- toYaml . | nindent 8 }}
+      {{- end }}
+    spec:
+      # Kubernetes would add variables named MESHNODE_*, which is where the daemon reads its settings.
+      enableServiceLinks: false
+      automountServiceAccountToken: false
+      {{- with $.Values.serviceAccountName }}
+      serviceAccountName: {{ quote . }}
+      {{- end }}
+      # The daemon needs at most 30 s to hand over its work.
+      terminationGracePeriodSeconds: 45
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 7946
+        runAsGroup: 7946
+        fsGroup: 7946
+        # Otherwise every start would make the node's keys accessible to the group.
+        fsGroupChangePolicy: OnRootMismatch
+        seccompProfile: {type: RuntimeDefault}
+      {{- with $.Values.imagePullSecrets }}
+      imagePullSecrets: {{- toYaml . | nindent 8 }}
+      {{- end }}
+      {{- with $pool.runtimeClassName }}
+      runtimeClassName: {{ quote . }}
+      {{- end }}
+      {{- with $pool.nodeSelector }}
+      nodeSelector: {{- toYaml . | nindent 8 }}
+      {{- end }}
+      {{- with $pool.tolerations }}
+      tolerations: {{- toYaml . | nindent 8 }}
+      {{- end }}
+      topologySpreadConstraints:
+        {{- range $key, $rule := dict "topology.kubernetes.io/zone" $.Values.zoneSpread "kubernetes.io/hostname" "ScheduleAnyway" }}
+        - topologyKey: {{ $key }}
+          whenUnsatisfiable: {{ $rule }}
+          maxSkew: 1
+          labelSelector:
+            matchLabels:
+              {{- include "meshnode.selector" $ | nindent 14 }}
+              app.kubernetes.io/component: {{ $poolName }}
+        {{- end }}
+      initContainers:
+        # Each node would generate a token of its own, but a client of the Service needs one that all accept.
+        - name: admin-token
+          image: {{ $pool.image | default $image | quote }}
+          imagePullPolicy: {{ $.Values.image.pullPolicy }}
+          command: [sh, -euc, "umask 077; mkdir -p /data/node; cat /etc/meshnode/secret/admin-token >/data/node/admin.token"]
+          securityContext: {{- include "meshnode.containerSecurity" $ | nindent 12 }}
+          resources: {{- toYaml $pool.resources | nindent 12 }}
+          volumeMounts:
+            - {name: data, mountPath: /data}
+            - {name: secret, mountPath: /etc/meshnode/secret, readOnly: true}
+      containers:
+        - name: meshnode
+          image: {{ $pool.image | default $image | quote }}
+          imagePullPolicy: {{ $.Values.image.pullPolicy }}
+          command: [meshnode]
+          args: {{ prepend $.Values.extraArgs "start" | toJson }}
+          workingDir: /etc/meshnode/definitions
+          env:
+            - {name: HOME, value: /data}
+            - {name: MESHNODE_DATA, value: /data/node}
+            - {name: MESHNODE_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
+            - {name: MESHNODE_ADVERTISE, valueFrom: {fieldRef: {fieldPath: status.podIP}}}
+            # Empty, and then ignored, where Kubernetes does not copy the machine's zone to its pods.
+            - name: MESHNODE_ZONE
+              valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}}
+            - {name: MESHNODE_HTTP, value: "0.0.0.0:7950"}
+            - {name: MESHNODE_JOIN, value: {{ include "meshnode.seeds" $ | quote }}}
+            - {name: MESHNODE_TOKEN_FILE, value: /etc/meshnode/secret/join-token}
+            - {name: MESHNODE_DEFINITIONS, value: /etc/meshnode/definitions}
+            - {name: MESHNODE_TAG, value: pool={{ $poolName }}}
+            {{- with $.Values.extraEnv }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
+          {{- with $.Values.extraEnvFrom }}
+          envFrom: {{- toYaml . | nindent 12 }}
+          {{- end }}
+          ports:
+            - {name: mesh-tcp, containerPort: 7946, protocol: TCP}
+            - {name: mesh-udp, containerPort: 7946, protocol: UDP}
+            - {name: http, containerPort: 7950, protocol: TCP}
+          # Holds back a rolling update or an eviction until this node has caught up. As a readiness probe, the same
+          # condition would take all pods out of the Service whenever one is away.
+          startupProbe:
+            exec:
+              command:
+                - sh
+                - -c
+                - timeout {{ $.Values.catchUpSeconds }} sh -c 'until meshnode status --replicated; do sleep 1; done' >/dev/null 2>&1 || meshnode status --ready
+            timeoutSeconds: {{ add $.Values.catchUpSeconds 30 }}
+            periodSeconds: 2
+            failureThreshold: 10
+          readinessProbe:
+            httpGet: {path: /readyz, port: http}
+            periodSeconds: 5
+            timeoutSeconds: 5
+          livenessProbe:
+            httpGet: {path: /healthz, port: http}
+            periodSeconds: 10
+            timeoutSeconds: 10
+            failureThreshold: 6
+          securityContext: {{- include "meshnode.containerSecurity" $ | nindent 12 }}
+          resources: {{- toYaml $pool.resources | nindent 12 }}
+          volumeMounts:
+            - {name: data, mountPath: /data}
+            - {name: secret, mountPath: /etc/meshnode/secret, readOnly: true}
+            - {name: definitions, mountPath: /etc/meshnode/definitions, readOnly: true}
+            - {name: tmp, mountPath: /tmp}
+            {{- if eq $poolName "gpu" }}
+            - {name: shm, mountPath: /dev/shm}
+            {{- end }}
+            {{- with $.Values.extraVolumeMounts }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
+      volumes:
+        - name: secret
+          secret:
+            secretName: {{ $.Values.secretName | quote }}
+            defaultMode: 288 # 0440
+            items:
+              - {key: join-token, path: join-token}
+              - {key: admin-token, path: admin-token}
+        - name: definitions
+          configMap: {name: {{ $.Values.definitionsConfigMap | default (printf "%s-definitions" $name) | quote }}}
+        - {name: tmp, emptyDir: {}}
+        {{- if eq $poolName "gpu" }}
+        # Engines that use several GPUs exchange data through shared memory.
+        - {name: shm, emptyDir: {medium: Memory}}
+        {{- end }}
+        {{- with $.Values.extraVolumes }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
+  volumeClaimTemplates:
+    - apiVersion: v1
+      kind: PersistentVolumeClaim
+      metadata: {name: data}
+      spec:
+        accessModes: [ReadWriteOnce]
+        {{- with $pool.storage.className }}
+        storageClassName: {{ quote . }}
+        {{- end }}
+        resources: {requests: {storage: {{ $pool.storage.size | quote }}}}
+{{- end }}

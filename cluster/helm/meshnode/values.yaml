@@ -1,0 +1,73 @@
+# docs/guides/kubernetes.md explains these values.
+
+image:
+  # No image is published. Build cluster/Dockerfile, and push it to your registry.
+  repository: meshnode
+  # By default the chart's version.
+  tag: ""
+  pullPolicy: IfNotPresent
+imagePullSecrets: []
+
+# An existing Secret with two keys: `admin-token` for HTTP, and `join-token` from `meshnode token --new --nodes N`,
+# where N is the number of pods in both pools at the first installation.
+secretName: meshnode
+
+# At least 3. Before you lower it, run `meshnode leave` in the pods that will go.
+replicas: 3
+resources:
+  requests: {cpu: 500m, memory: 512Mi}
+  limits: {memory: 2Gi}
+storage:
+  size: 10Gi
+  className: ""
+nodeSelector: {}
+tolerations: []
+
+# A second pool of members, on machines with GPUs.
+gpu:
+  replicas: 0
+  # A full reference to an image with meshnode and an engine. By default the image above.
+  image: ""
+  runtimeClassName: ""
+  resources:
+    requests: {cpu: "2", memory: 8Gi}
+    limits: {nvidia.com/gpu: 1}
+  # It also holds the downloaded models.
+  storage:
+    size: 100Gi
+    className: ""
+  nodeSelector: {}
+  tolerations:
+    - {key: nvidia.com/gpu, operator: Exists, effect: NoSchedule}
+  # With RollingUpdate, both pools would restart a member at the same time, and some partitions would lose their quorum.
+  updateStrategy: OnDelete
+
+# ScheduleAnyway prefers an even spread over zones, and DoNotSchedule requires it.
+zoneSpread: ScheduleAnyway
+# A new pod counts as ready once the mesh is fully replicated, or after this long.
+catchUpSeconds: 120
+
+# Files by name: definitions, and the programs that they run. The nodes apply changes without a restart.
+definitions: {}
+# An existing ConfigMap to use instead.
+definitionsConfigMap: ""
+
+service:
+  type: ClusterIP
+  port: 7950
+  annotations: {}
+
+# Needs the Prometheus Operator.
+serviceMonitor:
+  enabled: false
+  interval: 15s
+  labels: {}
+
+# For both pools.
+extraArgs: []
+extraEnv: []
+extraEnvFrom: []
+extraVolumes: []
+extraVolumeMounts: []
+podAnnotations: {}
+serviceAccountName: ""
