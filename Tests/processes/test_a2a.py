@@ -70,7 +70,7 @@ class OfficialClient(ProtocolCase):
     @each_interface
     async def test_a_task_is_a_run_and_a_context_is_a_session(self, connect):
         model = self.model(echo)
-        async with connect(self.agent(model), streaming=False) as client:
+        async with connect(self.agent(model, identity={"description": "Helps."}), streaming=False) as client:
             request = a2a_message("hello")
             task = (await send(client, request))[0].task
             self.assertEqual((task.status.state, output_of(task)), (TaskState.TASK_STATE_COMPLETED, "re: hello"))
@@ -79,6 +79,8 @@ class OfficialClient(ProtocolCase):
             await send(client, a2a_message("again", context_id=task.context_id))
             self.assertEqual([each.contents("user") for each in model.requests], [["hello"], ["hello", "again"]])
 
+            card = await client.get_extended_agent_card(types.GetExtendedAgentCardRequest())
+            self.assertEqual(card.description, "Helps.")
             found = await client.get_task(types.GetTaskRequest(id=task.id))
             self.assertEqual([get_message_text(message) for message in found.history], ["hello"])
             with self.assertRaises(errors.TaskNotFoundError):
@@ -260,7 +262,6 @@ class OfficialClient(ProtocolCase):
             (rpc("GetTask", {"id": "../x"}), -32001),
             (rpc("ListTasks", {"pageSize": 101}), -32602),
             (rpc("ListTasks", {"pageToken": "x"}), -32602),
-            (rpc("GetExtendedAgentCard"), -32004),
         ]:
             with self.subTest(json.dumps(body, default=repr)[:80]):
                 self.assertEqual(self.post(path, body).json["error"]["code"], code)

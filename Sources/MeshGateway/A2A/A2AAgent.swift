@@ -18,6 +18,8 @@ struct A2AAgent: Sendable {
     let service: AgentService
     let name: String
     let version: A2AVersion
+    /// The start of the URLs in its card.
+    let origin: String
 
     func perform(_ operation: A2AOperation, _ params: JSONValue) async throws -> A2AReply {
         switch operation {
@@ -43,7 +45,7 @@ struct A2AAgent: Sendable {
                 A2ATaskStream(
                     service: self.service, version: self.version, snapshot: run, historyLength: nil,
                     isSubscription: true))
-        case .extendedCard: throw RPCError(.unsupportedOperation, "this agent has no extended card")
+        case .extendedCard: return .value(try self.card())
         case .createPush, .getPush, .listPush, .deletePush: return .value(try await self.push(operation, params))
         }
     }

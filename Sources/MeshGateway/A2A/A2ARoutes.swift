@@ -102,7 +102,7 @@ public struct A2ARoutes: RouteGroup {
             _ = try Self.version(of: request)
             let (operation, version, params) = try read()
             try await self.service.checkAvailable()
-            let agent = A2AAgent(service: request.agents(self.service), name: request["name"], version: version)
+            let agent = self.agent(of: request, version)
             return binding.response(try await agent.perform(operation, params))
         } catch  where !RPCError.isUnexpected(error) {
             return binding.response(failing: error)
@@ -123,16 +123,20 @@ public struct A2ARoutes: RouteGroup {
         return .object(params)
     }
 
-    /// The caller may be anonymous, so the error suggests no other agent's name.
+    private func agent(of request: RoutedRequest, _ version: A2AVersion) -> A2AAgent {
+        A2AAgent(service: request.agents(self.service), name: request["name"], version: version, origin: request.origin)
+    }
+
+    /// Without credentials a caller learns how to connect, but not whether the agent exists or what it does.
     private func card(_ request: RoutedRequest) throws -> Response {
-        guard let agent = try? self.service.agent(request["name"]), agent.invocable else {
-            throw MeshError(.notFound, "there is no agent '\(request["name"].prefix(64))' that can be called")
-        }
-        let card = (try Self.version(of: request) ?? .current).card(
-            of: agent, at: "\(request.origin)/a2a/\(agent.name)")
+        let agent = self.agent(of: request, try Self.version(of: request) ?? .current)
+        let isAnonymous = request.caller.id == nil && request.caller.role != .admin
+        let card = try isAnonymous && AgentSpec.isName(agent.name) ? agent.publicCard : agent.card()
         let tag = "\"\(digest(card.json))\""
         // The card's URLs depend on the request, so shared caches must not keep it.
-        let headers: HTTPFields = [.cacheControl: "private, max-age=60", .eTag: tag, .vary: Self.versionName]
+        let headers: HTTPFields = [
+            .cacheControl: "private, max-age=60", .eTag: tag, .vary: "\(Self.versionName), Authorization",
+        ]
         return request.headers[.ifNoneMatch] == tag
             ? Response(status: .notModified, headers: headers) : .json(card, headers: headers)
     }

@@ -90,7 +90,7 @@ struct MCPSession: Sendable {
         let run = try await self.service.run(parts[0]).view
         guard let question = run.questions.first(where: { $0.id == parts[1] }) else { return }
         do { try await self.service.answer(question, of: run.id, withElicited: response.result) } catch let error
-            as MeshError where error.code == .invalidArgument
+            as MeshError where error.code == .invalidArgument || error.code == .tooLarge
         {
             // The call's stream may be on another node, and would wait for ever.
             _ = try await self.service.cancel(run.id)

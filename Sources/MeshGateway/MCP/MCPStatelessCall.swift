@@ -87,7 +87,7 @@ struct MCPStatelessCall: Sendable {
             for question in waiting?.questions ?? [] {
                 guard let response = self.params["inputResponses"]?[question.id] else { continue }
                 do { try await self.service.answer(question, of: id, withElicited: response) } catch let error
-                    as MeshError where error.code == .invalidArgument
+                    as MeshError where error.code == .invalidArgument || error.code == .tooLarge
                 {
                     problems[question.id] = error.message
                 }
