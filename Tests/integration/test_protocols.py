@@ -74,7 +74,7 @@ class ThreeNodes(PushCase):
 
     def test_the_end_is_pushed_after_the_node_that_took_the_task_has_died(self):
         model, receiver = self.model([self.gate()], ["done"]), self.webhook([""])
-        task = self.send_with_push(self.agent(model, prefers='name == "alpha"'), receiver)
+        task = self.send_with_push(self.agent(model, prefers=[{"weight": 100, "when": 'name == "alpha"'}]), receiver)
         model.wait_requests(1)
         self.addCleanup(self.mesh.wait_members, 3)
         self.addCleanup(self.node.start, "--bind", self.node.address)
