@@ -26,6 +26,21 @@ class Data(MeshCase):
         node.start()
         node.stop()
 
+    def test_data_of_a_newer_version_is_refused_and_left_as_it_is(self):
+        node = self.mesh.create("a")
+        node.kill()
+        marker = node.data / "format"
+        written = marker.read_text()
+        marker.write_text(f"{int(written.split()[0]) + 1} 9.8.7\n")
+        contents = lambda: {file: file.is_file() and file.read_bytes() for file in node.data.rglob("*")}
+        before = contents()
+        self.refuse(self.refused_start(data=node.data), 1, "nothing was changed", "install meshnode 9.8.7")
+        self.assertEqual(contents(), before)
+        marker.write_text("\n")
+        self.refuse(self.refused_start(data=node.data), 1, "does not hold a format")
+        marker.write_text(written)
+        node.start()
+
     def test_formats_hold_the_same_and_nothing_is_changed(self):
         node = self.stopped()
         files = {file: file.read_bytes() for file in (node.data / "db").iterdir() if not file.name.startswith("LOG")}

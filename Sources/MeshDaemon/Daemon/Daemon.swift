@@ -64,6 +64,7 @@ package struct Daemon: Sendable {
         let folder = try DataFolder(creating: configuration.data)
         // Held until the process ends, before any socket is touched.
         let lock = try folder.lock()
+        try folder.requireKnownFormat()
         try folder.requireUsable()
         try folder.forgetAddresses()
         try await Self.checkPorts(of: configuration)
@@ -113,6 +114,7 @@ package struct Daemon: Sendable {
             // What is written at once must fit into the room that is kept.
             buffersMax: DiskRoom(of: folder.path).map { Int(clamping: $0.reserve / 3) } ?? .max,
             tailBytesMax: partitions.shard.raft.tailBytesMax, mayLend: System.coreCount > 1)
+        try folder.recordFormat()
         self.state = NodeState(phase: mesh.plan == .create ? .ready : .joining)
 
         var network = MeshNetwork.Configuration(

@@ -7,6 +7,7 @@ internal import MeshTransport
 /// | file             | holds                                                              | mode |
 /// |------------------|--------------------------------------------------------------------|------|
 /// | `lock`           | held by the running daemon                                         | 0600 |
+/// | `format`         | the directory's format, so that an older program can refuse it     | 0600 |
 /// | `node.key`       | X25519 secret key, 32 bytes                                        | 0600 |
 /// | `boot`           | boot epoch, decimal; raised and fsynced before the first packet    | 0600 |
 /// | `keyring`        | the mesh's keys and when each was changed                          | 0600 |

@@ -1,0 +1,38 @@
+internal import MeshCore
+
+// The file `format` lets an older program refuse a directory before it writes anything. The database has its own
+// checks, but they come after the boot counter has been raised and RocksDB has rewritten its manifest.
+extension DataFolder {
+    /// Raise it when a version starts to write anything in the directory that the version before it cannot read.
+    private static let format = 1
+
+    /// Holds the format and the version of the program that first wrote it, as in `1 0.1.0`.
+    private var formatFile: String { self.path + "/format" }
+
+    /// Changes nothing. A directory without the file is older than format 1.
+    func requireKnownFormat() throws {
+        guard let found = try self.recordedFormat(), found.format > Self.format else { return }
+        throw MeshError(
+            .conflict,
+            "the data in \(self.path) has format \(found.format), and meshnode \(Daemon.version) reads up to "
+                + "\(Self.format); nothing was changed",
+            hint: "install meshnode \(found.version) or later, or restore a backup of this version into an empty "
+                + "directory")
+    }
+
+    func recordFormat() throws {
+        guard try self.recordedFormat()?.format != Self.format else { return }
+        try FileIO.replace(self.formatFile, with: Array("\(Self.format) \(Daemon.version)\n".utf8))
+    }
+
+    private func recordedFormat() throws -> (format: Int, version: Substring)? {
+        guard let bytes = try FileIO.read(self.formatFile, limit: 256) else { return nil }
+        let words = String(decoding: bytes, as: UTF8.self).split(whereSeparator: \.isWhitespace)
+        guard words.count >= 2, let format = Int(words[0]), words[1].utf8.allSatisfy({ 0x21...0x7E ~= $0 }) else {
+            throw MeshError(
+                .internalError, "\(self.formatFile) does not hold a format and a version",
+                hint: "delete it if no newer meshnode has used this directory")
+        }
+        return (format, words[1])
+    }
+}
