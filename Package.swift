@@ -197,7 +197,7 @@ let package = Package(
             [
                 "MeshServing", "MeshAgents", "MeshModels", "MeshWorkers", "MeshAPI", "MeshCore", "CSodium", httpClient,
                 tls, jwt, logging, metrics,
-            ] + http + nio),
+            ] + http + nio, resources: [.embedInCode("Dashboard/Files")]),
         module(
             "MeshServing",
             [

@@ -50,7 +50,7 @@ class AgentCase(MeshCase):
         environment = {"MODEL_KEY": API_KEY}
         flags = ["--http", f"{cls.mesh.address}:0"] if cls.serves_tcp else []
         cls.node = cls.mesh.create(first, *flags, environment=environment)
-        cls.nodes = [cls.node, *(cls.mesh.join(name, environment=environment) for name in others)]
+        cls.nodes = [cls.node, *(cls.mesh.join(name, *flags, environment=environment) for name in others)]
         cls.mesh.wait_members(len(cls.nodes))
         cls.mesh.wait_replicas()
 

@@ -21,6 +21,15 @@ extension AgentService {
         ]
     }
 
+    /// The nodes and edges of a workflow or a flow.
+    public func graph(of name: String) throws -> JSONValue {
+        let kind = try self.agent(name).kind
+        guard let spec = self.actors.mesh.definition(named: AgentCatalog.key(of: name)).flatMap({ FlowSpec($0) }) else {
+            throw MeshError(.notFound, "\(name) is of kind \(kind), and has no graph", hint: "only flows have one")
+        }
+        return FlowGraph(spec).json
+    }
+
     /// The links of an agent's chain, and of the chains of those agents.
     public func chain(of name: String) throws -> JSONValue {
         func chain(of name: String) -> Chain? {

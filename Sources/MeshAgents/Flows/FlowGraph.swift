@@ -1,15 +1,30 @@
-/// A flow as boxes and arrows, in the languages of Mermaid and Graphviz.
+public import MeshAPI
+
+/// A flow as boxes and arrows, in JSON and in the languages of Mermaid and Graphviz.
 public struct FlowGraph {
     /// Where an arrow begins, and its label.
     private typealias Exit = (node: Int, label: String)
 
     private var labels: [String] = []
     private var edges: [(from: Int, to: Int, label: String)] = []
+    /// For each node that leaves a step in a run, the `name` or the `kind` of that step.
+    private var steps: [Int: JSONValue] = [:]
 
     public init(_ spec: FlowSpec) {
         let start = self.node("input", after: [])
         let ends = spec.workflow.map { self.add($0, after: start) } ?? self.add(spec.flow, after: start)
         _ = self.node("output", after: ends)
+    }
+
+    /// The first node is the input, and the last the output. Edges name nodes by their index.
+    public var json: JSONValue {
+        let nodes = self.labels.enumerated().map { index, label -> JSONValue in
+            ["label": .string(label), "step": self.steps[index] ?? .null]
+        }
+        let edges = self.edges.map { edge -> JSONValue in
+            ["from": .integer(edge.from), "to": .integer(edge.to), "label": .string(edge.label)]
+        }
+        return ["nodes": .array(nodes), "edges": .array(edges)]
     }
 
     public var mermaid: String {
@@ -34,7 +49,8 @@ public struct FlowGraph {
         return "digraph {\n    rankdir=LR;\n    node [shape=box];\n" + (nodes + edges).joined() + "}\n"
     }
 
-    private mutating func node(_ label: String, after exits: [Exit]) -> [Exit] {
+    private mutating func node(_ label: String, step: JSONValue? = nil, after exits: [Exit]) -> [Exit] {
+        if let step { self.steps[self.labels.count] = step }
         self.labels.append(Self.shortened(label))
         self.connect(exits, to: self.labels.count - 1)
         return [(self.labels.count - 1, "")]
@@ -60,6 +76,8 @@ public struct FlowGraph {
             flows.sorted { $0.key < $1.key }.map { ($0.key, $0.value) }
         }
         let parts = flow.parts.map { ("", $0) }
+        // The next node is this flow's own.
+        if let step = flow.step { self.steps[self.labels.count] = step }
         switch flow {
         case .agent(let name, _), .subflow(let name), .tool(let name): return self.node(name, after: exits)
         case .map(let expression): return self.node("map \(expression.source)", after: exits)
@@ -103,7 +121,10 @@ public struct FlowGraph {
     /// A workflow is drawn as its author wrote it, and not as the loop that runs it.
     private mutating func add(_ workflow: Workflow, after start: [Exit]) -> [Exit] {
         let first = self.labels.count
-        for step in workflow.steps { _ = self.node("\(step.name) (\(step.type))", after: []) }
+        for step in workflow.steps {
+            let own = step.parallel.isEmpty ? step.action.firstStep : nil
+            _ = self.node("\(step.name) (\(step.type))", step: own, after: [])
+        }
         let jumpTargets = Set(workflow.steps.flatMap(\.targets))
         var (exits, ends) = (start, [Exit]())
         for (index, step) in workflow.steps.enumerated() {
@@ -119,7 +140,9 @@ public struct FlowGraph {
                 ends.append((first + index, "after goto"))
             }
             if !step.parallel.isEmpty {
-                exits = step.parallel.flatMap { self.node($0.name, after: [(first + index, "")]) }
+                exits = step.parallel.flatMap {
+                    self.node($0.name, step: $0.action.firstStep, after: [(first + index, "")])
+                }
             }
         }
         return ends + exits
@@ -129,6 +152,21 @@ public struct FlowGraph {
         let line = text.split(whereSeparator: \.isWhitespace).joined(separator: " ")
         return line.count > 64 ? String(line.prefix(61)) + "..." : line
     }
+}
+
+extension Flow {
+    fileprivate var step: JSONValue? {
+        switch self {
+        case .agent(let name, _), .subflow(let name), .tool(let name), .filter(.agent(let name)),
+            .branchOn(.agent(let name), _, _):
+            ["name": .string(name)]
+        case .sleep: ["kind": "sleep"]
+        case .approval, .ask: ["kind": "question"]
+        default: nil
+        }
+    }
+
+    fileprivate var firstStep: JSONValue? { self.step ?? self.parts.compactMap(\.firstStep).first }
 }
 
 extension Flow.Predicate {

@@ -265,7 +265,7 @@ package struct Daemon: Sendable {
                     _ = try await runtime.apply(MeshDefinitions(runtime: runtime, serving: serving).read(files))
                 },
                 StateRoutes(self.runtime),
-                A2ARoutes(agents), MCPRoutes(agents, version: Self.version),
+                A2ARoutes(agents), MCPRoutes(agents, version: Self.version), DashboardRoutes(agents),
             ] + shared, metrics: metrics,
             limits: limits, logger: Logger(label: "http"))
     }

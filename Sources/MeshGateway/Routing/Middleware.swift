@@ -79,7 +79,8 @@ struct Authentication: RouterMiddleware {
 
     @concurrent
     func handle(_ request: Request, context: GatewayContext, next: Next) async throws -> Response {
-        if !context.exchange.isHealthCheck, !ChannelRoutes.covers(context.exchange.path) {
+        let isDashboard = (context.exchange.path + "/").hasPrefix("/ui/")
+        if !isDashboard, !context.exchange.isHealthCheck, !ChannelRoutes.covers(context.exchange.path) {
             try self.token.check(request.headers)
         }
         return try await next(request, context)

@@ -44,8 +44,19 @@ enum DevText {
             let token = self.quoted(node.directory + "/admin.token")
             commands.append("curl -H \"Authorization: Bearer $(cat \(token))\" \(http)/v1/agents")
         }
-        return ["", "Ready. Saved files are applied, and Ctrl-C stops the mesh. In another terminal, try:"]
+        return self.dashboard(of: node) + [
+            "", "Ready. Saved files are applied, and Ctrl-C stops the mesh. In another terminal, try:",
+        ]
             + commands.map { "  " + printable($0) } + [""]
+    }
+
+    /// A link that signs in. Browsers do not send the fragment, so the token appears in no request line or log.
+    private static func dashboard(of node: DevNode) -> [String] {
+        guard let http = node.addresses?.http,
+            let bytes = try? FileIO.read(node.directory + "/admin.token", limit: 4_096)
+        else { return [] }
+        let token = String(decoding: bytes, as: UTF8.self).filter { !$0.isWhitespace }
+        return ["", printable("Dashboard: \(http)/ui#token=\(token)")]
     }
 
     /// For a shell.

@@ -1,0 +1,167 @@
+// The HTTP API: requests, polling and event streams.
+
+// A silent event stream has a comment every 15 s.
+const TIMEOUT_MS = 40_000;
+
+export const credentials = {
+  get token() { return sessionStorage.getItem("token"); },
+  set token(value) { value ? sessionStorage.setItem("token", value) : sessionStorage.removeItem("token"); },
+};
+
+/** `status` is 0 if the node did not answer. */
+export class ApiError extends Error {
+  constructor(status, { message, hint }, retryAfter = 0) {
+    super(message);
+    Object.assign(this, { status, hint, retryAfter });
+  }
+
+  get isTransient() { return this.status === 0 || this.status === 429 || this.status >= 500; }
+}
+
+const unreachable = () => new ApiError(0, {
+  message: "This node does not answer",
+  hint: "If it stays down, open the dashboard of another node.",
+});
+
+/** A template tag that encodes each value as one path segment or query value. */
+export const url = (parts, ...values) => String.raw(parts, ...values.map((value) => encodeURIComponent(value ?? "")));
+
+/** Keeps the digits of integers that a double would round. */
+export const parse = (text) => JSON.parse(text, (_, value, context) =>
+  Number.isInteger(value) && !Number.isSafeInteger(value) && context ? JSON.rawJSON(context.source) : value);
+
+export const randomID = () =>
+  Array.from(crypto.getRandomValues(new Uint8Array(8)), (byte) => byte.toString(16).padStart(2, "0")).join("");
+
+async function send(path, { body, headers, signal }) {
+  const { token } = credentials;
+  const response = await fetch(path, {
+    method: body ? "POST" : "GET",
+    body: body && JSON.stringify(body),
+    headers: {
+      ...(token && { Authorization: `Bearer ${token}` }), ...(body && { "Content-Type": "application/json" }), ...headers,
+    },
+    credentials: "omit",
+    cache: "no-store",
+    signal,
+  });
+  if (response.ok) return response;
+  const detail = (await response.json().catch(() => null))?.error;
+  const error = new ApiError(
+    response.status, detail?.message ? detail : { message: `The node answered with status ${response.status}` },
+    Number(response.headers.get("Retry-After")) || 0);
+  if (error.status === 401 && token === credentials.token) dispatchEvent(new CustomEvent("refused", { detail: error }));
+  throw error;
+}
+
+/** The JSON of a GET, or of a POST if there is a `body`. */
+export async function api(path, options = {}) {
+  const signal = AbortSignal.any([AbortSignal.timeout(TIMEOUT_MS), options.signal].filter(Boolean));
+  try {
+    return parse(await (await send(path, { ...options, signal })).text());
+  } catch (error) {
+    throw error instanceof ApiError ? error : unreachable();
+  }
+}
+
+/** For `.catch`: null for what does not exist, or what this key may not see. */
+export function absent(error) {
+  if (error.status === 403 || error.status === 404) return null;
+  throw error;
+}
+
+export const sleep = (milliseconds) => new Promise((resolve) => setTimeout(resolve, milliseconds));
+
+/**
+ * Calls `action` repeatedly while the tab is visible, until `signal` aborts or an error is permanent. `report` gets
+ * each error, and null after each success. Returns a function that makes the next call at once.
+ */
+export function poll(signal, milliseconds, action, report = () => {}) {
+  let wake;
+  (async () => {
+    for (let isFirst = true; !signal.aborted; isFirst = false) {
+      const woken = new Promise((resolve) => { wake = resolve; });
+      let pause = milliseconds;
+      try {
+        if (isFirst || !document.hidden) {
+          await action();
+          if (!signal.aborted) report(null);
+        }
+      } catch (error) {
+        if (signal.aborted) return;
+        report(error);
+        if (!error.isTransient) return;
+        pause = Math.max(pause, error.retryAfter * 1000);
+      }
+      await Promise.race([woken, sleep(pause)]);
+    }
+  })();
+  return () => wake?.();
+}
+
+/** Up to `limit` runs. The API may return short or empty pages, so this reads several. */
+export async function listRuns({ agent, session, status, after }, limit, signal) {
+  const runs = [];
+  for (let page = 0; page < 20 && runs.length < limit; page++) {
+    const query = url`agent=${agent}&session=${session}&status=${status}&after=${after}&limit=${limit - runs.length}`;
+    const list = await api(`/v1/runs?${query}`, { signal });
+    runs.push(...list.runs);
+    after = list.next;
+    if (!after) break;
+  }
+  return { runs, next: after };
+}
+
+export const hasEnded = (status) => ["completed", "failed", "canceled"].includes(status);
+
+/** Calls `receive(name, event)` for each event of a run, and resumes after a broken connection. */
+export async function follow(id, signal, receive, report) {
+  let cursor;
+  while (!signal.aborted) {
+    let pause = 1000;
+    const connection = new AbortController();
+    const deadline = () => setTimeout(() => connection.abort(), TIMEOUT_MS);
+    let timer = deadline();
+    try {
+      const response = await send(url`/v1/runs/${id}/events`, {
+        signal: AbortSignal.any([signal, connection.signal]), headers: cursor && { "Last-Event-ID": cursor },
+      });
+      report(null);
+      for await (const fields of serverSentEvents(response.body)) {
+        clearTimeout(timer);
+        timer = deadline();
+        cursor = fields.id ?? cursor;
+        if (!fields.data) continue;
+        const event = parse(fields.data);
+        receive(fields.event, event);
+        if (event.run === id && hasEnded(fields.event)) return;
+      }
+    } catch (caught) {
+      if (signal.aborted) return;
+      const error = caught instanceof ApiError ? caught : unreachable();
+      report(error);
+      if (!error.isTransient) return;
+      pause = Math.max(pause, error.retryAfter * 1000);
+    } finally {
+      clearTimeout(timer);
+      connection.abort();
+    }
+    await sleep(pause);
+  }
+}
+
+// EventSource cannot send an Authorization header.
+async function* serverSentEvents(body) {
+  const reader = body.pipeThrough(new TextDecoderStream()).getReader();
+  let rest = "";
+  for (let piece; !(piece = await reader.read()).done;) {
+    const blocks = (rest + piece.value).split("\n\n");
+    rest = blocks.pop();
+    for (const block of blocks) {
+      yield Object.fromEntries(block.split("\n").map((line) => {
+        const colon = line.indexOf(":");
+        return [line.slice(0, colon), line.slice(colon + 2)];
+      }));
+    }
+  }
+}

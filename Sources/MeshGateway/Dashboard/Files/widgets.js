@@ -1,0 +1,85 @@
+// Parts that several pages use.
+
+import { h, patch, svg } from "./dom.js";
+import * as format from "./format.js";
+
+const ICONS = {
+  mesh: "M12 3a2.5 2.5 0 1 0 .01 0M5 16a2.5 2.5 0 1 0 .01 0M19 16a2.5 2.5 0 1 0 .01 0M10.7 7.8 6.2 16.2M13.3 7.8l4.5 8.4M7.5 18.5h9",
+  agents: "M7 8h10a3 3 0 0 1 3 3v6a3 3 0 0 1-3 3H7a3 3 0 0 1-3-3v-6a3 3 0 0 1 3-3M12 8V4M9 13v2M15 13v2",
+  runs: "M3 6h9M7 12h10M13 18h8",
+  inbox: "M3 13l3-8h12l3 8v6H3zM3 13h5l1.5 3h5l1.5-3h5",
+  deadletters: "M13 19H3V5h18v7M3 6l9 7 9-7M17 16l4 4M21 16l-4 4",
+  theme: "M12 4a8 8 0 1 0 8 9.5A6.5 6.5 0 0 1 12 4",
+  leave: "M10 4H5v16h5M15 8l4 4-4 4M19 12H9",
+  lock: "M5 11h14v9H5zM8 11V8a4 4 0 0 1 8 0v3",
+  search: "M11 4a7 7 0 1 0 .01 0M16 16l5 5",
+  alert: "M12 4 2.5 20h19zM12 10v4M12 17v.01",
+};
+
+const TONES = {
+  good: ["alive", "healthy", "ready", "completed"],
+  busy: ["running", "starting", "joining"],
+  warn: ["suspect", "degraded", "input_required", "waiting", "draining"],
+  bad: ["dead", "failed", "unplaceable", "unreachable"],
+};
+
+export const tone = (state) => Object.keys(TONES).find((name) => TONES[name].includes(state)) ?? "idle";
+export const stateName = (state) => (state === "input_required" ? "Needs input" : format.sentence(state));
+export const badge = (state) => h("span.badge", { class: tone(state) }, stateName(state));
+export const tag = (text) => h("span.tag", text);
+export const icon = (name) => svg("svg.icon", { viewBox: "0 0 24 24", "aria-hidden": "true" }, svg("path", { d: ICONS[name] }));
+export const time = (at) => h("time", { title: new Date(at).toLocaleString() }, format.relative(at));
+export const loading = () => h("p.loading", { role: "status" }, "Loading…");
+export const value = (data) => h("pre.value", { class: typeof data === "string" && "prose", tabindex: 0 }, format.text(data));
+export const card = (title, ...body) => h("section.card", h("header", h("h2", title)), body);
+export const heading = (title, subtitle, ...actions) =>
+  h("header.heading", h("div", h("h1", title), h("p", subtitle)), h("div.row", actions));
+export const stats = (entries) => h("dl.stats", entries.map(([name, figure, note]) =>
+  h("div", h("dt", name), h("dd", figure), note && h("dd.note", note))));
+export const facts = (entries) => h("dl.facts", entries.filter(([, fact]) => fact).map(([name, fact]) =>
+  [h("dt", name), h("dd", fact)]));
+export const empty = (symbol, title, advice, command) =>
+  h("div.empty", icon(symbol), h("h3", title), h("p", advice), command && h("code", command));
+export const notice = (kind, title, detail) =>
+  h("div.notice", { class: kind, role: "alert" }, icon("alert"), h("div", h("strong", title), detail && h("p", detail)));
+
+export function problem(error) {
+  if (!error) return null;
+  const [message, hint] = [error.message, error.hint ?? ""].map(format.sentence);
+  if (error.status === 403) return notice("warn", "Your key does not allow this", `${message}. ${hint}`);
+  return notice(error.isTransient ? "warn" : "bad", message, hint);
+}
+
+/** A place for a page's error, and the function that sets or clears it. */
+export function problemArea(content) {
+  const area = h("div.stack");
+  return [area, (error) => {
+    patch(area, problem(error));
+    if (error) content?.querySelector(".loading")?.remove();
+  }];
+}
+
+/** A column is `[title, cell of an item, classes]`. The class `wide` hides it on a phone. */
+export const table = (columns, items, keyOf) => h("div.scroll", h("table",
+  h("thead", h("tr", columns.map(([title, , classes]) => h("th", { class: classes, scope: "col" }, title)))),
+  h("tbody", items.map((item) => h("tr", { "data-key": keyOf?.(item) },
+    columns.map(([, cell, classes]) => h("td", { class: classes }, cell(item))))))));
+
+export function toast(message) {
+  const element = document.querySelector(".toasts")?.appendChild(h("p", message));
+  setTimeout(() => element?.remove(), 5000);
+}
+
+/** Resolves to true if the user confirms. */
+export function confirmed(title, consequence, verb) {
+  const dialog = h("dialog.stack", { "aria-label": title }, h("h2", title), h("p", consequence), h("div.row.end",
+    h("button", { onclick: () => dialog.close() }, "Go back"),
+    h("button.danger", { onclick: () => dialog.close("yes") }, verb)));
+  document.body.appendChild(dialog).showModal();
+  return new Promise((resolve) => {
+    dialog.onclose = () => {
+      dialog.remove();
+      resolve(dialog.returnValue === "yes");
+    };
+  });
+}

@@ -1,0 +1,102 @@
+"""A test case with a page in Debian's Chromium. Installs Chromium and Playwright if they are missing."""
+
+import importlib.util
+import os
+import shutil
+import sys
+import unittest
+
+from agent_support import AgentCase
+from support import PATIENCE, ROOT
+
+# isort: split
+import real_model
+
+PLAYWRIGHT = "playwright==1.66.1"
+FILES = ROOT / "Sources/MeshGateway/Dashboard/Files"
+LAPTOP, PHONE = {"width": 1360, "height": 850}, {"width": 390, "height": 800}
+# The browser resolves no name, so it reaches nothing but loopback.
+FLAGS = ["--no-proxy-server", "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.*", "--disable-gpu"]
+
+
+def install_playwright(directory, _):
+    real_model.run(sys.executable, "-m", "pip", "install", "--quiet", "--target", directory, PLAYWRIGHT)
+
+
+if not importlib.util.find_spec("playwright"):
+    sys.path.append(str(real_model.cached(PLAYWRIGHT.replace("==", "-"), install_playwright)))
+
+from playwright.sync_api import expect, sync_playwright  # noqa: E402
+
+expect.set_options(timeout=PATIENCE * 1000)
+
+
+def chromium():
+    if not shutil.which("chromium") and os.geteuid() == 0 and shutil.which("apt-get"):
+        real_model.run("apt-get", "update", "-qq")
+        real_model.run("apt-get", "install", "-y", "-qq", "--no-install-recommends", "chromium", "fonts-inter")
+    if not shutil.which("chromium"):
+        raise unittest.SkipTest("the dashboard is tested in Chromium; run 'apt-get install chromium'")
+    return shutil.which("chromium")
+
+
+def token_of(node):
+    return (node.data / "admin.token").read_text().strip()
+
+
+def serve_from_disk(route):
+    name = route.request.url.rsplit("/ui/", 1)[1]
+    route.fulfill(path=FILES / name)
+
+
+class Browser:
+    """Adds a page to a test case. A test fails if the page throws, breaks its policy, or asks another origin.
+
+    With DASHBOARD_FROM_DISK=1 the page gets the scripts and styles of this checkout, so an edit needs no build.
+    """
+
+    @classmethod
+    def setUpClass(cls):
+        program = chromium()
+        super().setUpClass()
+        playwright = cls.enterClassContext(sync_playwright())
+        cls.browser = cls.enterClassContext(playwright.chromium.launch(executable_path=program, args=FLAGS))
+
+    def setUp(self):
+        super().setUp()
+        self.origin, self.token = self.node.addresses["http"], token_of(self.node)
+        self.page = self.enterContext(self.browser.new_context(viewport=LAPTOP)).new_page()
+        self.page.set_default_timeout(PATIENCE * 1000)
+        faults = []
+        self.page.on("pageerror", lambda error: faults.append(error.stack or error.message))
+        self.page.on("console", lambda line: "Content Security Policy" in line.text and faults.append(line.text))
+        self.page.on("request", lambda sent: sent.url.startswith(self.origin + "/") or faults.append(sent.url))
+        self.addCleanup(lambda: self.assertEqual(faults, []))
+        if os.environ.get("DASHBOARD_FROM_DISK"):
+            self.page.route("**/ui/*.*", serve_from_disk)
+
+    def sign_in(self, token=None):
+        self.page.goto(f"{self.origin}/ui#token={token or self.token}")
+        expect(self.button("Sign out")).to_be_visible()
+
+    def move_to(self, node):
+        """Closes the page, so that the next visit goes to this node."""
+        self.page.goto("about:blank")
+        self.origin, self.token = node.addresses["http"], token_of(node)
+
+    def visit(self, path):
+        if self.page.url == "about:blank":
+            self.sign_in()
+        self.page.goto(f"{self.origin}/ui#/{path}")
+        return self.page
+
+    def button(self, name):
+        return self.page.get_by_role("button", name=name, exact=True)
+
+    def expect_status(self, status):
+        """Of the run whose page is open."""
+        expect(self.page.locator("h1 .badge")).to_have_text(status)
+
+
+class BrowserCase(Browser, AgentCase):
+    serves_tcp = True
