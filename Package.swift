@@ -174,6 +174,8 @@ let package = Package(
         .systemLibrary(name: "CNVML"),
         // What of Linux Swift's Glibc module does not show: sendmmsg for batches of datagrams, adjtimex.
         .target(name: "CDatagrams"),
+        // The OpenAPI document, as a C string.
+        .target(name: "COpenAPI", exclude: ["openapi.yaml"]),
         // Counts allocations, for meshbench.
         .target(name: "CMallocCounter"),
 
@@ -189,14 +191,14 @@ let package = Package(
             "MeshAgents",
             [
                 "MeshCore", "MeshAPI", "MeshDocuments", "MeshModels", "MeshWorkers", "CSodium", httpClient, http1,
-                logging,
+                logging, metrics,
             ]
                 + nio),
         module(
             "MeshGateway",
             [
                 "MeshServing", "MeshAgents", "MeshModels", "MeshWorkers", "MeshAPI", "MeshCore", "CSodium", httpClient,
-                tls, jwt, logging, metrics,
+                tls, jwt, logging, metrics, "COpenAPI", "MeshDocuments",
             ] + http + nio, resources: [.embedInCode("Dashboard/Files")]),
         module(
             "MeshServing",

@@ -45,14 +45,20 @@ public struct AgentService: Sendable {
             HandlerKind(
                 name: path.rawValue, execution: .inline(actor), mailboxLimit: 1_000_000, idleTimeout: .seconds(20))
         }
+        var services: [any MeshService] = [self.live, self.providerKeys]
+        if let telemetry = self.telemetry { services.append(telemetry.service) }
         return MeshExtension(
             handlers: [
                 inline(.run, RunActor(settings: self.settings)), inline(.session, GateActor()),
                 inline(.limit, GateActor()), inline(.files, GateActor()), self.settings.chunks.kind,
                 inline(.segment, SegmentActor()), inline(.index, IndexActor()), inline(.indexPage, IndexPageActor()),
+                inline(.usage, UsageActor()),
                 HandlerKind(name: SystemPath.attempt.rawValue, execution: attempts, idleTimeout: .milliseconds(500)),
-            ], services: [self.live, self.providerKeys])
+            ], services: services)
     }
+
+    /// The node must run it.
+    public var telemetry: Telemetry? { self.settings.telemetry }
 
     /// Throws `unavailable` until every member can run agents.
     public func checkAvailable() async throws { try await self.actors.mesh.requireExtensions() }
@@ -66,8 +72,9 @@ public struct AgentService: Sendable {
         var settings = self.settings
         // Parking would execute the function a second time.
         (settings.isEphemeral, settings.parkAfter) = (true, .seconds(365 * 86_400))
-        let service = AgentService(
+        var service = AgentService(
             mesh: mesh, catalog: self.catalog, workers: self.workers, settings: settings, logger: self.logger)
+        service.trace = self.trace
         return try await mesh.running(service.meshExtension) { try await body(service) }
     }
 
@@ -96,6 +103,7 @@ public struct AgentService: Sendable {
     public func start(_ start: RunStart) async throws -> String {
         var request = try self.request(for: start)
         request.watchers = [self.actors.mesh.localNode.description]
+        request.traceparent = self.trace.isEmpty ? nil : self.trace
         let id = start.id ?? start.idempotencyKey.map { digest(start.agent, $0) } ?? randomID()
         request.keyMarker = try start.providerKey.map { try self.providerKeys.hold($0, on: self.actors.mesh.localNode) }
         defer { if let marker = request.keyMarker { self.providerKeys.release(marker, after: id, of: self) } }

@@ -20,6 +20,8 @@ public struct AgentSettings: Sendable {
     public var pollPeriod = Duration.seconds(5)
     /// Where the webhooks of runs may lead.
     public var webhookAddresses = AddressGuard()
+    /// Receives the ends of steps and runs, for metrics and traces.
+    public var telemetry: Telemetry?
     /// The runs exist in memory only, and execute at most once.
     var isEphemeral = false
     var chunks = ChunkActor()

@@ -5,6 +5,7 @@ enum SystemPath: String {
     case memory, tool, webhook
     case run, attempt, session, limit, segment, index
     case indexPage = "index-page"
+    case usage
     case blob, range, feed, files
 
     /// The segments are ids, numbers, agent names or encoded session names, all checked where they entered.

@@ -58,6 +58,7 @@ struct Toolbox: Sendable {
         }
         func step(_ body: (RunStep) async throws -> String) async throws -> String {
             try await run.step("tool", name: tool.name, key: key, input: arguments, once: tool.once) { step in
+                StepActivity.current?.note(toolCall: call.id, arguments: arguments)
                 let result = try await self.redactingKeys { try await body(step) }
                 return self.agent?.spec.model.redactingKeys(in: result) ?? result
             }.value

@@ -1,4 +1,5 @@
 internal import MeshAPI
+internal import MeshModels
 internal import Synchronization
 
 // How an attempt takes a step: it returns the recorded end, or executes the step and records it.
@@ -26,22 +27,23 @@ extension Attempt {
         if mode == .background { return try await self.executeLazily(start, body) }
         return try await self.whileBusy {
             guard mode != .lazy else { return try await self.executeLazily(start, body) }
-            let end = try await self.withLiveStep(start) { live in
+            let step = try await self.withLiveStep(start) { live in
                 try await self.begin(start, nil)
                 guard mode != .once || known == nil else {
-                    return StepEnd(key: start.key, error: .outcomeUnknown(start))
+                    return await self.observing(start) { StepEnd(key: start.key, error: .outcomeUnknown(start)) }
                 }
-                return await Self.end(of: RunStep(key: start.key, run: self.identity, live: live), body)
+                let step = RunStep(key: start.key, run: self.identity, live: live)
+                return await self.observing(start) { await Self.end(of: step, body) }
             }
-            try await self.commit(.end(attempt: self.number, step: end))
-            return self.noted(end)
+            try await self.commit(.end(attempt: self.number, step: step.end), reporting: step)
+            return self.noted(step.end)
         }
     }
 
     private func executeLazily(_ start: StepStart, _ body: (RunStep) async throws -> JSONValue) async throws -> StepEnd
     {
         let (ordinal, since) = (self.nextOrdinal(), ContinuousClock.now)
-        let end = await self.withLiveStep(start) { live in
+        let step = await self.withLiveStep(start) { live in
             let streams = Signal(period: Self.announceAfter)
             // The run actor ignores this command if it arrives after the step's end.
             let announcer = Task {
@@ -49,16 +51,32 @@ extension Attempt {
                 try await self.commit(.begin(attempt: self.number, ordinal: ordinal, step: start, wait: nil))
             }
             defer { announcer.cancel() }
-            return await Self.end(of: RunStep(key: start.key, run: self.identity, live: live) { streams.fire() }, body)
+            let step = RunStep(key: start.key, run: self.identity, live: live) { streams.fire() }
+            return await self.observing(start) { await Self.end(of: step, body) }
         }
         let lasted = (ContinuousClock.now - since).wholeMilliseconds
+        let end = self.noted(step.end)
         try await self.commit(
-            .record(attempt: self.number, ordinal: ordinal, start: start, end: self.noted(end), milliseconds: lasted))
+            .record(attempt: self.number, ordinal: ordinal, start: start, end: end, milliseconds: lasted),
+            reporting: step)
         return end
     }
 
+    /// Gives the step's requests its trace context, and collects what they report.
+    private func observing(_ start: StepStart, _ body: () async -> StepEnd) async -> Telemetry.Step {
+        let activity = StepActivity(
+            traceparent: self.record.trace?.traceparent(of: start.key),
+            keepsContent: self.service.telemetry?.capturesContent == true)
+        let began = wallClock()
+        var end = await StepActivity.$current.withValue(activity) { await body() }
+        let notes = activity.notes
+        if end.usage != nil { end.model = notes.model?.clipped(to: 128) }
+        return Telemetry.Step(start: start, end: end, notes: notes, began: began, ended: wallClock())
+    }
+
     /// Readers learn of a step from the journal, so its buffer exists first.
-    private func withLiveStep(_ start: StepStart, _ body: (LiveStep) async throws -> StepEnd) async rethrows -> StepEnd
+    private func withLiveStep<Result>(_ start: StepStart, _ body: (LiveStep) async throws -> Result) async rethrows
+        -> Result
     {
         let name = RunService.name(ofStep: start.key, attempt: self.number, run: self.id)
         return try await self.service.live.withLiveStep(named: name, body)
@@ -141,9 +159,12 @@ extension Attempt {
     }
 
     /// Also in a canceled task, which still records its partial text. Throws unless the command was accepted.
-    private func commit(_ command: RunActor.Command) async throws {
+    private func commit(_ command: RunActor.Command, reporting step: Telemetry.Step? = nil) async throws {
         guard !self.state.withLock({ $0.isOver }) else { throw CancellationError() }
-        switch try? await Task(operation: { try await self.send(command) }).value {
+        let verdict = try? await Task(operation: { try await self.send(command) }).value
+        // The end of a step is recorded even if the answer is `declined`.
+        if let step, let verdict, verdict != .stale { self.service.telemetry?.report(step, of: self) }
+        switch verdict {
         case .accepted: return
         case .declined:
             // The run is stopping. The supervisor cancels the function once it has read why.

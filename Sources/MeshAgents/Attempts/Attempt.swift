@@ -89,7 +89,9 @@ final class Attempt: Sendable {
             let outcome = await self.outcome(of: body)
             self.change { $0.outcome = outcome }
         }
+        self.service.telemetry?.metrics.countExecuting(1)
         defer {
+            self.service.telemetry?.metrics.countExecuting(-1)
             self.state.withLock { $0.isOver = true }
             function.cancel()
         }

@@ -54,6 +54,8 @@ struct StepEnd: Codable, Sendable {
     /// The position in the live buffer at which `text` begins, if chunks were withdrawn before it.
     var firstItem: Int?
     var usage: Usage?
+    /// The model that `usage` belongs to, if it is known.
+    var model: String?
     /// Random for each answer to a question, so that its sender can tell whether it was the first.
     var token: String?
     /// What the step wrote below `/state`.

@@ -87,7 +87,8 @@ public struct RunHistory: Sendable {
             error: self.end?.error, usage: steps.reduce(Usage()) { $0 + $1.usage }, attempts: self.attempt?.number ?? 0,
             parent: self.record.parent?.run, question: self.questions.first, questions: self.questions, steps: steps,
             created: wallTime(self.record.created),
-            ended: self.end.map { wallTime($0.at) }, waitingFor: self.end == nil ? self.waitingFor : nil)
+            ended: self.end.map { wallTime($0.at) }, waitingFor: self.end == nil ? self.waitingFor : nil,
+            traceID: self.record.trace?.id)
     }
 
     func view(of step: Step) -> StepView {

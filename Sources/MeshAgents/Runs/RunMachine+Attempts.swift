@@ -83,11 +83,13 @@ extension RunMachine {
             let child = self.record.child(at: step.key, of: self.turn.runID)
             step.child = child
             request.watchers = self.record.open?.watchers ?? []
+            request.traceparent = self.record.trace?.traceparent()
             self.turn.tell(SystemPath.run(child), RunActor.Command.start(request))
         }
         if wait != nil {
             step.isWait = true
             self.record.open?.waits[step.key] = step.child ?? ""
+            self.noteWait(step)
         }
         self.append(.began(step))
         if let question { self.asked(question) }
@@ -98,7 +100,9 @@ extension RunMachine {
         guard let index = self.record.open?.claim?.steps.firstIndex(of: step.key) else { return }
         self.record.open?.claim?.steps.remove(at: index)
         self.recordEnd(of: step)
-        if let usage = step.usage { self.spend(usage) }
+        guard let usage = step.usage else { return }
+        self.addUnreported(usage, model: step.model)
+        self.spend(usage)
     }
 
     private mutating func recordEnd(of step: StepEnd) {
@@ -119,6 +123,7 @@ extension RunMachine {
             self.turn.setTimer(
                 "stall", after: self.settings.stallPause.wholeMilliseconds, RunActor.Command.retryStalled)
         }
+        self.reportUsage()
         self.record.open?.claim = nil
         self.record.open?.isParked = true
         self.record.open?.wasParked = true
@@ -140,6 +145,7 @@ extension RunMachine {
             step = StepEnd(key: step.key, error: .canceled, usage: step.usage)
         }
         self.recordEnd(of: step)
+        self.reportWait(step)
         if self.record.open?.questions != nil {
             if step.token != nil { self.turn.cancelTimer(Self.timer(ofSleep: step.key)) }
             self.settled([Self.question(at: step.key, of: self.turn.runID)])

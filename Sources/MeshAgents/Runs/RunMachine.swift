@@ -41,6 +41,8 @@ struct RunMachine {
             created: turn.now, retention: request.retention, open: open)
         var run = RunMachine(record, turn, settings)
         run.record.keyMarker = request.keyMarker
+        run.record.trace = RunTrace(
+            run: turn.runID, created: turn.now, continuing: request.traceparent, sampler: settings.telemetry?.sampler)
         run.turn.store(request.definition, as: RunActor.definitionKey)
         run.append(.accepted(input: request.input, variables: request.variables, blob: request.large?.blob))
         if !settings.isEphemeral { run.turn.tell(IndexActor.path, IndexActor.Command.add(run: turn.runID)) }
@@ -225,6 +227,7 @@ struct RunMachine {
         }
         if let questions = open.questions { self.tellParent(.settled(questions: questions)) }
         self.tellParent(of: end, usage: open.usage)
+        self.reportEnd(end, usage: open.usage)
         if let claim = open.claim { self.turn.notify(claim.host, of: .attempt(self.turn.runID)) }
         if open.timeout != nil { self.turn.cancelTimer("timeout") }
         if open.stop != nil { self.turn.cancelTimer("stop") }

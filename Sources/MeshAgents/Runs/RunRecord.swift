@@ -32,6 +32,8 @@ struct RunRequest: Codable, Sendable {
     var watchers: [String] = []
     /// In place of `input` and `variables`.
     var large: LargeInput?
+    /// The caller's W3C trace context.
+    var traceparent: String?
     var keyMarker: KeyMarker?
 
     /// Equal for a request that repeats this one.
@@ -102,6 +104,10 @@ struct RunRecord: Codable, Sendable {
         /// How the run ends, once it was canceled or has timed out.
         var stop: RunEnd?
         var usage = Usage()
+        /// The usage of the run's own steps that it has not yet sent to the ledger.
+        var unreported: [UsageRow]?
+        /// When the open sleeps and questions began, if the run is traced.
+        var waitStarts: [String: UInt64]?
     }
 
     /// The attempt that may record steps.
@@ -139,6 +145,7 @@ struct RunRecord: Codable, Sendable {
     var journal = SegmentedLog()
     /// The run's place in the index.
     var slot: Int?
+    var trace: RunTrace?
     var open: Open?
     var keyMarker: KeyMarker?
 

@@ -24,11 +24,14 @@ public struct RunView: Codable, Sendable {
     @Nullable public var ended: String?
     /// What an open run waits for, in words.
     @Nullable public var waitingFor: String?
+    /// Only of a run that belongs to a trace.
+    public var traceID: String?
 
     private enum CodingKeys: String, CodingKey {
         case id, agent, session, status, input, output, error, usage, attempts, parent, question, steps, created, ended
         case questions
         case waitingFor = "waiting_for"
+        case traceID = "trace_id"
     }
 }
 

@@ -41,6 +41,7 @@ struct ExecTool: ExternalTool {
         return try await ToolLimits.run(subject, within: timeout) {
             var exec = self.exec
             exec.environment.append(Label(Self.keyVariable, idempotencyKey))
+            if let trace = StepActivity.current?.traceparent { exec.environment.append(Label("TRACEPARENT", trace)) }
             try await environment.programs.acquire()
             let outcome = await ProgramRun.run(
                 exec, input: JSON.encode(arguments) + [UInt8(ascii: "\n")],

@@ -72,6 +72,7 @@ final class WorkerExecution: Sendable {
             "attempt": .integer(self.attempt.number), "context": .object(self.run.variables),
             "session": self.run.session.map(JSONValue.string) ?? .null, "ephemeral": .bool(self.isEphemeral),
             "parent": self.attempt.state.withLock { $0.history.record.parent }.map { .string($0.run) } ?? .null,
+            "traceparent": self.attempt.record.trace?.traceparent().map(JSONValue.string) ?? .null,
         ])
         while case let lines = try await self.channel.incoming.receive(), !lines.isEmpty {
             for line in lines {
@@ -142,6 +143,7 @@ final class WorkerExecution: Sendable {
             let end = try await self.attempt.execute(start, mode: frame.once == true ? .once : .lazy) { step in
                 try await self.send([
                     "type": "execute", "key": .string(key), "idempotency_key": .string(step.idempotencyKey),
+                    "traceparent": StepActivity.current?.traceparent.map(JSONValue.string) ?? .null,
                 ])
                 let end = try await self.follow(frames, of: step, values: start.values == true)
                 step.files.withLock { $0 = end.files }
@@ -193,6 +195,7 @@ final class WorkerExecution: Sendable {
             case "reset": step.reset()
             default:
                 if let count = frame.usage { step.count(count.usage) }
+                if let model = frame.usage?.model { StepActivity.current?.note(model: model) }
                 return frame
             }
         }

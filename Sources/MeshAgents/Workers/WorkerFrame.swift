@@ -19,13 +19,14 @@ struct WorkerFrame: Codable, Sendable {
         var tokensIn: UInt32?
         var tokensOut: UInt32?
         var cost: Double?
+        var model: String?
 
         var usage: Usage {
             Usage(tokensIn: Int(self.tokensIn ?? 0), tokensOut: Int(self.tokensOut ?? 0), cost: max(0, self.cost ?? 0))
         }
 
         private enum CodingKeys: String, CodingKey {
-            case cost
+            case cost, model
             case tokensIn = "tokens_in"
             case tokensOut = "tokens_out"
         }

@@ -1,3 +1,4 @@
+internal import FoundationEssentials
 internal import Logging
 internal import MeshAgents
 internal import MeshGateway
@@ -15,6 +16,8 @@ extension Daemon {
         // An executing run usually has a connection to a model.
         settings.activationsMax = min(self.configuration.maxRuns, max(1, OpenFiles.shared / 4))
         let models = ModelClient(connectionsMax: settings.activationsMax, served: self.serving)
+        settings.telemetry = Telemetry(
+            mesh: self.runtime, traces: self.traceSettings(), http: models.http, logger: Logger(label: "telemetry"))
         let memory = MemoryService(mesh: self.runtime, models: models)
         self.runtime.install(memory.meshExtension)
         let tools = ToolEnvironment(http: models.http, guardian: self.guardian, memory: memory)
@@ -43,5 +46,17 @@ extension Daemon {
         }
         await tools.shutdown()
         await models.shutdown()
+    }
+
+    /// Other programs share these variables, so a value that this one cannot use does not keep it from starting.
+    private func traceSettings() -> TraceSettings? {
+        let resource = [
+            "service.name": "meshnode", "service.version": Daemon.version,
+            "service.instance.id": self.configuration.name,
+        ]
+        do { return try TraceSettings(environment: ProcessInfo.processInfo.environment, resource: resource) } catch {
+            self.logger.warning("traces are not exported", metadata: ["reason": "\(error)"])
+            return nil
+        }
     }
 }

@@ -164,6 +164,7 @@ package struct Daemon: Sendable {
         var parts = [
             self.part("signals") { await self.awaitSignal(signals) },
             self.part("the orphan guard") { await self.guardian.run() },
+            self.part("telemetry") { await agents.telemetry?.run() },
             self.part("the network", isEssential: true) { await self.network.run() },
             self.part("the runtime", isEssential: true) { await self.runtime.run() },
             self.part("the gateway", isEssential: true) { try await gateway.run { whenBound.yield($0) } },
@@ -266,6 +267,7 @@ package struct Daemon: Sendable {
                 },
                 StateRoutes(self.runtime),
                 A2ARoutes(agents), MCPRoutes(agents, version: Self.version), DashboardRoutes(agents),
+                UsageRoutes(agents),
             ] + shared, metrics: metrics,
             limits: limits, logger: Logger(label: "http"))
     }

@@ -19,7 +19,7 @@ public struct AgentRoutes: RouteGroup {
             .json(try self.service.agent($0["name"]))
         }
         routes.add(.post, "/v1/agents/{name}/run", label: "run", options: .largeBody, on: self.service) {
-            try await self.run(RunCall($0))
+            try await Self($0.agents(self.service)).run(RunCall($0))
         }
         routes.add(.get, session, label: "sessions", query: ["after"], on: self.service) {
             .json(

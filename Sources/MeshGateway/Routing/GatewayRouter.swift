@@ -9,6 +9,8 @@ struct GatewayRouter: Sendable {
 
     init(_ groups: [any RouteGroup], token: BearerToken?, limits: HTTPGateway.Limits, metrics: PrometheusRegistry) {
         var routes = Routes()
+        let openAPI = OpenAPIRoutes()
+        openAPI.register(in: &routes)
         for group in groups { group.register(in: &routes) }
         let router = Router(context: GatewayContext.self)
         router.add(middleware: RequestMetrics(registry: metrics))
@@ -22,6 +24,7 @@ struct GatewayRouter: Sendable {
                     RouterPath(route.path), method: method, responder: RouteResponder(route: route, limits: limits))
             }
         }
+        openAPI.describe(routes.all)
         self.responder = router.buildResponder()
     }
 

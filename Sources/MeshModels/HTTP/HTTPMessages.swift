@@ -2,14 +2,16 @@ public import AsyncHTTPClient
 internal import FoundationEssentials
 public import MeshAPI
 internal import NIOCore
-internal import NIOHTTP1
+package import NIOHTTP1
 
 extension HTTPClientRequest {
     /// A POST of JSON. In the header `Authorization` the key is a bearer token; in any other it stands alone.
+    /// Inside a step, the request continues the run's trace.
     public init(posting json: JSONValue, to endpoint: Endpoint, key: APIKey?, in header: String) {
         self.init(url: endpoint.url)
         self.method = .POST
         self.headers = ["Content-Type": "application/json", "User-Agent": "meshnode"]
+        if let trace = StepActivity.current?.traceparent { self.headers.add(name: "traceparent", value: trace) }
         if let key {
             self.headers.add(
                 name: header, value: header.lowercased() == "authorization" ? "Bearer \(key.value)" : key.value)
@@ -32,7 +34,7 @@ extension HTTPClientResponse.Body {
 
 extension HTTPHeaders {
     /// The wait in `retry-after-ms`, or in `Retry-After` as seconds or as a date (RFC 9110, 10.2.3).
-    func retryAfter() -> Duration? {
+    package func retryAfter() -> Duration? {
         let text = self.first(name: "retry-after") ?? ""
         let seconds =
             self.first(name: "retry-after-ms").flatMap { Double($0) }.map { $0 / 1000 } ?? Double(text)

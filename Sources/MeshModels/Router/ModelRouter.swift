@@ -30,8 +30,10 @@ final class ModelRouter: ChatModel {
         var errors: [AgentError] = []
         for index in try self.order(in: group, for: request) {
             if let last = errors.last { emit(.retry(reason: last.message, after: .zero)) }
+            StepActivity.current?.note(request, to: group.spec.candidates[index])
             do {
                 var reply = try await self.ask(index, of: group, request, emit: emit)
+                StepActivity.current?.note(reply)
                 reply.usage.cost = group.spec.candidates[index].price.cost(of: reply.usage)
                 return reply
             } catch let error as AgentError {

@@ -13,6 +13,7 @@ struct EngineProxy: Sendable {
 
         var replica: Int
         var path: String
+        var traceparent: String?
     }
 
     /// The first byte of each message to the caller.
@@ -50,6 +51,7 @@ struct EngineProxy: Sendable {
             var post = HTTPClientRequest(url: "http://127.0.0.1:\(port)\(call.path)")
             post.method = .POST
             post.headers = ["Content-Type": "application/json"]
+            if let trace = call.traceparent { post.headers.add(name: "traceparent", value: trace) }
             post.body = .bytes(ByteBuffer(bytes: body))
             let response = try await self.http.execute(post, deadline: .distantFuture)
             let type = response.headers.first(name: "content-type") ?? "application/json"

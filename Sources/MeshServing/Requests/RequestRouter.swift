@@ -208,7 +208,8 @@ final class RequestRouter: Sendable {
         guard let node = NodeID(replica.node) else { throw Miss(reason: "its node is unknown") }
         let name = self.mesh.name(of: node)
         let isInline = 1...EngineProxy.Call.inlineBytesMax ~= body.count
-        let request = JSON.encode(EngineProxy.Call(replica: replica.id, path: path)) + [0x0A] + (isInline ? body : [])
+        let call = EngineProxy.Call(replica: replica.id, path: path, traceparent: StepActivity.current?.traceparent)
+        let request = JSON.encode(call) + [0x0A] + (isInline ? body : [])
         try await self.pipes.withPipe(to: node, request: request) { pipe in
             let head: [UInt8]
             do {

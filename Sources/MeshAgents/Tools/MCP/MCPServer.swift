@@ -69,10 +69,9 @@ struct MCPTool: ExternalTool {
     func call(
         _ arguments: JSONValue, idempotencyKey: String, timeout: Duration, using environment: ToolEnvironment
     ) async throws -> String {
-        let parameters: JSONValue = [
-            "name": .string(self.name), "arguments": arguments,
-            "_meta": ["meshnode/idempotencyKey": .string(idempotencyKey)],
-        ]
+        var meta: [String: JSONValue] = ["meshnode/idempotencyKey": .string(idempotencyKey)]
+        meta["traceparent"] = StepActivity.current?.traceparent.map(JSONValue.string)
+        let parameters: JSONValue = ["name": .string(self.name), "arguments": arguments, "_meta": .object(meta)]
         let result = try await environment.servers.request("tools/call", parameters, of: self.server, timeout: timeout)
         let parts = (result["content"]?.array ?? []).map { part in
             (part["text"] ?? part["resource"]?["text"] ?? part["uri"])?.string

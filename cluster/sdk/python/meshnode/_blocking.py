@@ -38,6 +38,10 @@ class BlockingContext:
     def idempotency_key(self) -> str:
         return self._context.idempotency_key
 
+    @property
+    def traceparent(self) -> str | None:
+        return self._context.traceparent
+
     @overload
     def step(self, name: str, function: Callable[..., Any], /, *args: Any, returns: type[T], **kwargs: Any) -> T: ...
     @overload

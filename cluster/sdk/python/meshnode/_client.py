@@ -9,7 +9,7 @@ from collections.abc import AsyncGenerator, Sequence
 from typing import Any, Literal
 from urllib.parse import quote
 
-from . import _json
+from . import _json, _tracing
 from ._address import find_nodes
 from ._context import Seconds, Target, agent_name, milliseconds
 from ._contract import AgentContract, CatalogEntry
@@ -262,10 +262,10 @@ class Client:
 
 def _headers(delivery: Delivery, idempotency_key: str | None) -> dict[str, str]:
     if delivery == "durable":
-        return {"Idempotency-Key": idempotency_key or os.urandom(16).hex()}
+        return {"Idempotency-Key": idempotency_key or os.urandom(16).hex(), **_tracing.headers()}
     if delivery != "ephemeral" or idempotency_key is not None:
         raise ValueError("delivery is 'durable', or 'ephemeral' without an idempotency key")
-    return {"Meshnode-Delivery": "ephemeral"}
+    return {"Meshnode-Delivery": "ephemeral", **_tracing.headers()}
 
 
 def _attribute(error: MeshError, agent: str, headers: dict[str, str]) -> None:

@@ -80,6 +80,15 @@ class Context:
             raise RuntimeError("only a step has an idempotency key; read it inside the step's function")
         return step.idempotency_key
 
+    @property
+    def traceparent(self) -> str | None:
+        """The W3C trace context of the current step or else of the run, if the run has a trace.
+
+        Spans that are made with `opentelemetry-api` have it as their parent without further code.
+        """
+        step = self._step()
+        return step.traceparent if step else self._execution.frame.get("traceparent")
+
     @overload
     def step(
         self, name: str, function: Callable[..., Any], /, *args: Any, returns: type[T], **kwargs: Any
@@ -213,14 +222,21 @@ class Context:
         self._execution.send("progress", step.key if step else "body", {}, "data", encoded)
         await self._execution.connection.pace()
 
-    def report_usage(self, tokens_in: int = 0, tokens_out: int = 0, cost: float = 0.0) -> None:
-        """Adds to the usage of the current step, which counts against the budget as soon as the step is recorded."""
+    def report_usage(
+        self, tokens_in: int = 0, tokens_out: int = 0, cost: float = 0.0, model: str | None = None
+    ) -> None:
+        """Adds to the usage of the current step, which counts against the budget as soon as the step is recorded.
+
+        `meshnode cost` lists all of a step's usage under the last `model` that it has named.
+        """
         if min(tokens_in, tokens_out, cost) < 0 or not math.isfinite(cost) or max(tokens_in, tokens_out) >= 1 << 53:
             raise ValueError("usage must be finite and not negative")
         usage = (self._step() or self._execution).usage
         usage.tokens_in += int(tokens_in)
         usage.tokens_out += int(tokens_out)
         usage.cost += float(cost)
+        if model:
+            usage.model = str(model)[:128]
 
     def _scope(self) -> Scope:
         if (scope := current_scope.get()) is None:

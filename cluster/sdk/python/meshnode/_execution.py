@@ -8,7 +8,7 @@ import logging
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
 
-from . import _exceptions, _intercept, _json
+from . import _exceptions, _intercept, _json, _tracing
 from ._connection import Connection, Frame
 from ._context import Context, current_context
 from ._errors import MeshError, from_wire
@@ -100,7 +100,8 @@ class Execution:
 
     async def _run(self) -> None:
         try:
-            output = await self._execute()
+            with _tracing.continuing(self.frame.get("traceparent")):
+                output = await self._execute()
         except KeyboardInterrupt:
             raise
         except BaseException as error:

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any
 
 from pydantic import PydanticUserError, TypeAdapter
 
-from . import _exceptions, _json
+from . import _exceptions, _json, _tracing
 from ._errors import InvalidOutput
 from ._files import View, current_view
 from ._scope import Scope, current_scope
@@ -49,6 +49,7 @@ class ActiveStep:
 
     key: str
     idempotency_key: str
+    traceparent: str | None = None
     usage: Usage = field(default_factory=Usage)
     has_chunks: bool = False
     has_ended: bool = False
@@ -76,9 +77,11 @@ async def run_step(
         if answer.get("error"):
             raise _exceptions.rebuild(answer["error"])
         return _json.parse(answer["value"], adapter, what, InvalidOutput)
-    step = ActiveStep(key, answer["idempotency_key"])
+    step = ActiveStep(key, answer["idempotency_key"], answer.get("traceparent"))
     try:
-        data = _json.encode_result(await _execute(execution, scope.below(key), step, body, retry), adapter, what)
+        with _tracing.continuing(step.traceparent):
+            result = await _execute(execution, scope.below(key), step, body, retry)
+        data = _json.encode_result(result, adapter, what)
         value = _json.parse(data, adapter, what, InvalidOutput)
     except asyncio.CancelledError:
         execution.cancel(key)

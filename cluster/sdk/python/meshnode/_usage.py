@@ -11,10 +11,12 @@ class Usage:
     tokens_in: int = 0
     tokens_out: int = 0
     cost: float = 0.0
+    model: str | None = None
 
     def fields(self) -> dict[str, Any]:
         """The `usage` of a frame, if there is any."""
-        return {"usage": dict(vars(self))} if self.tokens_in or self.tokens_out or self.cost else {}
+        fields = {name: value for name, value in vars(self).items() if value is not None}
+        return {"usage": fields} if self.tokens_in or self.tokens_out or self.cost else {}
 
 
 @dataclass(frozen=True)

@@ -157,7 +157,7 @@ def _report_usage(ctx: Context, response: ModelResponse) -> None:
     if cost is None:
         with contextlib.suppress(LookupError, ValueError):  # The model has no known price.
             cost = response.cost().total_price
-    ctx.report_usage(response.usage.input_tokens, response.usage.output_tokens, float(cost or 0))
+    ctx.report_usage(response.usage.input_tokens, response.usage.output_tokens, float(cost or 0), response.model_name)
 
 
 def _streaming(listener: EventStreamHandler[Any] | None) -> EventStreamHandler[Any]:

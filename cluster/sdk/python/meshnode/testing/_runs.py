@@ -249,8 +249,8 @@ class FakeRun:
         """Adds the frame's usage to this run and its ancestors. False if that exceeds a budget."""
         run: FakeRun | None = self
         while run is not None:
-            for name, amount in frame.get("usage", {}).items():
-                run.usage[name] += amount
+            for name in run.usage:
+                run.usage[name] += frame.get("usage", {}).get(name, 0)
             used = {"tokens": run.usage["tokens_in"] + run.usage["tokens_out"], "cost": run.usage["cost"]}
             if any(used[name] > limit for name, limit in (run.request.get("budget") or {}).items()):
                 run.end(failure("budget_exceeded", f"the run has used {used}"))

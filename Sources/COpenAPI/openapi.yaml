@@ -1,0 +1,2233 @@
+# The HTTP API. A node serves this as /openapi.json, and adds the access level of each route (OpenAPIRoutes.swift).
+openapi: 3.1.0
+info:
+  title: meshnode
+  version: '1'
+  description: >-
+    The HTTP API of every node of a mesh. Each GET route also answers HEAD, and unknown query parameters are errors.
+    Responses may gain fields. A parameter named `path` is the rest of the URL, and may contain slashes.
+security: [{bearer: []}]
+x-default-responses:
+  - &error {$ref: '#/components/responses/Error'}
+  - &openai {$ref: '#/components/responses/OpenAIError'}
+  - &a2a {$ref: '#/components/responses/A2AError'}
+  - &rpc {$ref: '#/components/responses/RPCError'}
+tags:
+  - {name: Runs, description: 'Agents, their runs and their sessions.'}
+  - {name: OpenAI, description: 'The OpenAI API, for served models and for agents.'}
+  - {name: Workflows, description: Astromesh's routes for workflows and chains.}
+  - {name: Memory, description: 'Memory, retrieval and built-in tools.'}
+  - {name: Channels, description: Webhooks of messaging services. They are signed instead of carrying a token.}
+  - {name: Store, description: 'Keys, artifacts, subjects and the files of agents.'}
+  - {name: Actors, description: 'Messages, the data of actors, and dead letters.'}
+  - {name: Definitions, description: 'Agents, flows, actors, models and other kinds, as YAML or JSON.'}
+  - {name: Inspection, description: The state of the mesh and of this node.}
+  - {name: Administration, description: Changes to the mesh itself.}
+  - {name: Dashboard, description: The files of the web interface.}
+  - {name: A2A, description: 'The Agent2Agent protocol. A task is a run, and its context a session.'}
+  - {name: MCP, description: 'The agents as tools of an MCP server, over streamable HTTP.'}
+
+paths:
+  /v1/agents:
+    get:
+      operationId: listAgents
+      tags: [Runs]
+      summary: List the contracts of agents.
+      parameters:
+        - {name: namespace, in: query, schema: {type: string}}
+        - {name: label, in: query, schema: {type: string}, description: 'KEY=VALUE, separated by commas.'}
+      responses:
+        '200':
+          description: OK
+          content:
+            application/json:
+              schema: {type: object, required: [agents], properties: {agents: {type: array, items: {$ref: '#/components/schemas/Agent'}}}}
+        default: *error
+  /v1/agents/{name}:
+    parameters: [{$ref: '#/components/parameters/Name'}]
+    get:
+      operationId: getAgent
+      tags: [Runs]
+      summary: Read an agent's contract.
+      responses: {'200': {description: OK, content: {application/json: {schema: {$ref: '#/components/schemas/Agent'}}}}, default: *error}
+  /v1/agents/{name}/run:
+    parameters: [{$ref: '#/components/parameters/Name'}]
+    post:
+      operationId: runAgent
+      tags: [Runs]
+      summary: Start a run.
+      description: 'Answers when the run has ended or needs input, or streams its events.'
+      parameters:
+        - {$ref: '#/components/parameters/IdempotencyKey'}
+        - {$ref: '#/components/parameters/Delivery'}
+        - {$ref: '#/components/parameters/Traceparent'}
+        - {$ref: '#/components/parameters/LastEventID'}
+        - {$ref: '#/components/parameters/ProviderName'}
+        - {$ref: '#/components/parameters/ProviderKey'}
+        - {name: Prefer, in: header, schema: {type: string}, description: '`respond-async` answers as soon as the run is durable.'}
+      requestBody:
+        required: true
+        content:
+          application/json: {schema: {anyOf: [{$ref: '#/components/schemas/RunRequest'}, {$ref: '#/components/schemas/AstromeshRequest'}]}}
+      responses:
+        '200':
+          description: OK
+          content:
+            application/json: {schema: {anyOf: [{$ref: '#/components/schemas/Run'}, {$ref: '#/components/schemas/AstromeshAnswer'}]}}
+            text/event-stream: {}
+        '202': {description: The run is durable., content: {application/json: {schema: {$ref: '#/components/schemas/Run'}}}}
+        '502':
+          description: The run of an Astromesh request did not complete.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [error, message, hint, run]
+                properties: {error: {type: string}, message: {type: string}, hint: {type: string}, run: {type: string}}
+        default: *error
+  /v1/agents/{name}/sessions/{session}:
+    parameters: [{$ref: '#/components/parameters/Name'}, {$ref: '#/components/parameters/Session'}]
+    get:
+      operationId: getSession
+      tags: [Runs]
+      summary: Read a conversation.
+      parameters: [{name: after, in: query, schema: {type: string}}]
+      responses: {'200': {description: OK, content: {application/json: {schema: {$ref: '#/components/schemas/Session'}}}}, default: *error}
+    delete:
+      operationId: deleteSession
+      tags: [Runs]
+      summary: Delete a conversation and its files.
+      responses: {'204': {description: Done}, default: *error}
+  /v1/runs:
+    get:
+      operationId: listRuns
+      tags: [Runs]
+      summary: 'List runs, the newest first.'
+      parameters:
+        - {name: agent, in: query, schema: {type: string}}
+        - {name: session, in: query, schema: {type: string}}
+        - {name: status, in: query, schema: {$ref: '#/components/schemas/RunStatus'}}
+        - {name: after, in: query, schema: {type: string}, description: The `next` of the previous page.}
+        - {name: limit, in: query, schema: {type: integer, minimum: 1, maximum: 500}}
+      responses:
+        '200':
+          description: OK
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [runs, next]
+                properties: {runs: {type: array, items: {$ref: '#/components/schemas/Run'}}, next: {type: [string, 'null']}}
+        default: *error
+  /v1/runs/{id}:
+    parameters: [{$ref: '#/components/parameters/Id'}]
+    get:
+      operationId: getRun
+      tags: [Runs]
+      summary: Read a run.
+      responses: {'200': {description: OK, content: {application/json: {schema: {$ref: '#/components/schemas/Run'}}}}, default: *error}
+    delete:
+      operationId: deleteRun
+      tags: [Runs]
+      summary: 'Delete a run that has ended, and its children.'
+      responses: {'204': {description: Done}, default: *error}
+  /v1/runs/{id}/events:
+    parameters: [{$ref: '#/components/parameters/Id'}]
+    get:
+      operationId: streamRunEvents
+      tags: [Runs]
+      summary: Stream the events of a run until it ends.
+      parameters: [{$ref: '#/components/parameters/LastEventID'}]
+      responses: {'200': {description: OK, content: {text/event-stream: {}}}, default: *error}
+  /v1/runs/{id}/cancel:
+    parameters: [{$ref: '#/components/parameters/Id'}]
+    post:
+      operationId: cancelRun
+      tags: [Runs]
+      summary: 'Cancel a run, and wait for its end.'
+      responses: {'200': {description: OK, content: {application/json: {schema: {$ref: '#/components/schemas/Run'}}}}, default: *error}
+  /v1/runs/{id}/resume:
+    parameters: [{$ref: '#/components/parameters/Id'}]
+    post:
+      operationId: resumeRun
+      tags: [Runs]
+      summary: Answer a question.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [input]
+              additionalProperties: false
+              properties: {input: {}, question: {type: [string, 'null']}, by: {type: [string, 'null']}, comment: {type: [string, 'null']}}
+      responses: {'200': {description: OK, content: {application/json: {schema: {$ref: '#/components/schemas/Run'}}}}, default: *error}
+  /v1/usage:
+    get:
+      operationId: getUsage
+      tags: [Runs]
+      summary: Sum tokens and cost over a period.
+      parameters:
+        - {name: since, in: query, schema: {type: string}, description: 'Such as 7d, 2026-11-21 or 2026-11-21T12:00:00Z.'}
+        - {name: until, in: query, schema: {type: string}}
+        - {name: by, in: query, schema: {type: string}, description: 'Any of agent, model and key, separated by commas.'}
+        - {name: agent, in: query, schema: {type: string}}
+        - {name: model, in: query, schema: {type: string}}
+        - {name: key, in: query, schema: {type: string}}
+      responses:
+        '200':
+          description: OK
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [since, until, rows, total]
+                properties:
+                  {since: {type: string, format: date-time}, until: {type: string, format: date-time},
+                   rows: {type: array, items: {$ref: '#/components/schemas/UsageRow'}}, total: {$ref: '#/components/schemas/UsageRow'}}
+        default: *error
+  /v1/workers:
+    get:
+      operationId: listWorkers
+      tags: [Runs]
+      summary: List the attached workers.
+      responses:
+        '200':
+          description: OK
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [workers]
+                properties: {workers: {type: array, items: {$ref: '#/components/schemas/Worker'}}}
+        default: *error
+  /v1/workers/connect:
+    get:
+      operationId: connectWorker
+      tags: [Runs]
+      summary: Attach a worker.
+      responses: {'101': {description: A WebSocket.}, default: *error}
+  /v1/ws/agent/{name}:
+    parameters: [{$ref: '#/components/parameters/Name'}]
+    get:
+      operationId: connectAgent
+      tags: [Runs]
+      summary: Talk to an agent over a WebSocket.
+      parameters: [{name: session_id, in: query, schema: {type: string}}]
+      responses: {'101': {description: A WebSocket.}, default: *error}
+  /v1/models:
+    get:
+      operationId: listModels
+      tags: [OpenAI]
+      summary: List served models and agents.
+      responses:
+        '200':
+          description: OK
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [object, data]
+                properties: {object: {enum: [list]}, data: {type: array, items: {$ref: '#/components/schemas/Model'}}}
+        default: *openai
+  /v1/models/{name}:
+    parameters: [{$ref: '#/components/parameters/Name'}]
+    get:
+      operationId: getModel
+      tags: [OpenAI]
+      summary: Read a served model or an agent.
+      responses: {'200': {description: OK, content: {application/json: {schema: {$ref: '#/components/schemas/Model'}}}}, default: *openai}
+  /v1/chat/completions:
+    post:
+      operationId: createChatCompletion
+      tags: [OpenAI]
+      summary: Complete a conversation.
+      parameters:
+        - {$ref: '#/components/parameters/Traceparent'}
+        - {$ref: '#/components/parameters/ProviderName'}
+        - {$ref: '#/components/parameters/ProviderKey'}
+        - {name: Meshnode-Session, in: header, schema: {type: string}, description: The session of an agent's run.}
+      requestBody: {required: true, content: {application/json: {schema: {$ref: '#/components/schemas/ChatRequest'}}}}
+      responses:
+        '200':
+          description: OK
+          content: {application/json: {schema: {$ref: '#/components/schemas/ChatCompletion'}}, text/event-stream: {}}
+        default: *openai
+  /v1/embeddings:
+    post:
+      operationId: createEmbeddings
+      tags: [OpenAI]
+      summary: Embed texts with a served model.
+      requestBody:
+        required: true
+        content: {application/json: {schema: {type: object, required: [model, input], properties: {model: {type: string}, input: {}}}}}
+      responses:
+        '200':
+          description: OK
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [object, model, data]
+                properties:
+                  object: {type: string}
+                  model: {type: string}
+                  data:
+                    type: array
+                    items: {type: object, required: [index, embedding], properties: {index: {type: integer}, embedding: {}}}
+        default: *openai
+  /v1/workflows:
+    get:
+      operationId: listWorkflows
+      tags: [Workflows]
+      summary: List the names of workflows and flows.
+      responses:
+        '200':
+          description: OK
+          content:
+            application/json: {schema: {type: object, required: [workflows], properties: {workflows: {$ref: '#/components/schemas/Names'}}}}
+        default: *error
+  /v1/workflows/{name}:
+    parameters: [{$ref: '#/components/parameters/Name'}]
+    get:
+      operationId: getWorkflow
+      tags: [Workflows]
+      summary: Read a workflow.
+      responses:
+        '200':
+          description: OK
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [name, version, namespace, trigger, description, timeout_seconds, steps]
+                properties:
+                  name: {type: string}
+                  version: {type: string}
+                  namespace: {type: string}
+                  trigger: {type: string}
+                  description: {type: string}
+                  timeout_seconds: {type: [integer, 'null']}
+                  steps:
+                    type: array
+                    items: {type: object, required: [name, type], properties: {name: {type: string}, type: {type: string}}}
+        default: *error
+  /v1/workflows/{name}/run:
+    parameters: [{$ref: '#/components/parameters/Name'}]
+    post:
+      operationId: runWorkflow
+      tags: [Workflows]
+      summary: Run a workflow until it ends or needs input.
+      parameters: [{$ref: '#/components/parameters/Traceparent'}]
+      requestBody: {content: {application/json: {schema: {type: object, properties: {query: {}, trigger: {}}}}}}
+      responses:
+        '200': {description: OK, content: {application/json: {schema: {$ref: '#/components/schemas/WorkflowRun'}}}}
+        default: *error
+  /v1/workflows/register:
+    post:
+      operationId: registerWorkflow
+      tags: [Workflows]
+      summary: Apply a workflow with its agents and pipelines.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [workflow]
+              properties:
+                {workflow: {type: object}, agents: {type: array, items: {type: object}},
+                 rag_pipelines: {type: array, items: {type: object}}}
+      responses:
+        '200':
+          description: OK
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [workflow_name, agents, rag_pipelines]
+                properties:
+                  {workflow_name: {type: string}, agents: {$ref: '#/components/schemas/Names'},
+                   rag_pipelines: {$ref: '#/components/schemas/Names'}}
+        default: *error
+  /v1/workflows/approvals:
+    get:
+      operationId: listApprovals
+      tags: [Workflows]
+      summary: List open approvals.
+      parameters: [{name: approver, in: query, schema: {type: string}}]
+      responses:
+        '200':
+          description: OK
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [approvals]
+                properties:
+                  approvals:
+                    type: array
+                    items:
+                      type: object
+                      required: [run_id, workflow_name, step_name, approver, prompt, created_at, expires_at]
+                      properties:
+                        {run_id: {type: string}, workflow_name: {type: string}, step_name: {type: string},
+                         approver: {type: [string, 'null']}, prompt: {type: string}, created_at: {type: string, format: date-time},
+                         expires_at: {type: [string, 'null'], format: date-time}}
+        default: *error
+  /v1/workflows/runs/{id}:
+    parameters: [{$ref: '#/components/parameters/Id'}]
+    get:
+      operationId: getWorkflowRun
+      tags: [Workflows]
+      summary: Read a workflow's run.
+      responses:
+        '200': {description: OK, content: {application/json: {schema: {$ref: '#/components/schemas/WorkflowRun'}}}}
+        default: *error
+  /v1/workflows/runs/{id}/resume:
+    parameters: [{$ref: '#/components/parameters/Id'}]
+    post:
+      operationId: resumeWorkflowRun
+      tags: [Workflows]
+      summary: Continue a run that waits for a payload.
+      requestBody: {content: {application/json: {schema: {type: object, properties: {payload: {}}}}}}
+      responses:
+        '200': {description: OK, content: {application/json: {schema: {$ref: '#/components/schemas/WorkflowRun'}}}}
+        default: *error
+  /v1/workflows/runs/{id}/approve:
+    parameters: [{$ref: '#/components/parameters/Id'}]
+    post:
+      operationId: approveWorkflowRun
+      tags: [Workflows]
+      summary: Approve the step that waits.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {type: object, required: [approver], properties: {approver: {type: string}, comment: {type: [string, 'null']}}}
+      responses:
+        '200': {description: OK, content: {application/json: {schema: {$ref: '#/components/schemas/WorkflowRun'}}}}
+        default: *error
+  /v1/workflows/runs/{id}/reject:
+    parameters: [{$ref: '#/components/parameters/Id'}]
+    post:
+      operationId: rejectWorkflowRun
+      tags: [Workflows]
+      summary: Reject the step that waits.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {type: object, required: [approver], properties: {approver: {type: string}, comment: {type: [string, 'null']}}}
+      responses:
+        '200': {description: OK, content: {application/json: {schema: {$ref: '#/components/schemas/WorkflowRun'}}}}
+        default: *error
+  /v1/agents/{name}/chain:
+    parameters: [{$ref: '#/components/parameters/Name'}]
+    get:
+      operationId: getChain
+      tags: [Workflows]
+      summary: Read an agent's chain.
+      responses:
+        '200':
+          description: OK
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [agent, mode, max_depth, links]
+                properties:
+                  agent: {type: string}
+                  mode: {type: string}
+                  max_depth: {type: integer}
+                  links:
+                    type: array
+                    items:
+                      type: object
+                      required: [agent, depth, via, when, default]
+                      properties:
+                        {agent: {type: string}, depth: {type: integer}, via: {type: [string, 'null']}, when: {type: [string, 'null']},
+                         default: {type: boolean}}
+        default: *error
+  /v1/memory/{name}/history/{session}:
+    parameters: [{$ref: '#/components/parameters/Name'}, {$ref: '#/components/parameters/Session'}]
+    get:
+      operationId: getHistory
+      tags: [Memory]
+      summary: Read the last messages of a session.
+      parameters: [{name: limit, in: query, schema: {type: integer, minimum: 1, maximum: 10000}}]
+      responses:
+        '200':
+          description: OK
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [agent, session_id, history, limit]
+                properties:
+                  agent: {type: string}
+                  session_id: {type: string}
+                  history:
+                    type: array
+                    items: {type: object, required: [role, content], properties: {role: {type: string}, content: {type: string}}}
+                  limit: {type: integer}
+        default: *error
+    delete:
+      operationId: clearHistory
+      tags: [Memory]
+      summary: Delete a session.
+      responses:
+        '200':
+          description: OK
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [status, agent, session_id]
+                properties: {status: {type: string}, agent: {type: string}, session_id: {type: string}}
+        default: *error
+  /v1/memory/{name}/semantic:
+    parameters: [{$ref: '#/components/parameters/Name'}]
+    get:
+      operationId: searchMemory
+      tags: [Memory]
+      summary: Search semantic memory.
+      parameters:
+        - {name: query, in: query, schema: {type: string}}
+        - {name: top_k, in: query, schema: {type: integer, minimum: 1, maximum: 100}}
+        - {name: session, in: query, schema: {type: string}}
+      responses: {'200': {description: OK, content: {application/json: {schema: {$ref: '#/components/schemas/Passages'}}}}, default: *error}
+    delete:
+      operationId: clearMemory
+      tags: [Memory]
+      summary: 'Delete semantic memory, or that of one run.'
+      parameters: [{name: run, in: query, schema: {type: string}}]
+      responses: {'204': {description: Done}, default: *error}
+  /v1/memory/{name}/episodic:
+    parameters: [{$ref: '#/components/parameters/Name'}]
+    get:
+      operationId: listEpisodes
+      tags: [Memory]
+      summary: 'List episodes, the newest first.'
+      parameters:
+        - {name: session, in: query, schema: {type: string}}
+        - {name: type, in: query, schema: {type: string}}
+        - {name: since, in: query, schema: {type: string}}
+        - {name: text, in: query, schema: {type: string}}
+        - {name: before, in: query, schema: {type: integer, minimum: 0}}
+        - {name: limit, in: query, schema: {type: integer, minimum: 1, maximum: 1000}}
+      responses:
+        '200':
+          description: OK
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [episodes, next]
+                properties:
+                  episodes:
+                    type: array
+                    items:
+                      type: object
+                      required: [run, time, type, input, output, tools]
+                      properties:
+                        {run: {type: string}, session: {type: string}, time: {type: string}, type: {type: string}, input: {type: string},
+                         output: {type: string}, tools: {$ref: '#/components/schemas/Names'}}
+                  next: {type: [integer, 'null']}
+        default: *error
+    delete:
+      operationId: clearEpisodes
+      tags: [Memory]
+      summary: Delete episodes.
+      parameters: [{name: session, in: query, schema: {type: string}}]
+      responses: {'204': {description: Done}, default: *error}
+  /v1/rag/ingest:
+    post:
+      operationId: ingestDocument
+      tags: [Memory]
+      summary: Add or replace a document.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [pipeline, document]
+              properties:
+                {pipeline: {type: string}, document: {type: string}, source: {type: [string, 'null']}, metadata: {type: [object, 'null']}}
+      responses:
+        '200':
+          description: OK
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [pipeline, source, chunks, changed]
+                properties: {pipeline: {type: string}, source: {type: string}, chunks: {type: integer}, changed: {type: boolean}}
+        default: *error
+  /v1/rag/query:
+    post:
+      operationId: queryPipeline
+      tags: [Memory]
+      summary: Find passages.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [pipeline, query]
+              properties: {pipeline: {type: string}, query: {type: string}, top_k: {type: [integer, 'null'], minimum: 1}}
+      responses: {'200': {description: OK, content: {application/json: {schema: {$ref: '#/components/schemas/Passages'}}}}, default: *error}
+  /v1/rag/pipelines:
+    get:
+      operationId: listPipelines
+      tags: [Memory]
+      summary: List pipelines.
+      responses:
+        '200':
+          description: OK
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [pipelines]
+                properties: {pipelines: {type: array, items: {type: object, required: [name], properties: {name: {type: string}}}}}
+        default: *error
+  /v1/rag/pipelines/{name}:
+    parameters: [{$ref: '#/components/parameters/Name'}]
+    get:
+      operationId: getPipeline
+      tags: [Memory]
+      summary: Read a pipeline's definition.
+      responses: {'200': {description: OK, content: {application/json: {schema: {type: object}}}}, default: *error}
+  /v1/rag/pipelines/{name}/documents:
+    parameters: [{$ref: '#/components/parameters/Name'}]
+    delete:
+      operationId: deleteDocuments
+      tags: [Memory]
+      summary: 'Delete one document, or all.'
+      parameters: [{name: source, in: query, schema: {type: string}}]
+      responses: {'204': {description: Done}, default: *error}
+  /v1/tools:
+    get:
+      operationId: listTools
+      tags: [Memory]
+      summary: List the built-in tools.
+      responses: {'200': {description: OK, content: {application/json: {schema: {$ref: '#/components/schemas/Tools'}}}}, default: *error}
+  /v1/tools/builtin:
+    get:
+      operationId: listBuiltinTools
+      tags: [Memory]
+      summary: The same as /v1/tools.
+      responses: {'200': {description: OK, content: {application/json: {schema: {$ref: '#/components/schemas/Tools'}}}}, default: *error}
+  /v1/tools/execute:
+    post:
+      operationId: executeTool
+      tags: [Memory]
+      summary: Call a built-in tool outside a run.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {type: object, required: [tool_name], properties: {tool_name: {type: string}, arguments: {type: object}}}
+      responses:
+        '200':
+          description: OK
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [tool, result, status]
+                properties: {tool: {type: string}, result: {}, status: {type: string}}
+        default: *error
+  /v1/agents/{name}/channels/{type}/webhook:
+    parameters: [{$ref: '#/components/parameters/Name'}, {$ref: '#/components/parameters/Type'}]
+    get:
+      operationId: verifyChannel
+      tags: [Channels]
+      summary: Confirm a subscription.
+      parameters:
+        [{name: hub.mode, in: query, schema: {type: string}}, {name: hub.verify_token, in: query, schema: {type: string}},
+         {name: hub.challenge, in: query, schema: {type: string}}, {name: hub_mode, in: query, schema: {type: string}},
+         {name: hub_verify_token, in: query, schema: {type: string}}, {name: hub_challenge, in: query, schema: {type: string}}]
+      responses: {'200': {description: OK, content: {text/plain: {}}}, default: *error}
+    post:
+      operationId: receiveChannel
+      tags: [Channels]
+      summary: Receive messages.
+      parameters: [{name: X-Hub-Signature-256, in: header, schema: {type: string}, description: sha256= and the HMAC of the body.}]
+      requestBody: {required: true, content: {application/json: {schema: {type: object}}}}
+      responses:
+        '200':
+          description: OK
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [status]
+                properties: {status: {type: string}, runs: {$ref: '#/components/schemas/Names'}, run: {type: string}, output: {}}
+        default: *error
+  /v1/channels/whatsapp/webhook:
+    get:
+      operationId: verifyWhatsApp
+      tags: [Channels]
+      summary: Confirm a subscription.
+      parameters:
+        [{name: hub.mode, in: query, schema: {type: string}}, {name: hub.verify_token, in: query, schema: {type: string}},
+         {name: hub.challenge, in: query, schema: {type: string}}, {name: hub_mode, in: query, schema: {type: string}},
+         {name: hub_verify_token, in: query, schema: {type: string}}, {name: hub_challenge, in: query, schema: {type: string}}]
+      responses: {'200': {description: OK, content: {text/plain: {}}}, default: *error}
+    post:
+      operationId: receiveWhatsApp
+      tags: [Channels]
+      summary: Receive messages.
+      parameters: [{name: X-Hub-Signature-256, in: header, schema: {type: string}, description: sha256= and the HMAC of the body.}]
+      requestBody: {required: true, content: {application/json: {schema: {type: object}}}}
+      responses:
+        '200':
+          description: OK
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [status]
+                properties: {status: {type: string}, runs: {$ref: '#/components/schemas/Names'}, run: {type: string}, output: {}}
+        default: *error
+  /v1/kv:
+    get:
+      operationId: listValues
+      tags: [Store]
+      summary: 'List keys, or watch them.'
+      parameters:
+        - {name: prefix, in: query, schema: {type: string}}
+        - {name: match, in: query, schema: {type: string}}
+        - {name: from, in: query, schema: {type: string}}
+        - {name: limit, in: query, schema: {type: integer, minimum: 1, maximum: 1000}}
+        - {name: watch, in: query, schema: {type: boolean}}
+      responses:
+        '200': {description: OK, content: {application/json: {schema: {$ref: '#/components/schemas/Entries'}}, text/event-stream: {}}}
+        default: *error
+  /v1/kv/{path}:
+    parameters: [{$ref: '#/components/parameters/Rest'}]
+    get:
+      operationId: getValue
+      tags: [Store]
+      summary: Read a key. The header Meshnode-Revision has its revision.
+      responses: {'200': {description: OK, content: {application/octet-stream: {}}}, default: *error}
+    put:
+      operationId: putValue
+      tags: [Store]
+      summary: Write a key.
+      parameters:
+        - {name: revision, in: query, schema: {type: integer, minimum: 0}, description: The expected one; 0 if it must not exist.}
+        - {$ref: '#/components/parameters/IdempotencyKey'}
+        - {$ref: '#/components/parameters/Age'}
+      requestBody: {content: {application/octet-stream: {}}}
+      responses:
+        '200':
+          description: OK
+          content: {application/json: {schema: {type: object, required: [revision], properties: {revision: {type: integer}}}}}
+        default: *error
+    delete:
+      operationId: deleteValue
+      tags: [Store]
+      summary: Delete a key.
+      parameters:
+        - {name: revision, in: query, schema: {type: integer, minimum: 0}}
+        - {$ref: '#/components/parameters/IdempotencyKey'}
+        - {$ref: '#/components/parameters/Age'}
+      responses: {'204': {description: Done}, default: *error}
+  /v1/artifacts:
+    get:
+      operationId: listArtifacts
+      tags: [Store]
+      summary: List artifacts.
+      parameters:
+        - {name: prefix, in: query, schema: {type: string}}
+        - {name: match, in: query, schema: {type: string}}
+        - {name: from, in: query, schema: {type: string}}
+        - {name: limit, in: query, schema: {type: integer, minimum: 1, maximum: 1000}}
+      responses: {'200': {description: OK, content: {application/json: {schema: {$ref: '#/components/schemas/Entries'}}}}, default: *error}
+  /v1/artifacts/{path}:
+    parameters: [{$ref: '#/components/parameters/Rest'}]
+    get:
+      operationId: getArtifact
+      tags: [Store]
+      summary: Read an artifact. The header Meshnode-Revision has its revision.
+      responses: {'200': {description: OK, content: {application/octet-stream: {}}}, default: *error}
+    put:
+      operationId: putArtifact
+      tags: [Store]
+      summary: Write an artifact.
+      parameters:
+        - {name: revision, in: query, schema: {type: integer, minimum: 0}, description: The expected one; 0 if it must not exist.}
+        - {$ref: '#/components/parameters/IdempotencyKey'}
+        - {$ref: '#/components/parameters/Age'}
+      requestBody: {content: {application/octet-stream: {}}}
+      responses:
+        '200':
+          description: OK
+          content: {application/json: {schema: {type: object, required: [revision], properties: {revision: {type: integer}}}}}
+        default: *error
+    delete:
+      operationId: deleteArtifact
+      tags: [Store]
+      summary: Delete an artifact.
+      parameters:
+        - {name: revision, in: query, schema: {type: integer, minimum: 0}}
+        - {$ref: '#/components/parameters/IdempotencyKey'}
+        - {$ref: '#/components/parameters/Age'}
+      responses: {'204': {description: Done}, default: *error}
+  /v1/subjects/{path}:
+    parameters: [{$ref: '#/components/parameters/Rest'}]
+    post:
+      operationId: publish
+      tags: [Store]
+      summary: Publish to a subject.
+      parameters: [{name: Meshnode-Headers, in: header, schema: {type: string}, description: A JSON object of strings.}]
+      requestBody: {content: {application/octet-stream: {}}}
+      responses: {'204': {description: Done}, default: *error}
+    get:
+      operationId: subscribe
+      tags: [Store]
+      summary: Subscribe to the subjects that match a pattern.
+      parameters: [{name: group, in: query, schema: {type: string}}]
+      responses: {'200': {description: OK, content: {text/event-stream: {}}}, default: *error}
+  /v1/agents/{name}/files:
+    parameters: [{$ref: '#/components/parameters/Name'}]
+    get:
+      operationId: listFiles
+      tags: [Store]
+      summary: List the files below /state.
+      parameters: [{name: session, in: query, schema: {type: string}}]
+      responses:
+        '200':
+          description: OK
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [files]
+                properties:
+                  files:
+                    type: array
+                    items:
+                      type: object
+                      required: [path, size, modified]
+                      properties: {path: {type: string}, size: {type: integer}, modified: {type: string, format: date-time}}
+        default: *error
+    delete:
+      operationId: deleteFiles
+      tags: [Store]
+      summary: Delete the files of runs without a session.
+      responses: {'204': {description: Done}, default: *error}
+  /v1/agents/{name}/files/{path}:
+    parameters: [{$ref: '#/components/parameters/Name'}, {$ref: '#/components/parameters/Rest'}]
+    get:
+      operationId: getFile
+      tags: [Store]
+      summary: Read a file.
+      parameters: [{name: session, in: query, schema: {type: string}}]
+      responses: {'200': {description: OK, content: {application/octet-stream: {}}}, default: *error}
+  /v1/send/{path}:
+    parameters: [{$ref: '#/components/parameters/Rest'}]
+    post:
+      operationId: sendMessage
+      tags: [Actors]
+      summary: Send a message.
+      parameters:
+        - {$ref: '#/components/parameters/IdempotencyKey'}
+        - {$ref: '#/components/parameters/Delivery'}
+        - {$ref: '#/components/parameters/Traceparent'}
+        - {$ref: '#/components/parameters/Priority'}
+        - {$ref: '#/components/parameters/Sender'}
+        - {$ref: '#/components/parameters/Deadline'}
+        - name: Meshnode-Patience-Ms
+          in: header
+          schema: {type: integer, minimum: 1, maximum: 3600000}
+          description: The timeout for the acknowledgement.
+        - {name: Meshnode-Delay-Ms, in: header, schema: {type: integer, minimum: 1}, description: A delay before delivery.}
+        - {name: Meshnode-Batch, in: header, schema: {enum: [lines]}, description: Each line is a message.}
+      requestBody: {content: {application/json: {schema: {}}, application/octet-stream: {}}}
+      responses:
+        '202':
+          description: Accepted
+          content:
+            application/json:
+              schema: {type: object, required: [id, path], properties: {id: {type: string}, path: {type: string}, count: {type: integer}}}
+        default: *error
+  /v1/call/{path}:
+    parameters: [{$ref: '#/components/parameters/Rest'}]
+    post:
+      operationId: callActor
+      tags: [Actors]
+      summary: 'Send a message, and wait for the reply.'
+      parameters:
+        [{$ref: '#/components/parameters/IdempotencyKey'}, {$ref: '#/components/parameters/Delivery'},
+         {$ref: '#/components/parameters/Traceparent'}, {$ref: '#/components/parameters/Priority'},
+         {$ref: '#/components/parameters/Sender'}, {$ref: '#/components/parameters/Deadline'}]
+      requestBody: {content: {application/json: {schema: {}}, application/octet-stream: {}}}
+      responses: {'200': {description: OK, content: {application/json: {schema: {}}, application/octet-stream: {}}}, default: *error}
+  /v1/actors:
+    get:
+      operationId: listActors
+      tags: [Actors]
+      summary: List active actors.
+      parameters: [{name: prefix, in: query, schema: {type: string}}]
+      responses:
+        '200':
+          description: OK
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [actors, missing, leaderless]
+                properties:
+                  actors:
+                    type: array
+                    items:
+                      type: object
+                      required: [path, node, definition, state, depth, processed]
+                      properties:
+                        {path: {type: string}, node: {type: string}, definition: {type: string}, state: {type: string},
+                         depth: {type: integer}, processed: {type: integer}}
+                  missing: {$ref: '#/components/schemas/Names'}
+                  leaderless: {type: integer}
+        default: *error
+  /v1/explain/{path}:
+    parameters: [{$ref: '#/components/parameters/Rest'}]
+    get:
+      operationId: explainActor
+      tags: [Actors]
+      summary: Explain where an actor runs.
+      responses:
+        '200':
+          description: OK
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [path, partition, wanted, moves, definition, candidates, host_moves]
+                properties:
+                  path: {type: string}
+                  partition: {type: integer}
+                  leader: {type: string}
+                  wanted: {$ref: '#/components/schemas/Names'}
+                  moves: {type: array, items: {$ref: '#/components/schemas/Move'}}
+                  definition: {type: string}
+                  host: {type: string}
+                  token: {type: string}
+                  waiting: {type: integer}
+                  obstacle: {type: string}
+                  candidates:
+                    type: array
+                    items:
+                      type: object
+                      required: [node, finding, reason, score, parts]
+                      properties:
+                        node: {type: string}
+                        finding: {type: string}
+                        reason: {type: string}
+                        score: {type: integer}
+                        parts:
+                          type: array
+                          items:
+                            type: object
+                            required: [criterion, points, because]
+                            properties: {criterion: {type: string}, points: {type: integer}, because: {type: string}}
+                  host_moves: {type: array, items: {$ref: '#/components/schemas/Move'}}
+        default: *error
+  /v1/state:
+    get:
+      operationId: listStoredActors
+      tags: [Actors]
+      summary: List actors that have data.
+      parameters: [{name: prefix, in: query, schema: {type: string}}, {name: after, in: query, schema: {type: string}}]
+      responses:
+        '200':
+          description: OK
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [actors]
+                properties:
+                  actors:
+                    type: array
+                    items: {type: object, required: [path, definition], properties: {path: {type: string}, definition: {type: string}}}
+                  next: {type: [string, 'null']}
+        default: *error
+  /v1/state/{path}:
+    parameters: [{$ref: '#/components/parameters/Rest'}]
+    get:
+      operationId: getActorData
+      tags: [Actors]
+      summary: 'Read an actor''s state, timers and mailbox.'
+      parameters: [{name: after, in: query, schema: {type: string}}]
+      responses:
+        '200':
+          description: OK
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [path, records]
+                properties:
+                  path: {type: string}
+                  records:
+                    type: array
+                    items: {type: object, required: [path, type], properties: {path: {type: string}, type: {enum: [state, timer, message]}}}
+                  next: {type: [string, 'null']}
+        default: *error
+    delete:
+      operationId: deleteActorData
+      tags: [Actors]
+      summary: Delete an actor's data.
+      responses: {'204': {description: Done}, default: *error}
+  /v1/deadletters:
+    get:
+      operationId: listDeadLetters
+      tags: [Actors]
+      summary: List dead letters.
+      parameters:
+        - {name: prefix, in: query, schema: {type: string}}
+        - {name: after, in: query, schema: {type: string}}
+        - {name: limit, in: query, schema: {type: integer, minimum: 1, maximum: 256}}
+      responses:
+        '200':
+          description: OK
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [dead_letters, missing, leaderless]
+                properties:
+                  {dead_letters: {type: array, items: {$ref: '#/components/schemas/DeadLetter'}}, next: {type: string},
+                   missing: {$ref: '#/components/schemas/Names'}, leaderless: {type: integer}}
+        default: *error
+  /v1/deadletters/{id}:
+    parameters: [{$ref: '#/components/parameters/Id'}]
+    get:
+      operationId: getDeadLetter
+      tags: [Actors]
+      summary: Read a dead letter with its body.
+      responses:
+        '200': {description: OK, content: {application/json: {schema: {$ref: '#/components/schemas/DeadLetter'}}}}
+        default: *error
+  /v1/deadletters/replay:
+    post:
+      operationId: replayDeadLetters
+      tags: [Actors]
+      summary: Deliver dead letters again.
+      requestBody: {required: true, content: {application/json: {schema: {$ref: '#/components/schemas/DeadLetterSelection'}}}}
+      responses:
+        '200': {description: OK, content: {application/json: {schema: {$ref: '#/components/schemas/DeadLetterResult'}}}}
+        default: *error
+  /v1/deadletters/purge:
+    post:
+      operationId: purgeDeadLetters
+      tags: [Actors]
+      summary: Delete dead letters.
+      requestBody: {required: true, content: {application/json: {schema: {$ref: '#/components/schemas/DeadLetterSelection'}}}}
+      responses:
+        '200': {description: OK, content: {application/json: {schema: {$ref: '#/components/schemas/DeadLetterResult'}}}}
+        default: *error
+  /v1/definitions:
+    get:
+      operationId: listDefinitions
+      tags: [Definitions]
+      summary: List definitions.
+      parameters: [{name: kind, in: query, schema: {type: string}, description: Actor by default; `all` for every kind.}]
+      responses:
+        '200': {description: OK, content: {application/json: {schema: {$ref: '#/components/schemas/Definitions'}}}}
+        default: *error
+    post:
+      operationId: applyDefinitions
+      tags: [Definitions]
+      summary: Apply documents atomically.
+      parameters:
+        - {name: dry_run, in: query, schema: {type: boolean}}
+        - {name: Meshnode-Directory, in: header, schema: {type: string}, description: For relative commands; percent-encoded.}
+      requestBody:
+        required: true
+        content:
+          application/yaml: {schema: {type: string}}
+          application/json:
+            schema:
+              type: object
+              required: [apiVersion, kind, metadata, spec]
+              properties:
+                {apiVersion: {type: string}, kind: {type: string},
+                 metadata: {type: object, required: [name], properties: {name: {type: string}}}, spec: {type: object}}
+          application/vnd.meshnode.files+json:
+            schema:
+              type: object
+              required: [files]
+              properties:
+                files:
+                  type: array
+                  items:
+                    type: object
+                    required: [name, text]
+                    properties: {name: {type: string}, text: {type: string}, directory: {type: string}}
+      responses:
+        '200': {description: OK, content: {application/json: {schema: {$ref: '#/components/schemas/Definitions'}}}}
+        default: *error
+  /v1/definitions/{name}:
+    parameters: [{$ref: '#/components/parameters/Name'}]
+    get:
+      operationId: getDefinition
+      tags: [Definitions]
+      summary: 'Read a definition, or its source.'
+      parameters: [{name: kind, in: query, schema: {type: string}}]
+      responses:
+        '200': {description: OK, content: {application/json: {schema: {$ref: '#/components/schemas/Definition'}}, application/yaml: {}}}
+        default: *error
+    delete:
+      operationId: deleteDefinition
+      tags: [Definitions]
+      summary: Delete a definition.
+      parameters: [{name: kind, in: query, schema: {type: string}}]
+      responses: {'204': {description: Done}, default: *error}
+  /v1/definitions/{name}/restart:
+    parameters: [{$ref: '#/components/parameters/Name'}]
+    post:
+      operationId: restartDefinition
+      tags: [Definitions]
+      summary: Run the next turns of its actors in new processes.
+      responses:
+        '200':
+          description: OK
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [name, missing]
+                properties: {name: {type: string}, missing: {$ref: '#/components/schemas/Names'}}
+        default: *error
+  /v1/serving:
+    get:
+      operationId: listDeployments
+      tags: [Definitions]
+      summary: List the replicas of models and workers.
+      responses:
+        '200':
+          description: OK
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [deployments]
+                properties: {deployments: {type: array, items: {$ref: '#/components/schemas/Deployment'}}}
+        default: *error
+  /v1/serving/{name}:
+    parameters: [{$ref: '#/components/parameters/Name'}]
+    get:
+      operationId: getDeployment
+      tags: [Definitions]
+      summary: Explain the placement of a model or worker.
+      responses:
+        '200': {description: OK, content: {application/json: {schema: {$ref: '#/components/schemas/Deployment'}}}}
+        default: *error
+  /healthz:
+    get:
+      operationId: getHealth
+      tags: [Inspection]
+      summary: Succeeds while the process serves.
+      responses: {'200': {description: OK, content: {text/plain: {}}}, default: *error}
+  /readyz:
+    get:
+      operationId: getReadiness
+      tags: [Inspection]
+      summary: Succeeds if the node takes requests.
+      parameters: [{name: replicated, in: query, schema: {type: boolean}, description: Also require that all replicas are up and current.}]
+      responses: {'200': {description: OK, content: {text/plain: {}}}, default: *error}
+  /metrics:
+    get:
+      operationId: getMetrics
+      tags: [Inspection]
+      summary: Read the Prometheus metrics.
+      responses: {'200': {description: OK, content: {text/plain: {}}}, default: *error}
+  /openapi.json:
+    get:
+      operationId: getOpenAPI
+      tags: [Inspection]
+      summary: Read this document.
+      responses:
+        '200':
+          description: OK
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [openapi, info, paths]
+                properties: {openapi: {type: string}, info: {type: object}, paths: {type: object}}
+        default: *error
+  /v1/status:
+    get:
+      operationId: getStatus
+      tags: [Inspection]
+      summary: 'Read the state of the mesh, this node and the members.'
+      responses: {'200': {description: OK, content: {application/json: {schema: {$ref: '#/components/schemas/Status'}}}}, default: *error}
+  /v1/members:
+    get:
+      operationId: listMembers
+      tags: [Inspection]
+      summary: List the members.
+      responses:
+        '200':
+          description: OK
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [members]
+                properties: {members: {type: array, items: {$ref: '#/components/schemas/Member'}}}
+        default: *error
+  /v1/members/{node}/why:
+    parameters: [{$ref: '#/components/parameters/Node'}]
+    get:
+      operationId: explainMember
+      tags: [Inspection]
+      summary: Read a member's recent history.
+      responses:
+        '200':
+          description: OK
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [member, changes]
+                properties:
+                  member: {$ref: '#/components/schemas/Member'}
+                  changes:
+                    type: array
+                    items:
+                      type: object
+                      required: [seconds_ago, to, cause, incarnation, boot_epoch, confirmations, local_health, round_trips_ms]
+                      properties:
+                        {seconds_ago: {type: number}, from: {type: string}, to: {type: string}, cause: {type: string},
+                         incarnation: {type: integer}, boot_epoch: {type: integer}, accuser: {type: string},
+                         confirmations: {$ref: '#/components/schemas/Names'}, local_health: {type: integer},
+                         round_trips_ms: {type: array, items: {type: number}}}
+        default: *error
+  /v1/capabilities:
+    get:
+      operationId: listCapabilities
+      tags: [Inspection]
+      summary: List the capabilities of nodes.
+      parameters: [{name: node, in: query, schema: {type: string}}]
+      responses:
+        '200':
+          description: OK
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [nodes]
+                properties:
+                  nodes:
+                    type: array
+                    items:
+                      type: object
+                      required: [id, name, state, capabilities]
+                      properties:
+                        {id: {type: string}, name: {type: string}, state: {type: string},
+                         capabilities: {$ref: '#/components/schemas/Labels'}, hardware: {$ref: '#/components/schemas/Hardware'}}
+        default: *error
+  /v1/partitions:
+    get:
+      operationId: listPartitions
+      tags: [Inspection]
+      summary: List the partitions.
+      responses:
+        '200':
+          description: OK
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [partitions, missing]
+                properties:
+                  partitions:
+                    type: array
+                    items:
+                      type: object
+                      required: [partition, state, replicas, messages, message_bytes, log_bytes]
+                      properties:
+                        partition: {type: integer}
+                        state: {type: string}
+                        replicas:
+                          type: array
+                          items:
+                            type: object
+                            required: [node, role, lag, silent]
+                            properties: {node: {type: string}, role: {type: string}, lag: {type: integer}, silent: {type: boolean}}
+                        messages: {type: integer}
+                        message_bytes: {type: integer}
+                        log_bytes: {type: integer}
+                  missing: {$ref: '#/components/schemas/Names'}
+        default: *error
+  /v1/partitions/verify:
+    get:
+      operationId: verifyPartitions
+      tags: [Inspection]
+      summary: Compare the digests of replicas.
+      responses:
+        '200':
+          description: OK
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [partitions, missing]
+                properties:
+                  partitions:
+                    type: array
+                    items:
+                      type: object
+                      required: [partition, state, replicas]
+                      properties:
+                        partition: {type: integer}
+                        state: {type: string}
+                        replicas:
+                          type: array
+                          items:
+                            type: object
+                            required: [node, applied, digest]
+                            properties: {node: {type: string}, applied: {type: integer}, digest: {type: string}}
+                  missing: {$ref: '#/components/schemas/Names'}
+        default: *error
+  /v1/doctor:
+    get:
+      operationId: diagnose
+      tags: [Inspection]
+      summary: 'Check the node, its machine and its peers.'
+      responses:
+        '200':
+          description: OK
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [node, running, findings]
+                properties:
+                  node: {type: string}
+                  running: {type: boolean}
+                  findings:
+                    type: array
+                    items:
+                      type: object
+                      required: [severity, check, place, what, mend]
+                      properties:
+                        {severity: {enum: [problem, warning, fine]}, check: {type: string}, place: {type: string}, what: {type: string},
+                         mend: {type: string}}
+        default: *error
+  /v1/logs:
+    get:
+      operationId: getLogs
+      tags: [Inspection]
+      summary: Read a member's recent log lines.
+      parameters:
+        - {name: node, in: query, schema: {type: string}}
+        - {name: after, in: query, schema: {type: string}}
+        - {name: age_ms, in: query, schema: {type: integer, minimum: 0}}
+        - {name: level, in: query, schema: {enum: [trace, debug, info, notice, warning, error, critical]}}
+        - {name: lines, in: query, schema: {type: integer, minimum: 0, maximum: 4096}}
+        - {name: actor, in: query, schema: {type: string}}
+      responses:
+        '200':
+          description: OK
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [node, logs, next]
+                properties:
+                  {node: {type: object, required: [id, name], properties: {id: {type: string}, name: {type: string}}},
+                   logs: {type: array, items: {$ref: '#/components/schemas/Event'}}, gap: {$ref: '#/components/schemas/Gap'},
+                   next: {type: string}}
+        default: *error
+  /v1/events:
+    get:
+      operationId: getEvents
+      tags: [Inspection]
+      summary: 'Stream events, or list them with `Accept: application/json`.'
+      parameters:
+        - name: type
+          in: query
+          schema: {type: string}
+          description: 'Any of membership, definitions, user and logs, separated by commas.'
+        - {name: after, in: query, schema: {type: string}}
+        - {name: limit, in: query, schema: {type: integer, minimum: 0, maximum: 4096}}
+        - {$ref: '#/components/parameters/LastEventID'}
+      responses:
+        '200':
+          description: OK
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [events, next]
+                properties:
+                  {events: {type: array, items: {$ref: '#/components/schemas/Event'}}, gap: {$ref: '#/components/schemas/Gap'},
+                   next: {type: string}}
+            text/event-stream: {}
+        default: *error
+    post:
+      operationId: raiseEvent
+      tags: [Inspection]
+      summary: Broadcast an event.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [name]
+              properties: {name: {type: string}, payload: {type: [string, 'null']}, payload_base64: {type: [string, 'null']}}
+      responses:
+        '202':
+          description: Accepted
+          content: {application/json: {schema: {type: object, required: [name], properties: {name: {type: string}}}}}
+        default: *error
+  /v1/init:
+    post:
+      operationId: bootstrap
+      tags: [Administration]
+      summary: Bootstrap the mesh.
+      parameters: [{name: force, in: query, schema: {type: boolean}}]
+      responses:
+        '200':
+          description: OK
+          content: {application/json: {schema: {type: object, required: [state], properties: {state: {type: string}}}}}
+        default: *error
+  /v1/settings:
+    get:
+      operationId: getSettings
+      tags: [Administration]
+      summary: Read the settings.
+      responses: {'200': {description: OK, content: {application/json: {schema: {$ref: '#/components/schemas/Settings'}}}}, default: *error}
+    post:
+      operationId: changeSettings
+      tags: [Administration]
+      summary: Change settings.
+      parameters:
+        - {name: replicas, in: query, schema: {type: integer, minimum: 1}}
+        - {name: replace_after_ms, in: query, schema: {type: integer, minimum: 1}}
+      responses: {'200': {description: OK, content: {application/json: {schema: {$ref: '#/components/schemas/Settings'}}}}, default: *error}
+  /v1/members/{node}/drain:
+    parameters: [{$ref: '#/components/parameters/Node'}]
+    get:
+      operationId: getDrain
+      tags: [Administration]
+      summary: Show the progress of a drain.
+      responses: {'200': {description: OK, content: {application/json: {schema: {$ref: '#/components/schemas/Drain'}}}}, default: *error}
+    post:
+      operationId: startDrain
+      tags: [Administration]
+      summary: Move all work off a member.
+      parameters: [{name: reason, in: query, schema: {type: string}}]
+      responses: {'200': {description: OK, content: {application/json: {schema: {$ref: '#/components/schemas/Drain'}}}}, default: *error}
+    delete:
+      operationId: cancelDrain
+      tags: [Administration]
+      summary: Cancel a drain.
+      responses: {'200': {description: OK, content: {application/json: {schema: {$ref: '#/components/schemas/Drain'}}}}, default: *error}
+  /v1/leave:
+    post:
+      operationId: leave
+      tags: [Administration]
+      summary: 'Hand over the work, leave the mesh and exit.'
+      parameters:
+        - {name: force, in: query, schema: {type: boolean}}
+        - {name: timeout_ms, in: query, schema: {type: integer, minimum: 1, maximum: 3600000}}
+      responses:
+        '202':
+          description: Accepted
+          content: {application/json: {schema: {type: object, required: [state], properties: {state: {type: string}}}}}
+        default: *error
+  /v1/members/{node}/evict:
+    parameters: [{$ref: '#/components/parameters/Node'}]
+    post:
+      operationId: evict
+      tags: [Administration]
+      summary: Remove a dead member for good.
+      responses: {'200': {description: OK, content: {application/json: {schema: {$ref: '#/components/schemas/Recovery'}}}}, default: *error}
+  /v1/recover:
+    post:
+      operationId: recover
+      tags: [Administration]
+      summary: Preview or perform a recovery from a lost quorum.
+      parameters: [{name: accept_loss, in: query, schema: {type: boolean}}]
+      responses: {'200': {description: OK, content: {application/json: {schema: {$ref: '#/components/schemas/Recovery'}}}}, default: *error}
+  /v1/backup:
+    post:
+      operationId: backUp
+      tags: [Administration]
+      summary: Stream a backup.
+      responses: {'200': {description: OK, content: {application/octet-stream: {}}}, default: *error}
+  /v1/keys:
+    get:
+      operationId: listMeshKeys
+      tags: [Administration]
+      summary: List the ids of the mesh's encryption keys.
+      responses: {'200': {description: OK, content: {application/json: {schema: {$ref: '#/components/schemas/Keys'}}}}, default: *error}
+    post:
+      operationId: installMeshKey
+      tags: [Administration]
+      summary: Install a new encryption key.
+      responses: {'200': {description: OK, content: {application/json: {schema: {$ref: '#/components/schemas/Keys'}}}}, default: *error}
+  /v1/keys/{key}/use:
+    parameters: [{$ref: '#/components/parameters/Key'}]
+    post:
+      operationId: useMeshKey
+      tags: [Administration]
+      summary: Make a key primary.
+      parameters: [{name: force, in: query, schema: {type: boolean}}]
+      responses: {'200': {description: OK, content: {application/json: {schema: {$ref: '#/components/schemas/Keys'}}}}, default: *error}
+  /v1/keys/{key}:
+    parameters: [{$ref: '#/components/parameters/Key'}]
+    delete:
+      operationId: removeMeshKey
+      tags: [Administration]
+      summary: Remove a key.
+      parameters: [{name: force, in: query, schema: {type: boolean}}]
+      responses: {'200': {description: OK, content: {application/json: {schema: {$ref: '#/components/schemas/Keys'}}}}, default: *error}
+  /v1/agents/{name}/graph:
+    parameters: [{$ref: '#/components/parameters/Name'}]
+    get:
+      operationId: getGraph
+      tags: [Runs]
+      summary: Read a flow's graph.
+      responses:
+        '200':
+          description: OK
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [nodes, edges]
+                properties:
+                  nodes:
+                    type: array
+                    items: {type: object, required: [label, step], properties: {label: {type: string}, step: {type: [object, 'null']}}}
+                  edges:
+                    type: array
+                    items:
+                      type: object
+                      required: [from, to, label]
+                      properties: {from: {type: integer}, to: {type: integer}, label: {type: string}}
+        default: *error
+  /ui:
+    get:
+      operationId: getDashboard
+      tags: [Dashboard]
+      summary: Open the dashboard.
+      responses: {'200': {description: OK, content: {text/html: {}}}, default: *error}
+  /ui/{file}:
+    parameters: [{$ref: '#/components/parameters/File'}]
+    get:
+      operationId: getDashboardFile
+      tags: [Dashboard]
+      summary: Read one of its files.
+      responses: {'200': {description: OK, content: {text/html: {}, text/css: {}, text/javascript: {}, image/svg+xml: {}}}, default: *error}
+  /a2a/{name}:
+    parameters: [{$ref: '#/components/parameters/Name'}]
+    post:
+      operationId: callA2A
+      tags: [A2A]
+      summary: Call a method over JSON-RPC.
+      parameters: [{$ref: '#/components/parameters/A2AVersion'}]
+      requestBody: {required: true, content: {application/json: {schema: {$ref: '#/components/schemas/RPCRequest'}}}}
+      responses:
+        '200': {description: OK, content: {application/json: {schema: {$ref: '#/components/schemas/RPCResponse'}}, text/event-stream: {}}}
+        default: *rpc
+  /a2a/{name}/.well-known/agent-card.json:
+    parameters: [{$ref: '#/components/parameters/Name'}]
+    get:
+      operationId: getAgentCard
+      tags: [A2A]
+      summary: Read the agent's card.
+      parameters: [{$ref: '#/components/parameters/A2AVersion'}]
+      responses:
+        '200': {description: OK, content: {application/json: {schema: {$ref: '#/components/schemas/A2ACard'}}}}
+        '304': {description: Not modified}
+        default: *a2a
+  /a2a/{name}/extendedAgentCard:
+    parameters: [{$ref: '#/components/parameters/Name'}]
+    get:
+      operationId: getExtendedAgentCard
+      tags: [A2A]
+      summary: 'Fails, since there is no extended card.'
+      parameters: [{$ref: '#/components/parameters/A2AVersion'}]
+      responses:
+        '200': {description: OK, content: {application/a2a+json: {schema: {$ref: '#/components/schemas/A2ACard'}}}}
+        default: *a2a
+  /a2a/{name}/message:send:
+    parameters: [{$ref: '#/components/parameters/Name'}]
+    post:
+      operationId: sendA2AMessage
+      tags: [A2A]
+      summary: Start or continue a task.
+      parameters: [{$ref: '#/components/parameters/A2AVersion'}]
+      requestBody: {required: true, content: {application/json: {schema: {$ref: '#/components/schemas/A2ASend'}}}}
+      responses:
+        '200':
+          description: OK
+          content:
+            application/a2a+json: {schema: {type: object, required: [task], properties: {task: {$ref: '#/components/schemas/A2ATask'}}}}
+        default: *a2a
+  /a2a/{name}/message:stream:
+    parameters: [{$ref: '#/components/parameters/Name'}]
+    post:
+      operationId: streamA2AMessage
+      tags: [A2A]
+      summary: 'Start or continue a task, and stream it.'
+      parameters: [{$ref: '#/components/parameters/A2AVersion'}]
+      requestBody: {required: true, content: {application/json: {schema: {$ref: '#/components/schemas/A2ASend'}}}}
+      responses: {'200': {description: OK, content: {text/event-stream: {}}}, default: *a2a}
+  /a2a/{name}/tasks:
+    parameters: [{$ref: '#/components/parameters/Name'}]
+    get:
+      operationId: listTasks
+      tags: [A2A]
+      summary: List tasks.
+      parameters:
+        - {name: contextId, in: query, schema: {type: string}}
+        - {name: status, in: query, schema: {type: string}}
+        - {name: statusTimestampAfter, in: query, schema: {type: string}}
+        - {name: includeArtifacts, in: query, schema: {type: boolean}}
+        - {name: pageSize, in: query, schema: {type: integer, minimum: 1, maximum: 100}}
+        - {name: pageToken, in: query, schema: {type: string}}
+        - {name: historyLength, in: query, schema: {type: integer, minimum: 0}}
+        - {$ref: '#/components/parameters/A2AVersion'}
+      responses:
+        '200':
+          description: OK
+          content:
+            application/a2a+json:
+              schema:
+                type: object
+                required: [tasks, nextPageToken, pageSize, totalSize]
+                properties:
+                  {tasks: {type: array, items: {$ref: '#/components/schemas/A2ATask'}}, nextPageToken: {type: string},
+                   pageSize: {type: integer}, totalSize: {type: integer}}
+        default: *a2a
+  /a2a/{name}/tasks/{id}:
+    parameters: [{$ref: '#/components/parameters/Name'}, {$ref: '#/components/parameters/Id'}]
+    get:
+      operationId: getTask
+      tags: [A2A]
+      summary: Read a task.
+      parameters: [{name: historyLength, in: query, schema: {type: integer, minimum: 0}}, {$ref: '#/components/parameters/A2AVersion'}]
+      responses:
+        '200': {description: OK, content: {application/a2a+json: {schema: {$ref: '#/components/schemas/A2ATask'}}}}
+        default: *a2a
+  /a2a/{name}/tasks/{id}:cancel:
+    parameters: [{$ref: '#/components/parameters/Name'}, {$ref: '#/components/parameters/Id'}]
+    post:
+      operationId: cancelTask
+      tags: [A2A]
+      summary: Cancel a task.
+      parameters: [{$ref: '#/components/parameters/A2AVersion'}]
+      responses:
+        '200': {description: OK, content: {application/a2a+json: {schema: {$ref: '#/components/schemas/A2ATask'}}}}
+        default: *a2a
+  /a2a/{name}/tasks/{id}:subscribe:
+    parameters: [{$ref: '#/components/parameters/Name'}, {$ref: '#/components/parameters/Id'}]
+    get:
+      operationId: subscribeToTask
+      tags: [A2A]
+      summary: Stream a task.
+      parameters: [{$ref: '#/components/parameters/A2AVersion'}]
+      responses: {'200': {description: OK, content: {text/event-stream: {}}}, default: *a2a}
+    post:
+      operationId: resubscribeToTask
+      tags: [A2A]
+      summary: The same as GET.
+      parameters: [{$ref: '#/components/parameters/A2AVersion'}]
+      responses: {'200': {description: OK, content: {text/event-stream: {}}}, default: *a2a}
+  /a2a/{name}/tasks/{id}/pushNotificationConfigs:
+    parameters: [{$ref: '#/components/parameters/Name'}, {$ref: '#/components/parameters/Id'}]
+    post:
+      operationId: createPushConfig
+      tags: [A2A]
+      summary: Have a task's changes posted to a URL.
+      parameters: [{$ref: '#/components/parameters/A2AVersion'}]
+      requestBody: {required: true, content: {application/json: {schema: {$ref: '#/components/schemas/A2APush'}}}}
+      responses:
+        '200': {description: OK, content: {application/a2a+json: {schema: {$ref: '#/components/schemas/A2APush'}}}}
+        default: *a2a
+    get:
+      operationId: listPushConfigs
+      tags: [A2A]
+      summary: List push notification configs.
+      parameters:
+        [{name: pageSize, in: query, schema: {type: integer}}, {name: pageToken, in: query, schema: {type: string}},
+         {$ref: '#/components/parameters/A2AVersion'}]
+      responses:
+        '200':
+          description: OK
+          content:
+            application/a2a+json:
+              schema:
+                type: object
+                required: [configs]
+                properties: {configs: {type: array, items: {$ref: '#/components/schemas/A2APush'}}, nextPageToken: {type: string}}
+        default: *a2a
+  /a2a/{name}/tasks/{id}/pushNotificationConfigs/{config}:
+    parameters: [{$ref: '#/components/parameters/Name'}, {$ref: '#/components/parameters/Id'}, {$ref: '#/components/parameters/Config'}]
+    get:
+      operationId: getPushConfig
+      tags: [A2A]
+      summary: Read one.
+      parameters: [{$ref: '#/components/parameters/A2AVersion'}]
+      responses:
+        '200': {description: OK, content: {application/a2a+json: {schema: {$ref: '#/components/schemas/A2APush'}}}}
+        default: *a2a
+    delete:
+      operationId: deletePushConfig
+      tags: [A2A]
+      summary: Delete one.
+      parameters: [{$ref: '#/components/parameters/A2AVersion'}]
+      responses: {'200': {description: OK, content: {application/a2a+json: {schema: {type: object}}}}, default: *a2a}
+  /mcp:
+    post:
+      operationId: callMCP
+      tags: [MCP]
+      summary: Send a JSON-RPC message.
+      parameters:
+        - {name: Mcp-Session-Id, in: header, schema: {type: string}, description: From the response to `initialize`.}
+        - {name: MCP-Protocol-Version, in: header, schema: {type: string}, description: Such as 2025-11-25 or 2026-07-28.}
+      requestBody: {required: true, content: {application/json: {schema: {$ref: '#/components/schemas/RPCRequest'}}}}
+      responses:
+        '200': {description: OK, content: {application/json: {schema: {$ref: '#/components/schemas/RPCResponse'}}, text/event-stream: {}}}
+        '202': {description: A notification or response was accepted.}
+        default: *rpc
+    get:
+      operationId: resumeMCP
+      tags: [MCP]
+      summary: Resume a stream; 405 without Last-Event-ID.
+      parameters:
+        - {name: Mcp-Session-Id, in: header, schema: {type: string}, description: From the response to `initialize`.}
+        - {name: MCP-Protocol-Version, in: header, schema: {type: string}, description: Such as 2025-11-25 or 2026-07-28.}
+        - {$ref: '#/components/parameters/LastEventID'}
+      responses: {'200': {description: OK, content: {text/event-stream: {}}}, default: *rpc}
+
+components:
+  securitySchemes:
+    bearer: {type: http, scheme: bearer, description: 'The node''s token, an API key or a JWT. The Unix socket needs none.'}
+  responses:
+    Error:
+      description: A failure. 429 and 503 have Retry-After.
+      content: {application/json: {schema: {$ref: '#/components/schemas/Error'}}}
+    OpenAIError:
+      description: 'A failure, as OpenAI reports it.'
+      content: {application/json: {schema: {$ref: '#/components/schemas/OpenAIError'}}}
+    A2AError:
+      description: 'A failure, as A2A reports it.'
+      content: {application/a2a+json: {schema: {$ref: '#/components/schemas/A2AError'}}}
+    RPCError: {description: A JSON-RPC error., content: {application/json: {schema: {$ref: '#/components/schemas/RPCResponse'}}}}
+  parameters:
+    IdempotencyKey:
+      name: Idempotency-Key
+      in: header
+      schema: {type: string, pattern: '^[ -~]{1,128}$'}
+      description: Requests with the same key take effect once.
+    Delivery:
+      name: Meshnode-Delivery
+      in: header
+      schema: {enum: [durable, ephemeral]}
+      description: 'An ephemeral request is not stored, and executes at most once.'
+    Traceparent: {name: traceparent, in: header, schema: {type: string}, description: W3C trace context. An invalid value is ignored.}
+    LastEventID: {name: Last-Event-ID, in: header, schema: {type: string}, description: The stream continues after this event.}
+    ProviderName: {name: Meshnode-Provider-Name, in: header, schema: {type: string}, description: The provider of `Meshnode-Provider-Key`.}
+    ProviderKey: {name: Meshnode-Provider-Key, in: header, schema: {type: string}, description: The caller's own key for a model provider.}
+    Priority: {name: Meshnode-Priority, in: header, schema: {enum: [high, normal, low]}, description: The default is normal.}
+    Sender:
+      name: Meshnode-Sender
+      in: header
+      schema: {type: string, pattern: '^[ -~]{1,128}$'}
+      description: 'Order is kept per sender, path and priority.'
+    Deadline:
+      name: Meshnode-Deadline-Ms
+      in: header
+      schema: {type: integer, minimum: 1}
+      description: The message expires unless its turn starts within this time.
+    Age:
+      name: Meshnode-Age-Ms
+      in: header
+      schema: {type: integer, minimum: 1, maximum: 3600000}
+      description: 'In a repeated write, the time since its first try.'
+    Rest: {name: path, in: path, required: true, schema: {type: string}, description: 'The rest of the URL, which may contain slashes.'}
+    Name: {name: name, in: path, required: true, schema: {type: string}}
+    Session: {name: session, in: path, required: true, schema: {type: string}}
+    Id: {name: id, in: path, required: true, schema: {type: string}}
+    Type: {name: type, in: path, required: true, schema: {type: string}}
+    Node: {name: node, in: path, required: true, schema: {type: string}}
+    Key: {name: key, in: path, required: true, schema: {type: string}}
+    File: {name: file, in: path, required: true, schema: {type: string}}
+    A2AVersion: {name: A2A-Version, in: query, schema: {type: string}, description: '1.0 or 0.3. It may also be a header.'}
+    Config: {name: config, in: path, required: true, schema: {type: string}}
+  schemas:
+    Error:
+      description: '`code` is stable. `accepted` says whether the request has taken effect.'
+      type: object
+      required: [error]
+      properties:
+        error:
+          type: object
+          required: [code, message, hint, accepted]
+          properties: {code: {type: string}, message: {type: string}, hint: {type: string}, accepted: {enum: ['yes', 'no', unknown]}}
+    OpenAIError:
+      type: object
+      required: [error]
+      properties:
+        error:
+          type: object
+          required: [message, type, param, code]
+          properties: {message: {type: string}, type: {type: string}, param: {type: [string, 'null']}, code: {type: [string, 'null']}}
+    Labels: {type: object, additionalProperties: {type: string}}
+    Names: {type: array, items: {type: string}}
+    Usage:
+      type: object
+      required: [tokens_in, tokens_out, cost]
+      properties: {tokens_in: {type: integer}, tokens_out: {type: integer}, cost: {type: number}}
+    RunError:
+      type: object
+      required: [code, message]
+      properties: {code: {type: string}, message: {type: string}, hint: {type: string}, details: {}}
+    RunStatus: {enum: [pending, running, input_required, completed, failed, canceled]}
+    Question:
+      type: object
+      required: [id, prompt, schema, run, agent, step, deadline]
+      properties:
+        {id: {type: string}, prompt: {type: string}, schema: {}, run: {type: string}, agent: {type: string}, step: {type: string},
+         deadline: {type: [string, 'null'], format: date-time}}
+    Step:
+      type: object
+      required: [key, kind, name, node, started, ended, usage, child, error]
+      properties:
+        key: {type: string}
+        kind: {type: string}
+        name: {type: [string, 'null']}
+        node: {type: string}
+        started: {type: string, format: date-time}
+        ended: {type: [string, 'null'], format: date-time}
+        usage: {$ref: '#/components/schemas/Usage'}
+        child: {type: [string, 'null'], description: The id of the run that is this step.}
+        error: {anyOf: [{$ref: '#/components/schemas/RunError'}, {type: 'null'}]}
+        arguments: {}
+        question: {$ref: '#/components/schemas/Question'}
+        answer:
+          type: object
+          required: [input, by, comment]
+          properties: {input: {}, by: {type: [string, 'null']}, comment: {type: [string, 'null']}}
+    Run:
+      type: object
+      required:
+        [id, agent, session, status, input, output, error, usage, attempts, parent, question, questions, steps, created, ended, waiting_for]
+      properties:
+        {id: {type: string}, agent: {type: string}, session: {type: [string, 'null']}, status: {$ref: '#/components/schemas/RunStatus'},
+         input: {}, output: {}, error: {anyOf: [{$ref: '#/components/schemas/RunError'}, {type: 'null'}]},
+         usage: {$ref: '#/components/schemas/Usage'}, attempts: {type: integer}, parent: {type: [string, 'null']},
+         question: {anyOf: [{$ref: '#/components/schemas/Question'}, {type: 'null'}]},
+         questions: {type: array, items: {$ref: '#/components/schemas/Question'}},
+         steps: {type: array, items: {$ref: '#/components/schemas/Step'}}, created: {type: string, format: date-time},
+         ended: {type: [string, 'null'], format: date-time}, waiting_for: {type: [string, 'null']},
+         owner: {type: [string, 'null'], description: The API key or token subject that started it.}, trace_id: {type: string}}
+    Budget:
+      type: [object, 'null']
+      additionalProperties: false
+      properties: {tokens: {type: [integer, 'null'], minimum: 0}, cost: {type: [number, 'null'], minimum: 0}}
+    RunRequest:
+      type: object
+      required: [input]
+      additionalProperties: false
+      properties:
+        {input: {description: Must match the agent's `input_schema`.}, session: {type: [string, 'null']}, context: {type: [object, 'null']},
+         budget: {$ref: '#/components/schemas/Budget'}}
+    AstromeshRequest:
+      type: object
+      required: [query]
+      properties:
+        {query: {}, session_id: {type: [string, 'null']}, context: {type: [object, 'null']}, budget: {$ref: '#/components/schemas/Budget'}}
+    AstromeshAnswer:
+      type: object
+      required: [run, answer, data, steps, usage, chain]
+      properties:
+        run: {type: string}
+        answer: {type: string}
+        data: {}
+        steps: {type: array, items: {type: object}}
+        usage:
+          type: object
+          required: [tokens_in, tokens_out, model, by_model]
+          properties:
+            {tokens_in: {type: integer}, tokens_out: {type: integer}, model: {type: string}, by_model: {type: array, items: {type: object}}}
+        chain: {type: [object, 'null']}
+    Agent:
+      type: object
+      required:
+        [name, kind, description, namespace, labels, version, input_schema, output_schema, chunk_schema, streaming, invocable, tags, tools,
+         workers]
+      properties:
+        {name: {type: string}, kind: {type: string}, description: {type: string}, namespace: {type: [string, 'null']},
+         labels: {$ref: '#/components/schemas/Labels'}, version: {type: [string, 'null']}, input_schema: {}, output_schema: {},
+         chunk_schema: {}, streaming: {type: boolean}, invocable: {type: boolean}, tags: {$ref: '#/components/schemas/Names'},
+         tools: {$ref: '#/components/schemas/Names'}, workers: {type: [integer, 'null']}, mcp: {type: boolean}}
+    Session:
+      type: object
+      required: [agent, session, messages, running, waiting, next]
+      properties:
+        agent: {type: string}
+        session: {type: string}
+        messages:
+          type: array
+          items:
+            type: object
+            required: [role, content]
+            properties:
+              role: {enum: [system, user, assistant, tool]}
+              content: {type: string}
+              tool_calls:
+                type: array
+                items:
+                  type: object
+                  required: [id, name, arguments]
+                  properties: {id: {type: string}, name: {type: string}, arguments: {type: string}}
+              tool_call_id: {type: string}
+              name: {type: string}
+        running: {type: [string, 'null']}
+        waiting: {$ref: '#/components/schemas/Names'}
+        next: {type: [string, 'null']}
+    UsageRow:
+      description: 'A name is absent if it is unknown, or if the rows are not grouped by it.'
+      type: object
+      required: [steps, tokens_in, tokens_out, cost]
+      properties:
+        {agent: {type: string}, model: {type: string}, key: {type: string}, steps: {type: integer}, tokens_in: {type: integer},
+         tokens_out: {type: integer}, cost: {type: number}}
+    Worker:
+      type: object
+      required: [instance, node, slots, busy, activations, agents, actors, inactive, draining]
+      properties:
+        {instance: {type: string}, worker: {type: string}, node: {type: string}, slots: {type: integer}, busy: {type: integer},
+         activations: {type: integer}, agents: {$ref: '#/components/schemas/Names'}, actors: {$ref: '#/components/schemas/Names'},
+         inactive: {$ref: '#/components/schemas/Names'}, draining: {type: boolean}}
+    WorkflowRun:
+      type: object
+      required: [run_id, workflow_name, status, output, steps, context, error, duration_ms]
+      properties:
+        {run_id: {type: string}, workflow_name: {type: string}, status: {type: string}, output: {}, steps: {type: object},
+         context: {type: object}, error: {type: [string, 'null']}, duration_ms: {type: [integer, 'null']}}
+    Passage:
+      type: object
+      required: [content, score, source, chunk, metadata]
+      properties: {content: {type: string}, score: {type: number}, source: {type: string}, chunk: {type: integer}, metadata: {type: object}}
+    Passages:
+      type: object
+      required: [query, results, top_k]
+      properties:
+        {agent: {type: string}, query: {type: string}, results: {type: array, items: {$ref: '#/components/schemas/Passage'}},
+         top_k: {type: integer}}
+    Tools:
+      type: object
+      required: [tools, count]
+      properties:
+        tools:
+          type: array
+          items:
+            type: object
+            required: [name, type, description, parameters]
+            properties: {name: {type: string}, type: {type: string}, description: {type: string}, parameters: {type: object}}
+        count: {type: integer}
+    Entries:
+      type: object
+      required: [entries, next]
+      properties:
+        entries:
+          type: array
+          items:
+            type: object
+            required: [key, revision]
+            properties:
+              {key: {type: string}, revision: {type: integer}, size: {type: integer}, text: {type: string}, base64: {type: string}}
+        next: {type: [string, 'null']}
+    Model:
+      type: object
+      required: [id, object, created, owned_by, kind]
+      properties:
+        {id: {type: string}, object: {enum: [model]}, created: {type: integer}, owned_by: {type: string}, kind: {enum: [model, agent]}}
+    ChatRequest:
+      description: A served model also gets all other fields.
+      type: object
+      required: [model, messages]
+      properties:
+        {model: {type: string, description: 'A served model, or an agent.'},
+         messages: {type: array, items: {type: object, required: [role], properties: {role: {type: string}, content: {}}}},
+         stream: {type: [boolean, 'null']}, stream_options: {type: [object, 'null']}}
+    ChatCompletion:
+      type: object
+      required: [id, object, created, model, choices]
+      properties:
+        id: {type: string}
+        object: {type: string}
+        created: {type: integer}
+        model: {type: string}
+        choices:
+          type: array
+          items:
+            type: object
+            required: [index, message, finish_reason]
+            properties: {index: {type: integer}, message: {type: object}, finish_reason: {type: [string, 'null']}}
+        usage: {type: object}
+    GPU:
+      type: object
+      required: [index]
+      properties:
+        index: {type: integer}
+        model: {type: string}
+        uuid: {type: string}
+        memory_total_bytes: {type: integer}
+        memory_free_bytes: {type: integer}
+        utilization_percent: {type: integer}
+        temperature_celsius: {type: integer}
+        mig:
+          type: array
+          items:
+            type: object
+            required: [index]
+            properties:
+              {index: {type: integer}, profile: {type: string}, memory_total_bytes: {type: integer}, memory_free_bytes: {type: integer}}
+    Hardware:
+      type: object
+      required: [gpus]
+      properties:
+        {cpu_cores: {type: number}, cpu_arch: {type: string}, memory_total_bytes: {type: integer}, memory_available_bytes: {type: integer},
+         disk_total_bytes: {type: integer}, disk_free_bytes: {type: integer}, gpu_driver: {type: string}, gpu_cuda: {type: string},
+         gpus: {type: array, items: {$ref: '#/components/schemas/GPU'}}}
+    Member:
+      type: object
+      required: [id, name, address, state, since_s, incarnation, boot_epoch, zone, version, tags, capabilities]
+      properties:
+        {id: {type: string}, name: {type: string}, address: {type: string}, state: {enum: [alive, suspect, dead, left]},
+         since_s: {type: number}, incarnation: {type: integer}, boot_epoch: {type: integer}, rtt_ms: {type: number},
+         path: {enum: [udp, stream]}, zone: {type: string}, version: {type: string}, tags: {$ref: '#/components/schemas/Labels'},
+         capabilities: {$ref: '#/components/schemas/Labels'}, hardware: {$ref: '#/components/schemas/Hardware'}, actors: {type: integer},
+         mailbox_depth: {type: integer}}
+    Status:
+      type: object
+      required: [mesh, node, members]
+      properties:
+        mesh:
+          type: object
+          required: [id, name, health, members]
+          properties:
+            id: {type: string}
+            name: {type: string}
+            health: {enum: [healthy, degraded, joining]}
+            members:
+              type: object
+              required: [alive, suspect, dead, left]
+              properties: {alive: {type: integer}, suspect: {type: integer}, dead: {type: integer}, left: {type: integer}}
+        node:
+          type: object
+          required: [id, name, state, version, address, boot_epoch, uptime_s, local_health, actors, mailbox_depth, refused, warnings]
+          properties:
+            {id: {type: string}, name: {type: string}, state: {type: string}, version: {type: string}, address: {type: string},
+             http: {type: string}, boot_epoch: {type: integer}, uptime_s: {type: number}, local_health: {type: integer},
+             actors: {type: integer}, mailbox_depth: {type: integer}, refused: {type: object},
+             warnings: {$ref: '#/components/schemas/Names'}}
+        members: {type: array, items: {$ref: '#/components/schemas/Member'}}
+    Drain:
+      type: object
+      required: [id, name, state, reason, leads, replicas, kept]
+      properties:
+        {id: {type: string}, name: {type: string}, state: {enum: [active, draining, drained, leaving, evicted]}, reason: {type: string},
+         leads: {type: integer}, replicas: {type: integer}, kept: {type: integer}, actors: {type: integer}}
+    Settings:
+      type: object
+      required: [replicas, replace_after_ms]
+      properties: {replicas: {type: integer}, replace_after_ms: {type: integer}}
+    Recovery:
+      type: object
+      required: [applied, evicted, intact, possibly_stale, lost]
+      properties:
+        {applied: {type: boolean}, evicted: {$ref: '#/components/schemas/Names'}, intact: {type: array, items: {type: integer}},
+         possibly_stale: {type: array, items: {type: integer}}, lost: {type: array, items: {type: integer}}, meta_group: {type: string}}
+    Keys:
+      type: object
+      required: [is_agreed, keys, members]
+      properties:
+        is_agreed: {type: boolean}
+        key: {type: string}
+        keys:
+          type: array
+          items:
+            type: object
+            required: [id, is_primary, held_by, primary_at]
+            properties: {id: {type: string}, is_primary: {type: boolean}, held_by: {type: integer}, primary_at: {type: integer}}
+        members:
+          type: array
+          items:
+            type: object
+            required: [id, name, state, source]
+            properties:
+              {id: {type: string}, name: {type: string}, state: {type: string}, primary: {type: string},
+               keys: {$ref: '#/components/schemas/Names'}, source: {enum: [answer, gossip, none]}}
+    Definition:
+      type: object
+      required: [kind, name, path, version, origin, change, source]
+      properties:
+        {kind: {type: string}, name: {type: string}, path: {type: string}, version: {type: integer}, origin: {type: string},
+         change: {type: string}, source: {type: string}, key: {type: string}, warnings: {$ref: '#/components/schemas/Names'}}
+    Definitions:
+      type: object
+      required: [definitions]
+      properties: {definitions: {type: array, items: {$ref: '#/components/schemas/Definition'}}}
+    DeadLetter:
+      type: object
+      required: [id, path, message_id, sender, reason, failures, at, bytes]
+      properties:
+        {id: {type: string}, path: {type: string}, message_id: {type: string}, sender: {type: string}, reason: {type: string},
+         failures: {type: integer}, at: {type: integer}, bytes: {type: integer}, body: {type: string}, body_base64: {type: string}}
+    DeadLetterSelection:
+      oneOf:
+        - {type: object, required: [ids], properties: {ids: {type: array, minItems: 1, items: {type: string, pattern: '^[0-9]+-[0-9]+$'}}}}
+        - {type: object, required: [prefix], properties: {prefix: {type: string, pattern: '^/'}}}
+    DeadLetterResult:
+      type: object
+      required: [done, absent, more, unreached, leaderless]
+      properties:
+        {done: {$ref: '#/components/schemas/Names'}, absent: {$ref: '#/components/schemas/Names'}, more: {type: boolean},
+         unreached: {$ref: '#/components/schemas/Names'}, leaderless: {type: integer}}
+    Move:
+      type: object
+      required: [at, reason, from, to]
+      properties:
+        {at: {type: integer}, reason: {type: string}, from: {$ref: '#/components/schemas/Names'}, to: {$ref: '#/components/schemas/Names'}}
+    Event:
+      type: object
+      required: [id, type, time]
+      properties:
+        {id: {type: string}, type: {enum: [membership, definitions, user, logs]}, time: {type: string, format: date-time},
+         cause: {type: string}, member: {$ref: '#/components/schemas/Member'}, name: {type: string}, change: {type: string},
+         origin: {type: string}, payload: {type: string}, payload_base64: {type: string}, level: {type: string}, part: {type: string},
+         message: {type: string}, fields: {$ref: '#/components/schemas/Labels'}}
+    Gap: {type: object, required: [after, reason], properties: {after: {type: string}, reason: {enum: [dropped, restarted, unknown]}}}
+    Deployment:
+      type: object
+      required: [name, kind, state, min, max, queue, replicas, failures]
+      properties:
+        name: {type: string}
+        kind: {type: string}
+        state: {type: string}
+        min: {type: integer}
+        max: {type: integer}
+        queue: {type: integer}
+        obstacle: {type: string}
+        replicas:
+          type: array
+          items:
+            type: object
+            required: [id, node, state, reason, outdated, devices, reserved_bytes, requests]
+            properties:
+              {id: {type: integer}, node: {type: string}, state: {type: string}, progress: {type: string}, reason: {type: string},
+               outdated: {type: boolean}, devices: {$ref: '#/components/schemas/Names'}, reserved_bytes: {type: integer},
+               requests: {type: integer}, tokens_per_second: {type: number}}
+        failures:
+          type: array
+          items:
+            type: object
+            required: [node, count, at, reason]
+            properties: {node: {type: string}, count: {type: integer}, at: {type: string}, reason: {type: string}}
+        candidates:
+          type: array
+          items:
+            type: object
+            required: [node, fits, reason]
+            properties: {node: {type: string}, fits: {type: boolean}, reason: {type: string}}
+    RPCRequest:
+      description: 'A JSON-RPC request, notification or response.'
+      type: object
+      required: [jsonrpc]
+      properties: {jsonrpc: {enum: ['2.0']}, id: {}, method: {type: string}, params: {type: object}, result: {}, error: {type: object}}
+    RPCResponse:
+      type: object
+      required: [jsonrpc, id]
+      properties:
+        {jsonrpc: {enum: ['2.0']}, id: {}, result: {},
+         error: {type: object, required: [code, message], properties: {code: {type: integer}, message: {type: string}, data: {}}}}
+    A2AError:
+      type: object
+      required: [error]
+      properties:
+        error:
+          type: object
+          required: [code, status, message, details]
+          properties:
+            {code: {type: integer}, status: {type: string}, message: {type: string}, details: {type: array, items: {type: object}}}
+    A2APart: {type: object, properties: {text: {type: string}, data: {}}}
+    A2AMessage:
+      type: object
+      required: [messageId, role, parts]
+      properties:
+        {messageId: {type: string}, role: {enum: [ROLE_USER, ROLE_AGENT]},
+         parts: {type: array, items: {$ref: '#/components/schemas/A2APart'}}, taskId: {type: string}, contextId: {type: string},
+         metadata: {type: object}}
+    A2ASend:
+      type: object
+      required: [message]
+      properties:
+        message: {$ref: '#/components/schemas/A2AMessage'}
+        configuration:
+          type: object
+          properties:
+            {returnImmediately: {type: boolean}, historyLength: {type: integer, minimum: 0},
+             taskPushNotificationConfig: {$ref: '#/components/schemas/A2APush'}}
+        metadata: {type: object}
+    A2ATask:
+      type: object
+      required: [id, contextId, status, metadata]
+      properties:
+        id: {type: string}
+        contextId: {type: string}
+        status:
+          type: object
+          required: [state, timestamp]
+          properties:
+            {state: {type: string}, message: {$ref: '#/components/schemas/A2AMessage'}, timestamp: {type: string, format: date-time}}
+        artifacts:
+          type: array
+          items:
+            type: object
+            required: [artifactId, parts]
+            properties: {artifactId: {type: string}, parts: {type: array, items: {$ref: '#/components/schemas/A2APart'}}}
+        history: {type: array, items: {$ref: '#/components/schemas/A2AMessage'}}
+        metadata: {type: object, required: [usage], properties: {usage: {$ref: '#/components/schemas/Usage'}}}
+    A2APush:
+      type: object
+      required: [url]
+      properties:
+        {id: {type: string}, taskId: {type: string}, url: {type: string}, token: {type: string},
+         authentication: {type: object, required: [scheme], properties: {scheme: {type: string}, credentials: {type: string}}}}
+    A2ACard:
+      type: object
+      required: [name, description, version, capabilities, skills, defaultInputModes, defaultOutputModes]
+      properties:
+        name: {type: string}
+        description: {type: string}
+        version: {type: string}
+        capabilities: {type: object}
+        skills: {type: array, items: {type: object}}
+        defaultInputModes: {$ref: '#/components/schemas/Names'}
+        defaultOutputModes: {$ref: '#/components/schemas/Names'}
+        supportedInterfaces:
+          type: array
+          items:
+            type: object
+            required: [url, protocolBinding, protocolVersion]
+            properties: {url: {type: string}, protocolBinding: {type: string}, protocolVersion: {type: string}}

@@ -1,0 +1,82 @@
+internal import MeshAPI
+internal import MeshModels
+
+// What a run actor reports: its usage to the ledger, and its end and its waits to the node's `Telemetry`.
+extension RunMachine {
+    /// A run that has used so many models reports them at once, so that its record stays small.
+    private static let unreportedMax = 16
+
+    /// Counts one of the run's own steps. A child reports its usage itself.
+    mutating func addUnreported(_ usage: Usage, model: String?) {
+        var rows = self.record.open?.unreported ?? []
+        let row = UsageRow(agent: self.record.agent, model: model, usage: usage)
+        if let index = rows.firstIndex(where: { $0.model == model }) {
+            rows[index].add(row)
+        } else {
+            rows.append(row)
+        }
+        self.record.open?.unreported = rows
+        if rows.count >= Self.unreportedMax { self.reportUsage() }
+    }
+
+    /// The message commits with the turn that forgets the rows, so the ledger gets them exactly once.
+    mutating func reportUsage() {
+        guard let rows = self.record.open?.unreported else { return }
+        self.record.open?.unreported = nil
+        guard !self.settings.isEphemeral else { return self.report(.usage(rows)) }
+        let hour = UsageHour(milliseconds: self.turn.now)
+        self.turn.tell(hour.ledger, UsageActor.Command.add(rows, hour: hour.ofDay, batch: nil))
+    }
+
+    /// Before the run is closed.
+    mutating func reportEnd(_ end: RunEnd, usage: Usage) {
+        self.reportUsage()
+        for key in (self.record.open?.waitStarts ?? [:]).keys.sorted() {
+            self.reportWait(StepEnd(key: key, error: .canceled))
+        }
+        let (record, now) = (self.record, self.turn.now)
+        self.report(.run(agent: record.agent, status: end.status, milliseconds: now - min(now, record.created)))
+        let name = "invoke_agent " + record.agent
+        guard var span = Span(run: self.turn.runID, record, name: name, start: record.created, end: now) else { return }
+        let withContent = self.settings.telemetry?.capturesContent == true
+        span.describeRun(record, end, usage: usage)
+        span.set(end.error, withContent: withContent)
+        if withContent {
+            span.set(
+                input: self.input.map { [ChatMessage(.user, $0.text)] },
+                output: end.output.map { ChatMessage(.assistant, $0.text) }, finishReason: "stop")
+        }
+        self.report(.span(span))
+    }
+
+    /// A sleep or a question has begun. A child has a span of its own.
+    mutating func noteWait(_ step: StepStart) {
+        guard step.child == nil, let trace = self.record.trace, trace.isSampled, trace.span != nil else { return }
+        var starts = self.record.open?.waitStarts ?? [:]
+        starts[step.key] = self.turn.now
+        self.record.open?.waitStarts = starts
+    }
+
+    /// Before the question is settled.
+    mutating func reportWait(_ step: StepEnd) {
+        guard let start = self.record.open?.waitStarts?.removeValue(forKey: step.key) else { return }
+        let (run, now) = (self.turn.runID, self.turn.now)
+        let isQuestion = self.record.open?.questions?.contains(Self.question(at: step.key, of: run)) == true
+        let kind = isQuestion ? "question" : "sleep"
+        guard var span = Span(run: run, self.record, step: step.key, name: kind, start: start, end: now) else { return }
+        span.set("meshnode.step.kind", kind)
+        span.set(step.error, withContent: false)
+        self.report(.span(span))
+    }
+
+    private mutating func report(_ report: Telemetry.Report) {
+        if let telemetry = self.settings.telemetry { self.turn.answer.notices.append(telemetry.notice(report)) }
+    }
+
+    /// Nil if it is stored as a blob.
+    private var input: JSONValue? {
+        guard case .accepted(let input, _, nil)? = try? self.turn.load(SegmentedLog.key(0), as: JournalEntry.self)
+        else { return nil }
+        return input
+    }
+}

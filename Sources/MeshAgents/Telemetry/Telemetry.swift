@@ -1,0 +1,89 @@
+public import AsyncHTTPClient
+public import Logging
+public import MeshAPI
+internal import MeshCore
+internal import MeshModels
+
+/// Turns the steps and runs that end on this node into metrics and spans.
+///
+/// An attempt reports a step once the run actor has recorded it. The run actor reports everything else in a notice,
+/// which is delivered only if its turn commits. So replays and failovers repeat nothing, and a crash may lose a report.
+public final class Telemetry: Sendable {
+    /// A run actor's notice.
+    enum Report: Codable {
+        case run(agent: String, status: RunStatus, milliseconds: UInt64)
+        case span(Span)
+        /// Of an ephemeral run, whose own messages cannot reach the ledger.
+        case usage([UsageRow])
+    }
+
+    /// A step that an attempt has executed.
+    struct Step {
+        var start: StepStart
+        var end: StepEnd
+        var notes: StepActivity.Notes
+        var began: UInt64
+        var ended: UInt64
+    }
+
+    private struct Notices: MeshService {
+        let telemetry: Telemetry
+        let name = Telemetry.serviceName
+
+        func answer(_ request: [UInt8]) async -> [UInt8] { [] }
+
+        func receive(notice: [UInt8]) {
+            switch try? JSON.decode(Report.self, from: notice) {
+            case .run(let agent, let status, let milliseconds):
+                self.telemetry.metrics.countRun(of: agent, status: status, milliseconds: milliseconds)
+            case .span(let span): self.telemetry.exporter?.add(span)
+            case .usage(let rows): self.telemetry.usage.add(rows)
+            case nil: break
+            }
+        }
+    }
+
+    private static let serviceName = "telemetry"
+
+    let metrics = RunMetrics()
+    private let node: NodeID
+    private let exporter: SpanExporter?
+    private let usage: UsageForwarder
+
+    /// Without `traces` there are only metrics.
+    public init(mesh: any MeshClient, traces: TraceSettings?, http: HTTPClient, logger: Logger) {
+        self.node = mesh.localNode
+        self.exporter = traces.map { SpanExporter($0, http: http, logger: logger) }
+        self.usage = UsageForwarder(actors: ActorClient(mesh: mesh))
+    }
+
+    /// Until the task is cancelled.
+    public func run() async {
+        await withDiscardingTaskGroup { group in
+            group.addTask { await self.exporter?.run() }
+            group.addTask { await self.usage.run() }
+        }
+    }
+
+    var service: any MeshService { Notices(telemetry: self) }
+    /// Nil if tracing is off.
+    var sampler: TraceSampler? { self.exporter?.settings.sampler }
+    var capturesContent: Bool { self.exporter?.settings.capturesContent == true }
+
+    func notice(_ report: Report) -> Notice {
+        Notice(to: self.node, service: Self.serviceName, body: JSON.encode(report))
+    }
+
+    func report(_ step: Step, of attempt: Attempt) {
+        let (record, start) = (attempt.record, step.start)
+        self.metrics.countStep(
+            of: record.agent, kind: start.kind, step.end, milliseconds: step.ended - min(step.began, step.ended))
+        let name = start.name.map { "\(start.kind) \($0)" } ?? start.kind
+        guard let exporter = self.exporter,
+            var span = Span(run: attempt.id, record, step: start.key, name: name, start: step.began, end: step.ended)
+        else { return }
+        span.attributes["meshnode.run.attempt"] = .integer(attempt.number)
+        span.describeStep(start, step.end, step.notes, withContent: self.capturesContent)
+        exporter.add(span)
+    }
+}

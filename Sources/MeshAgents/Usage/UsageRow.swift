@@ -1,0 +1,44 @@
+internal import MeshAPI
+
+/// The usage of some steps. This is a stored format, and a row of `UsageReport`.
+public struct UsageRow: Codable, Hashable, Sendable {
+    /// Each is nil if the rows were not grouped by it. A model is also nil if it is unknown, and a key for runs without one.
+    public var agent: String?
+    public var model: String?
+    public var key: String?
+    public var steps = 0
+    public var tokensIn = 0
+    public var tokensOut = 0
+    public var cost = 0.0
+
+    init(agent: String? = nil, model: String? = nil, key: String? = nil, usage: Usage? = nil) {
+        (self.agent, self.model, self.key) = (agent, model, key)
+        guard let usage = usage?.bounded else { return }
+        (self.steps, self.tokensIn, self.tokensOut, self.cost) = (1, usage.tokensIn, usage.tokensOut, usage.cost)
+    }
+
+    /// The same row without its amounts.
+    var group: UsageRow { UsageRow(agent: self.agent, model: self.model, key: self.key) }
+
+    mutating func add(_ other: UsageRow) {
+        self.steps &+= other.steps
+        self.tokensIn &+= other.tokensIn
+        self.tokensOut &+= other.tokensOut
+        self.cost += other.cost
+    }
+
+    private enum CodingKeys: String, CodingKey {
+        case agent, model, key, steps, cost
+        case tokensIn = "tokens_in"
+        case tokensOut = "tokens_out"
+    }
+}
+
+extension Usage {
+    /// Model servers and workers report the amounts, and one absurd amount must not overflow a sum that is kept for a year.
+    var bounded: Usage {
+        Usage(
+            tokensIn: min(max(0, self.tokensIn), 1 << 32), tokensOut: min(max(0, self.tokensOut), 1 << 32),
+            cost: self.cost.isNaN ? 0 : min(max(0, self.cost), 1e12))
+    }
+}

@@ -1,0 +1,38 @@
+internal import HTTPTypes
+internal import HummingbirdCore
+internal import MeshAPI
+public import MeshAgents
+internal import MeshCore
+
+/// Tokens and cost, summed over a period.
+public struct UsageRoutes: RouteGroup {
+    private static let periodDefault: UInt64 = 30 * 86_400_000
+
+    let service: AgentService
+
+    public init(_ service: AgentService) { self.service = service }
+
+    public func register(in routes: inout Routes) {
+        let query = ["since", "until", "by", "agent", "model", "key"]
+        routes.add(.get, "/v1/usage", label: "usage", access: .read, query: query, on: self.service) {
+            .json(try await $0.agents(self.service).usage(Self.query(of: $0)))
+        }
+    }
+
+    private static func query(of request: RoutedRequest) throws -> UsageQuery {
+        // An empty parameter is no filter.
+        func parameter(_ name: String) -> String? { request.query[name].flatMap { $0.isEmpty ? nil : String($0) } }
+        let now = systemWallClock()
+        let until = try parameter("until").map { try UsageQuery.time($0, named: "until", now: now) } ?? now
+        let since = try parameter("since").map { try UsageQuery.time($0, named: "since", now: now) }
+        var query = UsageQuery(since: since ?? until - min(until, self.periodDefault), until: until)
+        (query.agent, query.model, query.key) = (parameter("agent"), parameter("model"), parameter("key"))
+        guard let names = parameter("by")?.split(separator: ",") else { return query }
+        let dimensions = names.compactMap { UsageQuery.Dimension(rawValue: String($0)) }
+        guard dimensions.count == names.count else {
+            throw MeshError(.invalidArgument, "'by' is a comma-separated list of agent, model and key")
+        }
+        query.dimensions = Set(dimensions)
+        return query
+    }
+}

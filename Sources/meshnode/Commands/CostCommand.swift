@@ -1,0 +1,53 @@
+internal import ArgumentParser
+internal import MeshAPI
+internal import MeshAgents
+
+struct CostCommand: FolderCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "cost", abstract: "Sum the tokens and cost of the mesh's runs by agent, model and key.",
+        discussion: "A time is a duration before now, a date in UTC or an RFC 3339 time: 7d, 2026-11-21, "
+            + "2026-11-21T12:00:00Z. The period is widened to whole hours.")
+
+    @OptionGroup var client: ClientOptions
+    @OptionGroup var folder: FolderOptions
+    @Option(help: ArgumentHelp("The start of the period; by default 30 days before its end.", valueName: "TIME"))
+    var since: String?
+    @Option(help: ArgumentHelp("The end of the period; by default now.", valueName: "TIME")) var until: String?
+    @Option(help: ArgumentHelp("What to group by, separated by commas.", valueName: "LIST")) var by = "agent,model,key"
+    @Option(help: ArgumentHelp("Only this agent.", valueName: "NAME"), completion: .agents) var agent: String?
+    @Option(help: ArgumentHelp("Only this model.", valueName: "NAME")) var model: String?
+    @Option(help: ArgumentHelp("Only the runs of this API key.", valueName: "NAME")) var key: String?
+
+    func run() async throws {
+        try await self.withNode { node in
+            let parameters = query([
+                "since": self.since, "until": self.until, "by": self.by, "agent": self.agent, "model": self.model,
+                "key": self.key,
+            ])
+            let (report, bytes) = try await node.decoded(UsageReport.self, "/v1/usage" + parameters)
+            try self.output.show(bytes) { printLine(self.text(of: report)) }
+        }
+    }
+
+    private func text(of report: UsageReport) -> String {
+        let period = printable("from \(report.since.prefix(16))Z to \(report.until.prefix(16))Z")
+        guard !report.rows.isEmpty else { return "No usage \(period)." }
+        let chosen = self.by.split(separator: ",").map(String.init)
+        let names = chosen.isEmpty ? ["agent", "model", "key"] : chosen
+        let amounts: [Table.Column] = [.right("STEPS"), .right("TOKENS IN"), .right("TOKENS OUT"), .right("COST")]
+        var table = Table(names.map { Table.Column.left($0.uppercased()) } + amounts)
+        for row in report.rows {
+            let labels = names.map { ($0 == "agent" ? row.agent : $0 == "model" ? row.model : row.key) ?? "-" }
+            table.add(labels + Self.amounts(of: row))
+        }
+        table.add(["total"] + names.dropFirst().map { _ in "" } + Self.amounts(of: report.total))
+        return "Usage \(period)\n\n" + table.text(width: nil)
+    }
+
+    /// The cost has four decimals.
+    private static func amounts(of row: UsageRow) -> [String] {
+        let units = Int(exactly: (row.cost * 10_000).rounded())
+        let cost = units.map { "\($0 / 10_000).\(padded($0 % 10_000, to: 4))" } ?? String(row.cost)
+        return [String(row.steps), String(row.tokensIn), String(row.tokensOut), cost]
+    }
+}
