@@ -185,7 +185,7 @@ class Pods(unittest.TestCase):
         members = json.loads(pods[0].execute("meshnode", "members", "-o", "json").stdout)["members"]
         alive = {member["name"]: member["address"] for member in members if member["state"] == "alive"}
         self.assertEqual(alive, {pod.name: f"{pod.host.address}:7946" for pod in pods})
-        self.assertEqual(pods[0].request("GET", "/readyz?replicated=true").status, 200)
+        wait_until("the mesh is replicated", lambda: pods[0].request("GET", "/readyz?replicated=true").status == 200)
 
 
 class Compose(NodeCase):

@@ -12,7 +12,7 @@ imagePullSecrets: []
 # where N is the number of pods in both pools at the first installation.
 secretName: meshnode
 
-# At least 3. Before you lower it, run `meshnode leave` in the pods that will go.
+# At least 3. The guide says how to remove a node.
 replicas: 3
 resources:
   requests: {cpu: 500m, memory: 512Mi}
