@@ -92,7 +92,8 @@ def collect(binary: Path, directory: Path, version: str) -> Bundle:
     program, lib = directory / "libexec/meshnode", directory / "lib"
     program.parent.mkdir(parents=True)
     lib.mkdir()
-    run("strip", "-o", program, binary)
+    # Only a debugger reads that section, but strip does not know it.
+    run("strip", "--remove-section=.swift_ast", "-o", program, binary)
     # Unlike RUNPATH, RPATH also holds for the libraries' own dependencies and takes precedence over LD_LIBRARY_PATH.
     # Unlike LD_LIBRARY_PATH, it is not inherited by the programs that the daemon starts.
     run("patchelf", "--force-rpath", "--set-rpath", "$ORIGIN/../lib", program)
