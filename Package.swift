@@ -94,6 +94,7 @@ let programs: [Target] = [
     program(
         "meshnode",
         [
+            "MeshRuns",
             "MeshCore", "MeshAPI", "MeshDocuments", "MeshTransport", "MeshStorage", "MeshWorkers", "MeshGateway",
             "MeshAgents", "MeshServing", "MeshDaemon", arguments, signals, httpClient, subprocess, systemPackage,
             logging,
@@ -187,9 +188,11 @@ let package = Package(
         module("MeshRuntime", ["MeshAPI", "MeshCore", logging, metrics] + collections),
         module("MeshWorkers", ["MeshAPI", "MeshCore", logging, subprocess, systemPackage] + collections),
         module("MeshModels", ["MeshAPI", "MeshCore", "MeshDocuments", httpClient, http1] + nio),
+        module("MeshRuns", ["MeshAPI", "MeshCore", "MeshDocuments"]),
         module(
             "MeshAgents",
             [
+                "MeshRuns",
                 "MeshCore", "MeshAPI", "MeshDocuments", "MeshModels", "MeshWorkers", "CSodium", httpClient, http1,
                 logging, metrics,
             ]

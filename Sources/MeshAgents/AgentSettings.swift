@@ -1,5 +1,3 @@
-internal import FoundationEssentials
-
 /// A node's settings for runs.
 public struct AgentSettings: Sendable {
     /// How long a finished run is kept.
@@ -29,30 +27,11 @@ public struct AgentSettings: Sendable {
     public init() {}
 }
 
-public enum AgentLimits {
-    /// Of a run's input with its context, of a step's result, of a step's text and of a run's output, as JSON.
-    public static let valueBytesMax = 16 << 20
+extension AgentLimits {
     /// A larger value is stored as a blob.
     static let inlineBytesMax = 64 << 10
-    /// Of arrays and objects in such a value.
-    public static let valueDepthMax = 64
     /// Of a question with its schema, and of its answer, as JSON.
     static let answerBytesMax = 256 << 10
-    /// Of runs that call runs.
-    static let callDepthMax = 16
     /// Of one run at once. A turn that ends them all stays within its limit of 256 timer changes.
     static let openStepsMax = 250
 }
-
-extension Duration {
-    /// At most a year, which is as far as timers reach.
-    var timerMilliseconds: UInt64 { min(self, .seconds(365 * 86_400)).wholeMilliseconds }
-
-    var wholeMilliseconds: UInt64 {
-        UInt64(clamping: self.components.seconds) * 1_000
-            + UInt64(clamping: self.components.attoseconds / 1_000_000_000_000_000)
-    }
-}
-
-/// Milliseconds since 1970.
-func wallClock() -> UInt64 { UInt64(max(0, Date.now.timeIntervalSince1970 * 1_000)) }

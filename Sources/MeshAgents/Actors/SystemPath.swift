@@ -32,10 +32,4 @@ enum SystemPath: String {
     }
 }
 
-/// 32 hexadecimal digits that depend only on the parts.
-package func digest(_ parts: String...) -> String {
-    let fingerprint = Fingerprint(of: parts.map { "\($0.utf8.count):\($0)" }.joined().utf8)
-    return hexadecimal(fingerprint.high) + hexadecimal(fingerprint.low)
-}
-
 package func randomID() -> String { hexadecimal(.random(in: 0 ... .max)) + hexadecimal(.random(in: 0 ... .max)) }

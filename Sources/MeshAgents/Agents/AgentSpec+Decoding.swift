@@ -78,15 +78,3 @@ extension AgentSpec: Decodable {
         return tools
     }
 }
-
-extension FieldReader {
-    func agentName(_ key: String) throws -> String {
-        let name = try self.required(key, as: String.self)
-        guard AgentSpec.isName(name) else {
-            throw self.error(
-                key, "is not a valid name",
-                hint: "use up to 63 letters, digits, '_', '.' and '-', beginning with a letter or digit")
-        }
-        return name
-    }
-}

@@ -186,7 +186,7 @@ extension Attempt {
             end.error = Task.isCancelled ? .canceled : AgentError(wrapping: error)
         }
         end.usage = step.usage
-        end.files = step.files.withLock { $0 }
+        end.files = step.attemptStep.files.withLock { $0 }
         if let (text, first) = step.live.text, (try? JSONValue.string(text).checkSize(as: "")) != nil {
             (end.text, end.firstItem) = (text.isEmpty ? nil : text, first == 0 ? nil : first)
         } else {

@@ -65,6 +65,10 @@ final class Attempt: Sendable {
     private static let streamSilenceMax = Duration.seconds(60)
 
     let id: String
+    let agent: String
+    let session: String?
+    let input: JSONValue
+    let variables: [String: JSONValue]
     let number: Int
     let inbox: Inbox
     let actors: ActorClient
@@ -72,7 +76,8 @@ final class Attempt: Sendable {
     let state: Mutex<State>
 
     init(number: Int, history: RunHistory, inbox: Inbox, actors: ActorClient, service: AgentService) {
-        self.id = history.id
+        (self.id, self.agent, self.session) = (history.id, history.record.agent, history.record.session)
+        (self.input, self.variables) = (history.input, history.variables)
         self.number = number
         self.inbox = inbox
         self.actors = actors
@@ -186,45 +191,6 @@ final class Attempt: Sendable {
             return .finish(
                 RunEnd(status: .failed, outputStep: partial?.key, error: error),
                 exchange: hasSession ? state.exchange.encoded(isCanceled: true, partialText: partial?.text) : nil)
-        }
-    }
-}
-
-extension AgentError {
-    /// Whatever a function or a step threw, within a bounded size.
-    init(wrapping error: any Error) {
-        switch error {
-        case let error as AgentError: self = error
-        case is CancellationError: self = .canceled
-        case let error as MeshError: self.init(error.code.rawValue, error.message, hint: error.hint)
-        default: self.init("internal", "\(error)")
-        }
-        func clipped(_ text: String, _ count: Int) -> String {
-            String(String.UnicodeScalarView(text.unicodeScalars.prefix(count)))
-        }
-        (self.code, self.message, self.hint) = (
-            clipped(self.code, 64), clipped(self.message, 4_096), clipped(self.hint, 1_024)
-        )
-        guard let details = self.details?.object else { return }
-        // The end of a traceback says the most.
-        let kept = details.filter { $0.value.depth <= 8 }.mapValues { value in
-            value.string.map { JSONValue.string(String(decoding: $0.utf8.suffix(16_384), as: UTF8.self)) } ?? value
-        }
-        self.details = .object(
-            JSON.encode(kept).count <= 64 << 10 ? kept : kept.filter { $0.value.json.utf8.count <= 256 })
-    }
-}
-
-extension JSONValue {
-    func checkSize(as name: String) throws(AgentError) {
-        guard self.depth <= AgentLimits.valueDepthMax else {
-            throw AgentError("too_large", "\(name) is nested more than \(AgentLimits.valueDepthMax) levels deep")
-        }
-        let bytes = JSON.encode(self).count
-        guard bytes <= AgentLimits.valueBytesMax else {
-            throw AgentError(
-                "too_large", "\(name) has \(bytes) bytes as JSON; the limit is \(AgentLimits.valueBytesMax >> 20) MiB",
-                hint: "store it as an artifact, and pass its key")
         }
     }
 }

@@ -29,10 +29,3 @@ public struct RunEvent: Sendable {
     public var cursor: String
     public var body: Body
 }
-
-extension JSONValue {
-    /// The JSON form of any encodable value.
-    init(encoding value: some Encodable) {
-        self = value as? JSONValue ?? (try? JSON.decode(from: JSON.encode(value))) ?? .null
-    }
-}

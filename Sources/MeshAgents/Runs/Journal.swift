@@ -78,8 +78,3 @@ struct RunEnd: Codable, Sendable {
     var files: [FileChange]?
     var at: UInt64 = 0
 }
-
-extension AgentError {
-    /// Recorded for a step that was interrupted by a cancel, a timeout or the end of a race.
-    static let canceled = AgentError("canceled", "the step was canceled")
-}

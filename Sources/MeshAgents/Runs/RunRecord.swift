@@ -1,14 +1,6 @@
 internal import MeshAPI
 internal import MeshCore
 
-public enum RunStatus: String, Codable, Sendable, CaseIterable {
-    case pending, running
-    case inputRequired = "input_required"
-    case completed, failed, canceled
-
-    public var isFinal: Bool { self == .completed || self == .failed || self == .canceled }
-}
-
 /// Everything that starts a run.
 struct RunRequest: Codable, Sendable {
     struct LargeInput: Codable, Sendable {

@@ -52,13 +52,3 @@ public struct StepView: Codable, Sendable {
     public var question: Question?
     public var answer: Answer?
 }
-
-/// An optional that is encoded as `null` instead of being left out.
-@propertyWrapper
-public struct Nullable<Value: Codable & Sendable>: Codable, Sendable {
-    public var wrappedValue: Value?
-
-    public init(wrappedValue: Value?) { self.wrappedValue = wrappedValue }
-    public init(from decoder: any Decoder) throws { self.wrappedValue = try Value?(from: decoder) }
-    public func encode(to encoder: any Encoder) throws { try self.wrappedValue.encode(to: encoder) }
-}

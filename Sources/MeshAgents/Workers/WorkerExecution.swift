@@ -146,7 +146,7 @@ final class WorkerExecution: Sendable {
                     "traceparent": StepActivity.current?.traceparent.map(JSONValue.string) ?? .null,
                 ])
                 let end = try await self.follow(frames, of: step, values: start.values == true)
-                step.files.withLock { $0 = end.files }
+                step.attemptStep.files.withLock { $0 = end.files }
                 outcome = StepEnd(key: key, error: end.error.map { AgentError(wrapping: self.error($0)) })
                 if let error = outcome?.error { throw error }
                 return end.value ?? .null

@@ -8,9 +8,11 @@ public struct FlowExpression: Sendable {
         case template(Template)
     }
 
+    /// The text that it was parsed from.
     public let source: String
     private let form: Form
 
+    /// Parses an expression or a template.
     public init(parsing source: String) throws(TemplateSyntaxError) {
         if source.contains("{{") || source.contains("{%") {
             try self.init(text: source)
@@ -29,7 +31,7 @@ public struct FlowExpression: Sendable {
         self.form = form
     }
 
-    var isTemplate: Bool { if case .template = self.form { true } else { false } }
+    package var isTemplate: Bool { if case .template = self.form { true } else { false } }
 
     /// A source from which `init(parsing:)` gives the same values.
     var taggedSource: String {
@@ -57,19 +59,22 @@ public struct FlowExpression: Sendable {
 }
 
 extension FlowExpression: Hashable, Decodable {
+    /// Compares the sources.
     public static func == (left: Self, right: Self) -> Bool { left.source == right.source }
+    /// Hashes the source.
     public func hash(into hasher: inout Hasher) { hasher.combine(self.source) }
 
+    /// Parses a string.
     public init(from decoder: any Decoder) throws {
         let source = try decoder.singleValueContainer().decode(String.self)
         do { try self.init(parsing: source) } catch { throw error.located(in: decoder) }
     }
 
     /// Decodes a template, also if it has no tags.
-    struct Text: Decodable {
-        let expression: FlowExpression
+    package struct Text: Decodable {
+        package let expression: FlowExpression
 
-        init(from decoder: any Decoder) throws {
+        package init(from decoder: any Decoder) throws {
             let template = try Template(from: decoder)
             self.expression = FlowExpression(template.source, .template(template))
         }

@@ -1,9 +1,10 @@
 internal import MeshAPI
-internal import MeshDocuments
+internal import MeshCore
+package import MeshDocuments
 
 // The written form of a flow: an agent's name, a list of steps, or a mapping with exactly one of `nodes`.
-extension Flow: Decodable {
-    static let iterationsMax = 10_000
+extension FlowNode: Decodable {
+    package static let iterationsMax = 10_000
     private static let branchesMax = 128
     private static let durations = Duration.milliseconds(1) ... .seconds(365 * 86_400)
     private static let nodes = [
@@ -12,9 +13,10 @@ extension Flow: Decodable {
         "loop_with_state", "mixture", "sleep", "approval", "ask", "fail",
     ]
 
+    /// Reads the written form.
     public init(from decoder: any Decoder) throws {
         if (try? decoder.unkeyedContainer()) != nil {
-            self = .steps(try [Flow](from: decoder))
+            self = .steps(try [FlowNode](from: decoder))
         } else if let fields = try? FieldReader(decoder) {
             let keys = try Self.nodes.filter(fields.has)
             guard keys.count == 1 else {
@@ -24,14 +26,14 @@ extension Flow: Decodable {
             }
             self = try Self.node(keys[0], fields)
         } else {
-            guard let name = try? String(from: decoder), AgentSpec.isName(name) else {
+            guard let name = try? String(from: decoder), ActorDefinition.isDottedName(name) else {
                 throw decoder.error("must be the name of an agent, a list of steps or a mapping such as {map: input}")
             }
             self = .agent(name)
         }
     }
 
-    private static func node(_ key: String, _ fields: FieldReader) throws -> Flow {
+    private static func node(_ key: String, _ fields: FieldReader) throws -> FlowNode {
         func timeout() throws -> Duration? { try fields.duration("timeout", in: self.durations) }
         func text() throws -> FlowExpression { try fields.required(key, as: FlowExpression.Text.self).expression }
         switch key {
@@ -42,7 +44,7 @@ extension Flow: Decodable {
         case "steps", "flat_map": return .steps(try fields.required(key))
         case "zip", "zip_all": return .zip(try self.branches(key, fields, least: 2))
         case "all" where try fields.required(key, as: JSONValue.self).object != nil:
-            let flows: [String: Flow] = try fields.required(key)
+            let flows: [String: FlowNode] = try fields.required(key)
             guard flows.count <= self.branchesMax else {
                 throw fields.error(key, "must have at most \(self.branchesMax) flows")
             }
@@ -84,7 +86,7 @@ extension Flow: Decodable {
         }
     }
 
-    private static func guarded(_ flow: Flow, _ fields: FieldReader) throws -> Flow {
+    private static func guarded(_ flow: FlowNode, _ fields: FieldReader) throws -> FlowNode {
         switch try ["recover", "recover_with", "fallback_to"].filter(fields.has) {
         case ["recover"]: .recover(flow, handler: .map(try fields.required("recover")))
         case ["recover_with"]: .recover(flow, handler: try fields.required("recover_with"))
@@ -93,8 +95,8 @@ extension Flow: Decodable {
         }
     }
 
-    fileprivate static func branches(_ key: String, _ fields: FieldReader, least: Int) throws -> [Flow] {
-        let flows: [Flow] = try fields.required(key)
+    fileprivate static func branches(_ key: String, _ fields: FieldReader, least: Int) throws -> [FlowNode] {
+        let flows: [FlowNode] = try fields.required(key)
         guard least...self.branchesMax ~= flows.count else {
             throw fields.error(key, "must list \(least) to \(self.branchesMax) flows")
         }
@@ -102,7 +104,8 @@ extension Flow: Decodable {
     }
 }
 
-extension Flow.Predicate: Decodable {
+extension FlowNode.Predicate: Decodable {
+    /// Reads an expression or `{agent: NAME}`.
     public init(from decoder: any Decoder) throws {
         if let fields = try? FieldReader(decoder) {
             self = .agent(try fields.agentName("agent"))
@@ -112,10 +115,11 @@ extension Flow.Predicate: Decodable {
     }
 }
 
-extension Flow.Layer: Decodable {
+extension FlowNode.Layer: Decodable {
+    /// Reads the written form.
     public init(from decoder: any Decoder) throws {
         let fields = try FieldReader(decoder)
-        let proposers = try Flow.branches("proposers", fields, least: 1)
+        let proposers = try FlowNode.branches("proposers", fields, least: 1)
         self.init(
             proposers: proposers, aggregator: try fields.required("aggregator"),
             quorum: try fields.integer("min_success", in: 1...proposers.count) ?? 1,
@@ -123,11 +127,23 @@ extension Flow.Layer: Decodable {
     }
 }
 
-extension Flow.Retry {
-    init(_ fields: FieldReader, attempts: Int) throws {
+extension FlowNode.Retry {
+    package init(_ fields: FieldReader, attempts: Int) throws {
         self.init(
             attempts: try fields.integer("max_attempts", in: 1...100) ?? attempts,
             delay: try fields.duration("initial_delay_seconds", in: .zero ... .seconds(86_400)) ?? .seconds(1),
             isExponential: try fields.choice("backoff", among: ["fixed", "exponential"]) == "exponential")
+    }
+}
+
+extension FieldReader {
+    package func agentName(_ key: String) throws -> String {
+        let name = try self.required(key, as: String.self)
+        guard ActorDefinition.isDottedName(name) else {
+            throw self.error(
+                key, "is not a valid name",
+                hint: "use up to 63 letters, digits, '_', '.' and '-', beginning with a letter or digit")
+        }
+        return name
     }
 }

@@ -1,17 +1,31 @@
 public import MeshAPI
 
-/// A question of a run to a person. A stored format, like `JournalEntry`.
+// These types are stored in journals: fields may be added, as optionals, and never renamed.
+
+/// A question of a run to a person.
 public struct Question: Codable, Sendable {
+    /// Names the question in an answer.
     public var id: String
+    /// The text for the person.
     public var prompt: String
     /// The JSON Schema of the answer.
     public var schema: JSONValue
     /// The run that asks. Its ancestors show the question too.
     public var run: String
+    /// The agent of that run.
     public var agent: String
+    /// The key of the step that waits for the answer.
     public var step: String
-    /// RFC 3339.
+    /// When the question expires, in RFC 3339.
     @Nullable public var deadline: String?
+
+    package init(
+        id: String, prompt: String, schema: JSONValue, run: String, agent: String, step: String, deadline: String?
+    ) {
+        (self.id, self.prompt, self.schema) = (id, prompt, schema)
+        (self.run, self.agent, self.step) = (run, agent, step)
+        self.deadline = deadline
+    }
 
     /// The answer that a person means by a line of text.
     public func input(from text: String) -> JSONValue {
@@ -27,11 +41,14 @@ public struct Question: Codable, Sendable {
 
 /// What a person answered. It is the result of the question's step.
 public struct Answer: Codable, Sendable {
+    /// The answer itself.
     public var input: JSONValue
     /// Who answered, in the caller's words.
     @Nullable public var by: String?
+    /// A remark that came with the answer.
     @Nullable public var comment: String?
 
+    /// Creates an answer.
     public init(_ input: JSONValue, by: String? = nil, comment: String? = nil) {
         self.input = input
         self.by = by
@@ -41,17 +58,19 @@ public struct Answer: Codable, Sendable {
 
 /// What a run and its descendants may use together.
 public struct Budget: Codable, Hashable, Sendable {
-    /// In and out.
+    /// Tokens in and out.
     public var tokens: Int?
+    /// The cost, in the unit of the models' prices.
     public var cost: Double?
 
+    /// Creates a budget. Nil means no limit.
     public init(tokens: Int? = nil, cost: Double? = nil) {
         self.tokens = tokens
         self.cost = cost
     }
 
     /// Nil while `usage` is within the budget.
-    func error(for usage: Usage) -> AgentError? {
+    package func error(for usage: Usage) -> AgentError? {
         let used = usage.tokensIn &+ usage.tokensOut
         let excess: String? =
             if let tokens = self.tokens, used > tokens {

@@ -1,6 +1,7 @@
 public import MeshAPI
 
-extension Flow: Encodable {
+extension FlowNode: Encodable {
+    /// Encodes ``json``.
     public func encode(to encoder: any Encoder) throws { try self.json.encode(to: encoder) }
 
     /// The shortest written form: defaults are left out.
@@ -59,7 +60,7 @@ extension Flow: Encodable {
 
 private func mapping(_ members: [String: JSONValue?]) -> JSONValue { .object(members.compactMapValues(\.self)) }
 
-extension Flow.Predicate {
+extension FlowNode.Predicate {
     fileprivate var json: JSONValue {
         switch self {
         case .expression(let expression): .string(expression.taggedSource)
@@ -68,7 +69,7 @@ extension Flow.Predicate {
     }
 }
 
-extension Flow.Layer {
+extension FlowNode.Layer {
     fileprivate var json: JSONValue {
         mapping([
             "proposers": self.proposers.json, "aggregator": self.aggregator.json, "min_success": self.quorum.unless(1),
@@ -77,7 +78,7 @@ extension Flow.Layer {
     }
 }
 
-extension [Flow] {
+extension [FlowNode] {
     fileprivate var json: JSONValue { .array(self.map(\.json)) }
 }
 

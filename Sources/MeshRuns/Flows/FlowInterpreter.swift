@@ -3,6 +3,7 @@ internal import Synchronization
 
 /// Runs a flow in a run. Calls, sleeps, questions and caught errors are steps; expressions are evaluated again by a replay.
 public struct FlowInterpreter: Sendable {
+    /// Executes a `tool` node.
     public typealias ToolCaller =
         @Sendable (_ name: String, _ arguments: JSONValue, RunContext) async throws -> JSONValue
 
@@ -21,7 +22,8 @@ public struct FlowInterpreter: Sendable {
     /// An interpreter serves one execution of one run.
     public init(callTool: @escaping ToolCaller = { try await $2.call($0, $1) }) { self.callTool = callTool }
 
-    public func run(_ flow: Flow, _ input: JSONValue, in run: RunContext) async throws -> JSONValue {
+    /// Returns the flow's output.
+    public func run(_ flow: FlowNode, _ input: JSONValue, in run: RunContext) async throws -> JSONValue {
         try await self.count(in: run)
         switch flow {
         case .agent(let name, let timeout):
@@ -45,7 +47,8 @@ public struct FlowInterpreter: Sendable {
             let values = try await run.all(flow.parts) { try await self.run($0, input, in: $1) }
             return try Self.bounded(.object(Dictionary(uniqueKeysWithValues: Swift.zip(flows.keys.sorted(), values))))
         case .each(let body, let concurrency): return try await self.each(body, input, lanes: concurrency, in: run)
-        case .race(let flows): return try await run.race(flows) { try await self.run($0, input, in: $1) }
+        case .race(let flows):
+            return try await run.race(flows, until: .firstOutcome) { try await self.run($0, input, in: $1) }
         case .atLeast(let count, let flows):
             return try Self.bounded(.object(try await self.quorum(count, flows, input, in: run).members))
         case .branch(let cases, let key, let otherwise):
@@ -77,7 +80,9 @@ public struct FlowInterpreter: Sendable {
             return try await self.run(body, input, in: run)
         case .divert(let side, let test):
             if let test, try await !self.holds(test, input, in: run) { return input }
-            try await run.detach(side, input)
+            _ = try await run.step("divert", input: input) {
+                try await run.host.detach(side, input, variables: run.variables, id: $0.idempotencyKey)
+            }
         case .andThen(let effect): _ = try await self.run(effect, input, in: run)
         case .loop(let body, let limit, let state):
             return try await self.loop(body, input, state: state, limit: limit, in: run)
@@ -110,12 +115,12 @@ public struct FlowInterpreter: Sendable {
             throw AgentError("too_many_steps", "a run evaluates at most \(Counter.nodesMax) nodes of its flow")
         }
         // The task's own cancellation does not count: a canceled branch must still replay up to its recorded error.
-        if run.attempt.isStopping || run.attempt.state.withLock({ $0.isOver }) { throw CancellationError() }
+        if run.host.isOver { throw CancellationError() }
         if nodes.isMultiple(of: 64) { await Task.yield() }
     }
 
     /// The error is recorded, because which of several concurrent branches fails first may differ in a replay.
-    private func outcome(of flow: Flow, _ input: JSONValue, in run: RunContext) async throws
+    private func outcome(of flow: FlowNode, _ input: JSONValue, in run: RunContext) async throws
         -> Result<JSONValue, AgentError>
     {
         do { return .success(try await self.run(flow, input, in: run)) } catch let error as AgentError {
@@ -124,7 +129,7 @@ public struct FlowInterpreter: Sendable {
         }
     }
 
-    private func holds(_ test: Flow.Predicate, _ input: JSONValue, in run: RunContext) async throws -> Bool {
+    private func holds(_ test: FlowNode.Predicate, _ input: JSONValue, in run: RunContext) async throws -> Bool {
         switch test {
         case .expression(let expression): return try expression.holds(run.scope(of: input))
         case .agent(let name):
@@ -136,21 +141,14 @@ public struct FlowInterpreter: Sendable {
         }
     }
 
-    /// Each lane takes fixed elements, so that their steps have the same keys in a replay.
-    private func each(_ body: Flow, _ input: JSONValue, lanes: Int, in run: RunContext) async throws -> JSONValue {
+    private func each(_ body: FlowNode, _ input: JSONValue, lanes: Int, in run: RunContext) async throws -> JSONValue {
         guard let items = input.array else { throw AgentError.flow("each takes a list", got: input) }
-        let lanes = max(1, min(lanes, items.count))
-        let outputs: [[JSONValue]] = try await run.all(Array(0..<lanes)) { lane, branch in
-            var values: [JSONValue] = []
-            for index in stride(from: lane, to: items.count, by: lanes) {
-                values.append(try await self.run(body, items[index], in: branch))
-            }
-            return values
-        }
-        return try Self.bounded(.array(items.indices.map { outputs[$0 % lanes][$0 / lanes] }))
+        let outputs = try await run.all(items, concurrency: lanes) { try await self.run(body, $0, in: $1) }
+        return try Self.bounded(.array(outputs))
     }
 
-    private func loop(_ body: Flow, _ input: JSONValue, state: JSONValue?, limit: Int, in run: RunContext) async throws
+    private func loop(_ body: FlowNode, _ input: JSONValue, state: JSONValue?, limit: Int, in run: RunContext)
+        async throws
         -> JSONValue
     {
         var (value, state) = (input, state)
@@ -172,7 +170,7 @@ public struct FlowInterpreter: Sendable {
     }
 
     /// `references` lists the outputs as numbered lines, for a prompt.
-    private func quorum(_ count: Int, _ flows: [Flow], _ input: JSONValue, in run: RunContext) async throws
+    private func quorum(_ count: Int, _ flows: [FlowNode], _ input: JSONValue, in run: RunContext) async throws
         -> (members: [String: JSONValue], references: String)
     {
         var (succeeded, failed, lines) = ([JSONValue](), [AgentError](), [String]())
@@ -193,7 +191,7 @@ public struct FlowInterpreter: Sendable {
         return (["succeeded": .array(succeeded), "failed": .array(failed.map(\.json))], lines.joined(separator: "\n"))
     }
 
-    private func mixture(_ layers: [Flow.Layer], _ input: JSONValue, in run: RunContext) async throws -> JSONValue {
+    private func mixture(_ layers: [FlowNode.Layer], _ input: JSONValue, in run: RunContext) async throws -> JSONValue {
         var (value, directive) = (input, JSONValue.null)
         for layer in layers {
             var proposing = self
@@ -217,26 +215,6 @@ extension RunContext {
     fileprivate func scope(of input: JSONValue) -> [String: JSONValue] {
         (input.object ?? [:]).merging(["input": input, "flow_input": self.input, "context": .object(self.variables)]) {
             $1
-        }
-    }
-
-    /// Starts a run without a parent, under this run's agent name, whose definition is `flow`.
-    fileprivate func detach(_ flow: Flow, _ input: JSONValue) async throws {
-        let service = self.attempt.service
-        _ = try await self.step("divert", input: input) { step -> String in
-            let value = JSONValue.array([input, .object(self.variables)])
-            try value.checkSize(as: "the input of divert_to")
-            // The request travels in one message, and not as a blob.
-            guard JSON.encode(value).count <= 256 << 10 else {
-                throw AgentError("too_large", "the input of divert_to has at most 256 KiB, with the context")
-            }
-            let request = RunRequest(
-                agent: self.agent, input: input, variables: self.variables.isEmpty ? nil : self.variables,
-                definition: StoredAgent(kind: FlowSpec.kind, spec: FlowSpec.document(self.agent, flow).json),
-                gates: [], retention: service.settings.retention.wholeMilliseconds)
-            let (id, start) = (step.idempotencyKey, RunActor.Command.start(request))
-            _ = try await self.attempt.actors.call(SystemPath.run(id), start, as: Ignored.self)
-            return id
         }
     }
 }

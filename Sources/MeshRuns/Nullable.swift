@@ -1,0 +1,13 @@
+/// An optional that is encoded as `null` instead of being left out.
+@propertyWrapper
+public struct Nullable<Value: Codable & Sendable>: Codable, Sendable {
+    /// The optional.
+    public var wrappedValue: Value?
+
+    /// Wraps an optional.
+    public init(wrappedValue: Value?) { self.wrappedValue = wrappedValue }
+    /// Decodes the value or `null`.
+    public init(from decoder: any Decoder) throws { self.wrappedValue = try Value?(from: decoder) }
+    /// Encodes the value or `null`.
+    public func encode(to encoder: any Encoder) throws { try self.wrappedValue.encode(to: encoder) }
+}

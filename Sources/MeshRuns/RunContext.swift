@@ -1,0 +1,227 @@
+internal import FoundationEssentials
+public import MeshAPI
+internal import Synchronization
+
+/// What an agent's function sees of its run, in one branch.
+///
+/// After a crash the function starts again from the top, and each step that was recorded returns its result at once. So
+/// everything that touches the outside, the clock or chance must be a step.
+public final class RunContext: Sendable {
+    /// A step that has ended without an error.
+    package struct Recorded<Value: Sendable>: Sendable {
+        /// Names the step within its run.
+        package var key: String
+        /// The step's result.
+        package var value: Value
+        /// What the step streamed.
+        package var text: String
+
+        package init(key: String, value: Value, text: String = "") {
+            self.key = key
+            self.value = value
+            self.text = text
+        }
+    }
+
+    /// What ends a race.
+    public enum RaceEnd: Sendable {
+        /// The first branch that succeeds wins. If all fail, the first error is thrown.
+        case firstSuccess
+        /// The first branch that ends wins, even with an error.
+        case firstOutcome
+    }
+
+    /// The run's id.
+    public var id: String { self.host.id }
+    /// The name of the run's agent.
+    public var agent: String { self.host.agent }
+    /// The session that the run belongs to.
+    public var session: String? { self.host.session }
+    /// The run's input, as JSON.
+    public var input: JSONValue { self.replacedInput ?? self.host.input }
+    /// The request's `context`.
+    public var variables: [String: JSONValue] { self.replacedVariables ?? self.host.variables }
+
+    package let host: any RunHost
+    private let replacedInput: JSONValue?
+    private let replacedVariables: [String: JSONValue]?
+    /// The start of the keys of this branch's steps.
+    private let scope: String
+    private let counts = Mutex<[String: Int]>([:])
+
+    package init(
+        _ host: any RunHost, scope: String = "", input: JSONValue? = nil, variables: [String: JSONValue]? = nil
+    ) {
+        self.host = host
+        (self.replacedInput, self.replacedVariables) = (input, variables)
+        self.scope = scope
+    }
+
+    // MARK: Steps
+
+    /// Executes `body` at least once, and records its result or its error once.
+    ///
+    /// - Parameters:
+    ///   - kind: says what the step does, such as `search`.
+    ///   - name: is shown beside the kind.
+    ///   - key: replaces the key made of the branch, `kind` and a count.
+    ///   - input: if a replay passes another value, the run stalls instead of using the recorded result.
+    ///   - once: after a crash during `body`, the step fails with `outcome_unknown` instead of executing again.
+    ///   - body: the work. It must not take steps itself, since a replay skips it.
+    // The library's `step` returns the value alone, and takes precedence where both are visible.
+    @_disfavoredOverload
+    package func step<Value: Codable & Sendable>(
+        _ kind: String, name: String? = nil, key: String? = nil, input: JSONValue? = nil, once: Bool = false,
+        _ body: (RunStep) async throws -> Value
+    ) async throws -> Recorded<Value> {
+        try await self.host.step(self.start(kind, name: name, key: key, input: input), once: once, body)
+    }
+
+    /// Runs the agent with this name as a child, and returns its output. The run parks if that takes long.
+    ///
+    /// `timeout` applies to the child if it is shorter than the child's own.
+    public func call(
+        _ agent: String, _ input: JSONValue, variables: [String: JSONValue] = [:], session: String? = nil,
+        timeout: Duration? = nil, budget: Budget? = nil, key: String? = nil
+    ) async throws -> JSONValue {
+        let child = ChildCall(
+            agent: agent, input: input, variables: variables, session: session, timeout: timeout, budget: budget)
+        return try await self.host.call(child, as: self.start("agent", name: agent, key: key, input: input))
+    }
+
+    /// Waits for up to a year. On a mesh, the run holds no worker meanwhile.
+    public func sleep(for duration: Duration, key: String? = nil) async throws {
+        try await self.host.sleep(for: duration, as: self.start("sleep", key: key))
+    }
+
+    /// Waits for a person's answer that matches `schema`. After `timeout` it throws `question_expired`.
+    public func ask(_ prompt: String, schema: JSONValue = [:], timeout: Duration? = nil, key: String? = nil)
+        async throws -> Answer
+    {
+        // The prompt has no digest: it may quote the time, or a release may reword it.
+        try await self.host.ask(
+            prompt, schema: schema, timeout: timeout, as: self.start("question", key: key, input: schema))
+    }
+
+    /// The recorded time, in milliseconds since 1970.
+    public func now() async throws -> UInt64 { try await self.step("now") { _ in wallClock() }.value }
+
+    /// A recorded random number from 0 up to 1.
+    public func random() async throws -> Double {
+        try await self.step("random") { _ in Double.random(in: 0..<1) }.value
+    }
+
+    /// A recorded random UUID.
+    public func uuid() async throws -> String {
+        try await self.step("uuid") { _ in UUID().uuidString.lowercased() }.value
+    }
+
+    // MARK: Branches
+
+    /// Runs one branch for each element, concurrently. The first error cancels the other branches.
+    public func all<Element: Sendable, Value: Sendable>(
+        _ elements: [Element], _ body: @escaping @Sendable (Element, RunContext) async throws -> Value
+    ) async throws -> [Value] {
+        let results = await self.branches(elements, elements.map { _ in self.branch() }, body) {
+            if case .failure = $0 { true } else { false }
+        }
+        .sorted { $0.index < $1.index }.map(\.result)
+        // On a replay a canceled branch may end first, so the cause is looked for among all of them.
+        for case .failure(let error) in results where !(error is CancellationError) { throw error }
+        return try results.map { try $0.get() }
+    }
+
+    /// Runs `body` for each element, in up to `concurrency` branches. The first error cancels the other branches.
+    public func all<Element: Sendable, Value: Sendable>(
+        _ elements: [Element], concurrency: Int, _ body: @escaping @Sendable (Element, RunContext) async throws -> Value
+    ) async throws -> [Value] {
+        // Each lane takes fixed elements, so that their steps have the same keys in a replay.
+        let lanes = max(1, min(concurrency, elements.count))
+        let outputs: [[Value]] = try await self.all(Array(0..<lanes)) { lane, branch in
+            var values: [Value] = []
+            for index in stride(from: lane, to: elements.count, by: lanes) {
+                values.append(try await body(elements[index], branch))
+            }
+            return values
+        }
+        return elements.indices.map { outputs[$0 % lanes][$0 / lanes] }
+    }
+
+    /// Runs one branch for each element, and returns or throws the winner's outcome once the others have been canceled.
+    ///
+    /// The winner is recorded. A race without elements throws `invalid_argument`.
+    public func race<Element: Sendable, Value: Sendable>(
+        _ elements: [Element], until end: RaceEnd = .firstSuccess,
+        _ body: @escaping @Sendable (Element, RunContext) async throws -> Value
+    ) async throws -> Value {
+        guard !elements.isEmpty else { throw AgentError("invalid_argument", "a race needs at least one branch") }
+        let start = self.start("race")
+        let contexts = elements.map { _ in self.branch() }
+        if let winner = try await self.host.recordedResult(of: start.key)?.integer, elements.indices.contains(winner) {
+            return try await body(elements[winner], contexts[winner])
+        }
+        func wins(_ result: Result<Value, any Error>) -> Bool {
+            if case .success = result { true } else { end == .firstOutcome && !result.isCancellation }
+        }
+        let results = await self.branches(elements, contexts, body, cancelsOthers: wins)
+        guard
+            let first = results.first(where: { wins($0.result) }) ?? results.first(where: { !$0.result.isCancellation })
+        else { throw CancellationError() }
+        _ = try await self.host.step(start, once: false) { _ in JSONValue.integer(first.index) }
+        return try first.result.get()
+    }
+
+    /// The outcomes of all branches, in the order in which they ended.
+    private func branches<Element: Sendable, Value: Sendable>(
+        _ elements: [Element], _ contexts: [RunContext],
+        _ body: @escaping @Sendable (Element, RunContext) async throws -> Value,
+        cancelsOthers: (Result<Value, any Error>) -> Bool
+    ) async -> [(index: Int, result: Result<Value, any Error>)] {
+        await withTaskGroup(of: (index: Int, result: Result<Value, any Error>).self) { group in
+            for (index, (element, context)) in zip(elements, contexts).enumerated() {
+                group.addTask {
+                    do { return (index, .success(try await body(element, context))) } catch {
+                        return (index, .failure(error))
+                    }
+                }
+            }
+            var results: [(index: Int, result: Result<Value, any Error>)] = []
+            for await ended in group {
+                results.append(ended)
+                if cancelsOthers(ended.result) { group.cancelAll() }
+            }
+            return results
+        }
+    }
+
+    // MARK: Keys
+
+    private func count(_ name: String) -> Int {
+        self.counts.withLock { counts in
+            defer { counts[name, default: 0] += 1 }
+            return counts[name] ?? 0
+        }
+    }
+
+    /// The key that this branch's next step of a kind would get.
+    package func key(_ kind: String) -> String { self.start(kind).key }
+
+    /// A context whose steps have keys of their own. Create branches in an order that a replay repeats.
+    package func branch(input: JSONValue? = nil) -> RunContext {
+        RunContext(
+            self.host, scope: "\(self.scope)\(self.count(""))/", input: input ?? self.replacedInput,
+            variables: self.replacedVariables)
+    }
+
+    package func start(_ kind: String, name: String? = nil, key: String? = nil, input: JSONValue? = nil) -> StepIdentity
+    {
+        StepIdentity(
+            key: key ?? "\(self.scope)\(kind)#\(self.count(kind))", kind: kind, name: name, input: input)
+    }
+}
+
+extension Result {
+    fileprivate var isCancellation: Bool {
+        if case .failure(let error) = self { error is CancellationError } else { false }
+    }
+}

@@ -1,0 +1,51 @@
+package import MeshAPI
+
+/// Carries out the steps of one execution of a run: in the daemon, in a worker, or directly in a process.
+package protocol RunHost: AnyObject, Sendable {
+    var id: String { get }
+    var agent: String { get }
+    var session: String? { get }
+    var input: JSONValue { get }
+    var variables: [String: JSONValue] { get }
+    /// The whole execution must stop, and not just one of its branches.
+    var isOver: Bool { get }
+
+    /// Returns the step's recorded result, or executes `body` and records its result.
+    func step<Value: Codable & Sendable>(_ step: StepIdentity, once: Bool, _ body: (RunStep) async throws -> Value)
+        async throws -> RunContext.Recorded<Value>
+    /// Nil unless the step has been recorded with a result.
+    func recordedResult(of key: String) async throws -> JSONValue?
+    func call(_ child: ChildCall, as step: StepIdentity) async throws -> JSONValue
+    func sleep(for duration: Duration, as step: StepIdentity) async throws
+    func ask(_ prompt: String, schema: JSONValue, timeout: Duration?, as step: StepIdentity) async throws -> Answer
+    /// Starts a run without a parent, and returns its id. A repeat with the same `id` starts no second run.
+    func detach(_ flow: FlowNode, _ input: JSONValue, variables: [String: JSONValue], id: String) async throws -> String
+}
+
+/// Takes the chunks and the progress of steps.
+package protocol StepOutput: AnyObject, Sendable {
+    func chunk(_ text: String, key: String)
+    func reset(key: String)
+    func progress(_ value: JSONValue, key: String)
+}
+
+/// What a replay recognizes a step by.
+package struct StepIdentity: Sendable {
+    package var key: String
+    package var kind: String
+    package var name: String?
+    package var input: JSONValue?
+
+    /// Stored in the journal, to detect code that has diverged.
+    package var inputDigest: String? { self.input.map { String(digest(self.name ?? "", $0.json).prefix(12)) } }
+}
+
+/// The arguments of `RunContext.call`.
+package struct ChildCall: Sendable {
+    package var agent: String
+    package var input: JSONValue
+    package var variables: [String: JSONValue]
+    package var session: String?
+    package var timeout: Duration?
+    package var budget: Budget?
+}

@@ -1,0 +1,29 @@
+public import MeshAPI
+internal import Synchronization
+
+/// What the body of a step can do besides returning its result.
+public final class RunStep: Sendable {
+    /// Names the step within its run.
+    public let key: String
+    /// The same in every execution of this step. Pass it on, so that others can recognize a repeat.
+    public let idempotencyKey: String
+    package let output: any StepOutput
+    private let counted = Mutex<Usage?>(nil)
+
+    package init(key: String, idempotencyKey: String, output: any StepOutput) {
+        self.key = key
+        self.idempotencyKey = idempotencyKey
+        self.output = output
+    }
+
+    package var usage: Usage? { self.counted.withLock { $0 } }
+
+    /// Streams text to readers at once. All of it is recorded when the step ends.
+    public func chunk(_ text: String) { self.output.chunk(text, key: self.key) }
+    /// Withdraws the chunks so far.
+    public func reset() { self.output.reset(key: self.key) }
+    /// Streams a value to readers. It is not recorded.
+    public func progress(_ value: JSONValue) { self.output.progress(value, key: self.key) }
+    /// Adds tokens and cost to the step's usage.
+    public func count(_ usage: Usage) { self.counted.withLock { $0 = ($0 ?? Usage()) + usage } }
+}

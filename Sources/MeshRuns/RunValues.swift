@@ -1,0 +1,79 @@
+internal import FoundationEssentials
+package import MeshAPI
+internal import MeshCore
+
+/// The limits of runs.
+public enum AgentLimits {
+    /// Of a run's input with its context, of a step's result, of a step's text and of a run's output, as JSON.
+    public static let valueBytesMax = 16 << 20
+    /// Of arrays and objects in such a value.
+    public static let valueDepthMax = 64
+    /// Of runs that call runs.
+    package static let callDepthMax = 16
+}
+
+extension AgentError {
+    /// Recorded for a step that was interrupted by a cancel, a timeout or the end of a race.
+    package static let canceled = AgentError("canceled", "the step was canceled")
+
+    /// Whatever a function or a step threw, within a bounded size.
+    package init(wrapping error: any Error) {
+        switch error {
+        case let error as AgentError: self = error
+        case is CancellationError: self = .canceled
+        case let error as MeshError: self.init(error.code.rawValue, error.message, hint: error.hint)
+        default: self.init("internal", "\(error)")
+        }
+        func clipped(_ text: String, _ count: Int) -> String {
+            String(String.UnicodeScalarView(text.unicodeScalars.prefix(count)))
+        }
+        (self.code, self.message, self.hint) = (
+            clipped(self.code, 64), clipped(self.message, 4_096), clipped(self.hint, 1_024)
+        )
+        guard let details = self.details?.object else { return }
+        // The end of a traceback says the most.
+        let kept = details.filter { $0.value.depth <= 8 }.mapValues { value in
+            value.string.map { JSONValue.string(String(decoding: $0.utf8.suffix(16_384), as: UTF8.self)) } ?? value
+        }
+        self.details = .object(
+            JSON.encode(kept).count <= 64 << 10 ? kept : kept.filter { $0.value.json.utf8.count <= 256 })
+    }
+}
+
+extension JSONValue {
+    /// The JSON form of any encodable value.
+    package init(encoding value: some Encodable) {
+        self = value as? JSONValue ?? (try? JSON.decode(from: JSON.encode(value))) ?? .null
+    }
+
+    package func checkSize(as name: String) throws(AgentError) {
+        guard self.depth <= AgentLimits.valueDepthMax else {
+            throw AgentError("too_large", "\(name) is nested more than \(AgentLimits.valueDepthMax) levels deep")
+        }
+        let bytes = JSON.encode(self).count
+        guard bytes <= AgentLimits.valueBytesMax else {
+            throw AgentError(
+                "too_large", "\(name) has \(bytes) bytes as JSON; the limit is \(AgentLimits.valueBytesMax >> 20) MiB",
+                hint: "store it as an artifact, and pass its key")
+        }
+    }
+}
+
+extension Duration {
+    /// At most a year, which is as far as timers reach.
+    package var timerMilliseconds: UInt64 { min(self, .seconds(365 * 86_400)).wholeMilliseconds }
+
+    package var wholeMilliseconds: UInt64 {
+        UInt64(clamping: self.components.seconds) * 1_000
+            + UInt64(clamping: self.components.attoseconds / 1_000_000_000_000_000)
+    }
+}
+
+/// Milliseconds since 1970.
+package func wallClock() -> UInt64 { UInt64(max(0, Date.now.timeIntervalSince1970 * 1_000)) }
+
+/// 32 hexadecimal digits that depend only on the parts.
+package func digest(_ parts: String...) -> String {
+    let fingerprint = Fingerprint(of: parts.map { "\($0.utf8.count):\($0)" }.joined().utf8)
+    return hexadecimal(fingerprint.high) + hexadecimal(fingerprint.low)
+}
