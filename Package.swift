@@ -99,7 +99,8 @@ let programs: [Target] = [
             "MeshAgents", "MeshServing", "MeshDaemon", arguments, signals, httpClient, subprocess, systemPackage,
             logging,
         ] + nio, linking: daemonRuntime),
-    program("meshlibbench", ["MeshActors"]),
+    program("meshlibbench", ["MeshActors", "Mesh"]),
+    tests("Mesh", ["Mesh", logging, lifecycle]),
     program("meshsim", ["MeshCore", "MeshSimulation", arguments], linking: staticRuntime),
     program(
         "meshbench",
@@ -144,6 +145,7 @@ let package = Package(
     products: isFuzzed
         ? []
         : [
+            .library(name: "Mesh", targets: ["Mesh"]),
             .executable(name: "meshnode", targets: ["meshnode"]),
             .executable(name: "meshlibbench", targets: ["meshlibbench"]),
             .executable(name: "meshsim", targets: ["meshsim"]),
@@ -210,6 +212,12 @@ let package = Package(
                 logging, metrics, systemPackage,
             ] + nio, resources: [.embedInCode("Replicas/onnx_server.py")]),
         module("MeshActors", [logging, lifecycle] + collections),
+        module(
+            "Mesh",
+            [
+                "MeshActors", "MeshRuns", "MeshAPI", "MeshCore", "MeshDocuments", http1, tls, logging, lifecycle,
+                .product(name: "NIOWebSocket", package: "swift-nio"),
+            ] + nio),
         module("MeshSimulation", ["MeshAPI", "MeshCore", "MeshRuntime"] + collections),
 
         tests("MeshCore", ["MeshCore"]),

@@ -1,0 +1,37 @@
+internal import MeshAPI
+internal import MeshCore
+
+/// Agents by name, with all that they call.
+struct AgentTable: Sendable {
+    private(set) var agents: [String: any Agent] = [:]
+
+    init() {}
+
+    /// A name may occur once in `listed`. The same agent may be a callee any number of times.
+    init(_ listed: [any Agent], callees: [any Agent] = []) throws(AgentError) {
+        var names: Set<String> = []
+        for agent in listed where !names.insert(agent.name).inserted { throw Self.duplicate(agent.name) }
+        var pending = listed + callees
+        while let agent = pending.popLast() {
+            try Self.check(name: agent.name)
+            guard !(agent is any Reference) else { continue }
+            guard let known = self.agents.updateValue(agent, forKey: agent.name) else {
+                pending += agent.callees
+                continue
+            }
+            // Agents are not Equatable. Their descriptions differ if their types or stored properties do.
+            guard String(reflecting: known) == String(reflecting: agent) else { throw Self.duplicate(agent.name) }
+        }
+    }
+
+    static func check(name: String) throws(AgentError) {
+        guard !ActorDefinition.isDottedName(name) else { return }
+        throw AgentError(
+            "invalid_argument", "'\(name.prefix(64))' is not a valid name for an agent",
+            hint: "give it a `name` of up to 63 letters, digits and '_.-', beginning with a letter or a digit")
+    }
+
+    private static func duplicate(_ name: String) -> AgentError {
+        AgentError("duplicate_name", "two agents have the name '\(name)'", hint: "give one of them another `name`")
+    }
+}

@@ -1,0 +1,131 @@
+internal import FoundationEssentials
+public import MeshAPI
+public import MeshRuns
+internal import NIOCore
+internal import NIOHTTP1
+internal import Synchronization
+
+/// Calls, streams and resumes the agents of a mesh, in whatever language they are written.
+///
+/// ```swift
+/// let client = try NodeClient()
+/// let answer = try await client.ask(AgentReference<String, String>("support"), "Where is order 1042?")
+/// ```
+///
+/// A request that fails on the way is repeated at the next node, and still has its effect only once. Errors are
+/// `AgentError`s with the node's code, or with `connection_failed`.
+public final class NodeClient: Sendable {
+    /// How long a mesh may be unavailable, such as during an election, before a request fails.
+    private static let retryTime = Duration.seconds(30)
+
+    private let addresses: [NodeAddress]
+    private let current = Atomic(0)
+
+    /// Creates a client. It connects only when it is used.
+    public init(nodes: Nodes = .environment) throws(AgentError) { self.addresses = try nodes.resolve() }
+
+    /// The cards of the mesh's agents and flows, by name.
+    public var agents: [String: AgentCard] {
+        get async throws {
+            var cards: [String: AgentCard] = [:]
+            for contract in try await self.send(.init(path: "/v1/agents"))["agents"]?.array ?? [] {
+                cards[contract["name"]?.text ?? ""] = AgentCard(
+                    description: contract["description"]?.string ?? "",
+                    tags: contract["tags"]?.array?.map(\.text) ?? [],
+                    inputSchema: contract["input_schema"], outputSchema: contract["output_schema"])
+            }
+            return cards
+        }
+    }
+
+    /// Starts a run, and waits for its output. The run continues if the waiting task is canceled.
+    public func ask<Root: Agent>(_ agent: Root, _ input: Root.Input, session: String? = nil) async throws -> Root.Output
+    {
+        try await self.run(agent, input, session: session).output
+    }
+
+    /// Starts a run of the mesh's agent with this agent's name, and returns once the run is durable.
+    ///
+    /// - Parameters:
+    ///   - agent: gives the name and the types.
+    ///   - input: the run's input.
+    ///   - session: the runs of a session share a conversation, and execute one at a time.
+    ///   - key: a repeat with the same key attaches to the same run. With another input it throws `conflict`.
+    ///   - budget: what the run and its descendants may use together.
+    public func run<Root: Agent>(
+        _ agent: Root, _ input: Root.Input, session: String? = nil, key: String? = nil, budget: Budget? = nil
+    ) async throws -> Run<Root.Output> {
+        var body = ["input": try JSONValue(input, as: "the input of \(agent.name)")]
+        body["session"] = session.map(JSONValue.string)
+        body["budget"] = budget.map { JSONValue(encoding: $0) }
+        return self.attach(to: try await self.start(agent.name, body: body, key: key))
+    }
+
+    /// An existing run. Its events are read from the start, or after an event's ``AgentEvent/cursor``.
+    public func attach<Output>(to id: String, output: Output.Type = Output.self, after cursor: String? = nil)
+        -> Run<Output>
+    {
+        Run(handle: RemoteRun(id: id, cursor: cursor, client: self))
+    }
+
+    /// Returns the id of the run.
+    func start(_ agent: String, body: [String: JSONValue], key: String?) async throws -> String {
+        try AgentTable.check(name: agent)
+        let request = Connection.Request(
+            method: .POST, path: "/v1/agents/\(agent)/run",
+            headers: [("Prefer", "respond-async"), try Self.idempotency(key)], body: .object(body))
+        guard let id = try await self.send(request)["id"]?.string else {
+            throw AgentError("invalid_response", "the node's response has no run")
+        }
+        return id
+    }
+
+    // MARK: Requests
+
+    func send(_ request: Connection.Request, isRepeatable: Bool = true) async throws -> JSONValue {
+        try await self.retrying(request, isRepeatable: isRepeatable) { try await $0.json(startingWith: $0.response()) }
+    }
+
+    /// Unless `waitsForNodes` is set, it fails at once when no node can be reached.
+    func retrying<Value>(
+        _ request: Connection.Request, isRepeatable: Bool = true, waitsForNodes: Bool = false,
+        _ read: (Connection) async throws -> Value
+    ) async throws -> Value {
+        let deadline = ContinuousClock.now + Self.retryTime
+        var (failures, unreachable) = (0, 0)
+        while true {
+            let index = self.current.load(ordering: .relaxed)
+            var wasSent = false
+            do {
+                let connection = try await Connection(to: self.addresses[index], request)
+                wasSent = true
+                return try await read(connection)
+            } catch let error as AgentError where [Connection.failed, "unavailable", "overloaded"].contains(error.code)
+            {
+                self.current.store((index + 1) % self.addresses.count, ordering: .relaxed)
+                failures += 1
+                if !wasSent { unreachable += 1 }
+                let isHopeless = !waitsForNodes && unreachable == failures && failures >= self.addresses.count
+                guard .now < deadline, !isHopeless, isRepeatable || !wasSent else { throw error }
+                try await Task.sleep(for: reconnectPause(failures: failures, nodes: self.addresses.count))
+            }
+        }
+    }
+
+    static func idempotency(_ key: String?) throws(AgentError) -> (String, String) {
+        let key = key ?? UUID().uuidString
+        guard 1...128 ~= key.utf8.count, key.utf8.allSatisfy({ 0x20..<0x7F ~= $0 }) else {
+            throw AgentError("invalid_argument", "a key has 1 to 128 printable ASCII characters")
+        }
+        return ("Idempotency-Key", key)
+    }
+
+    /// A text as one segment of a URL's path.
+    static func segment(_ text: String) -> String {
+        text.utf8.map { byte in
+            let character = Character(UnicodeScalar(byte))
+            let isPlain = character.isASCII && (character.isLetter || character.isNumber || "-._~".contains(character))
+            return isPlain ? String(character) : (byte < 16 ? "%0" : "%") + String(byte, radix: 16, uppercase: true)
+        }.joined()
+    }
+}

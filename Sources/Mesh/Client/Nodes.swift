@@ -1,0 +1,112 @@
+internal import FoundationEssentials
+internal import MeshAPI
+internal import NIOSSL
+
+/// The nodes that a client or a worker talks to. When one fails, it tries the next.
+///
+/// A mistake in an address is thrown by the first use.
+public struct Nodes: Sendable {
+    private let addresses: [String]
+    private let tokens: [String]
+    private let certificateFile: String?
+
+    /// Names nodes as `unix:PATH`, `http://HOST:PORT` or `https://HOST:PORT`.
+    ///
+    /// - Parameters:
+    ///   - addresses: the nodes, in the order in which they are tried.
+    ///   - token: an API key or the admin token. Several are separated by commas, one for each node.
+    ///   - certificateFile: the PEM certificates to trust for `https`, instead of the system's.
+    public init(_ addresses: [String], token: String? = nil, certificateFile: String? = nil) {
+        (self.addresses, self.certificateFile) = (addresses, certificateFile)
+        self.tokens = Self.list(token ?? "")
+    }
+
+    /// The node on this machine that has this data directory.
+    public static func data(_ directory: String) -> Nodes { Nodes(["unix:\(directory)/api.sock"]) }
+
+    /// The nodes in `MESHNODE_NODE`, or else the node of `MESHNODE_DATA`.
+    ///
+    /// The token is `MESHNODE_API_KEY` or `MESHNODE_ADMIN_TOKEN`, and the certificate file is `MESHNODE_CA_FILE`.
+    public static var environment: Nodes {
+        let variables = ProcessInfo.processInfo.environment.filter { !$0.value.isEmpty }
+        guard let nodes = variables["MESHNODE_NODE"] else {
+            return variables["MESHNODE_DATA"].map(self.data) ?? Nodes([])
+        }
+        return Nodes(
+            self.list(nodes), token: variables["MESHNODE_API_KEY"] ?? variables["MESHNODE_ADMIN_TOKEN"],
+            certificateFile: variables["MESHNODE_CA_FILE"])
+    }
+
+    private static func list(_ text: String) -> [String] {
+        text.split(separator: ",").map { String($0.drop(while: \.isWhitespace)) }
+            .map { String($0.reversed().drop(while: \.isWhitespace).reversed()) }.filter { !$0.isEmpty }
+    }
+
+    func resolve() throws(AgentError) -> [NodeAddress] {
+        guard !self.addresses.isEmpty else {
+            throw AgentError(
+                "invalid_argument", "no node is named", hint: "set MESHNODE_NODE or MESHNODE_DATA, or pass `nodes`")
+        }
+        guard self.tokens.count <= 1 || self.tokens.count == self.addresses.count else {
+            throw AgentError(
+                "invalid_argument", "there are \(self.tokens.count) tokens for \(self.addresses.count) nodes",
+                hint: "give one for all, or one for each")
+        }
+        guard self.tokens.joined().utf8.allSatisfy({ 0x21..<0x7F ~= $0 }) else {
+            throw AgentError("invalid_argument", "the token contains characters that are not printable ASCII")
+        }
+        let tls = self.addresses.contains { $0.hasPrefix("https://") } ? try self.tlsContext() : nil
+        var resolved: [NodeAddress] = []
+        for (index, text) in self.addresses.enumerated() {
+            let token = self.tokens.isEmpty ? nil : self.tokens[index % self.tokens.count]
+            resolved.append(try NodeAddress(text, token: token, tls: tls))
+        }
+        return resolved
+    }
+
+    private func tlsContext() throws(AgentError) -> NIOSSLContext {
+        var configuration = TLSConfiguration.makeClientConfiguration()
+        do {
+            if let file = self.certificateFile {
+                configuration.trustRoots = .certificates(try NIOSSLCertificate.fromPEMFile(file))
+            }
+            return try NIOSSLContext(configuration: configuration)
+        } catch {
+            throw AgentError(
+                "invalid_argument", "cannot read the certificates in \(self.certificateFile ?? "the system"): \(error)")
+        }
+    }
+}
+
+/// One node, and the token that it gets.
+struct NodeAddress: Sendable {
+    enum Place {
+        case socket(String)
+        case host(String, port: Int, tls: NIOSSLContext?)
+    }
+
+    let text: String
+    let place: Place
+    /// The value of the `Host` header.
+    let authority: String
+    let token: String?
+
+    fileprivate init(_ text: String, token: String?, tls: NIOSSLContext?) throws(AgentError) {
+        (self.text, self.token) = (text, token)
+        if text.hasPrefix("unix:") {
+            (self.place, self.authority) = (.socket(String(text.dropFirst(5))), "node")
+            return
+        }
+        guard let url = URLComponents(string: text), ["http", "https"].contains(url.scheme), let host = url.host,
+            !host.isEmpty, ["", "/"].contains(url.path), url.user == nil, url.query == nil, url.fragment == nil,
+            1...65_535 ~= url.port ?? 1
+        else {
+            throw AgentError(
+                "invalid_argument", "'\(text.prefix(200))' is not the address of a node",
+                hint: "write it as http://HOST:PORT, https://HOST:PORT or unix:PATH")
+        }
+        let port = url.port ?? 7_950
+        self.place = .host(host.filter { !"[]".contains($0) }, port: port, tls: url.scheme == "https" ? tls : nil)
+        self.authority = "\(host):\(port)"
+    }
+}

@@ -1,0 +1,181 @@
+internal import Logging
+internal import MeshAPI
+internal import MeshRuns
+internal import Synchronization
+
+/// A run in this process. Steps and children are plain calls, and values keep their types.
+final class LocalRun: AgentHost, StepOutput {
+    private static let lastNumber = Atomic(0)
+    /// Keeps the idempotency keys of two processes apart.
+    private static let process = String(UInt64.random(in: 0 ... .max), radix: 16)
+
+    private let system: AgentSystem
+    private let parent: LocalRun?
+    /// Nil if the run has no readers.
+    private let tree: RunTree?
+    private let origin: AgentEvent.Origin
+    private let number: Int
+    private let depth: Int
+    private let callees: [any Agent]
+    private let payload: Payload
+    private let receiver: ChunkReceiver?
+    private let chunkCount = Atomic(0)
+    let variables: [String: JSONValue]
+
+    init(
+        _ agent: some Agent, _ input: Payload, system: AgentSystem, id: String? = nil, tree: RunTree? = nil,
+        parent: LocalRun? = nil, variables: [String: JSONValue] = [:], receiver: ChunkReceiver? = nil
+    ) {
+        let number = Self.lastNumber.add(1, ordering: .relaxed).newValue
+        self.origin = AgentEvent.Origin(
+            run: id ?? "local-\(number)", agent: agent.name, parentRun: parent?.id, parentAgent: parent?.agent)
+        (self.system, self.parent, self.tree, self.number) = (system, parent, tree ?? parent?.tree, number)
+        (self.depth, self.callees, self.payload) = (parent.map { $0.depth + 1 } ?? 0, agent.callees, input)
+        (self.variables, self.receiver) = (variables, receiver)
+    }
+
+    var id: String { self.origin.run }
+    var agent: String { self.origin.agent }
+    var session: String? { nil }
+    var input: JSONValue { (try? JSONValue(self.payload, as: "")) ?? .null }
+    /// Nothing is replayed, so a canceled branch may stop at once.
+    var isOver: Bool { Task.isCancelled }
+
+    /// Throws `AgentError` or `CancellationError`.
+    func execute<Body: Agent>(_ agent: Body, _ input: Body.Input, timeout: Duration?) async throws -> Body.Output {
+        try Task.checkCancellation()
+        guard self.depth <= AgentLimits.callDepthMax else {
+            throw AgentError("too_deep", "agents call agents more than \(AgentLimits.callDepthMax) levels deep")
+        }
+        self.emit(.started, self.payload)
+        do {
+            let (run, own) = (RunContext(self), agent.timeout)
+            let output: Body.Output
+            if let limit = timeout.map({ min($0, own ?? $0) }) ?? own {
+                output = try await self.limited(to: limit) { try await agent.execute(input, in: run) }
+            } else {
+                output = try await agent.execute(input, in: run)
+            }
+            self.emit(.completed, output)
+            return output
+        } catch {
+            guard !Task.isCancelled else {
+                self.emit(.canceled, JSONValue.null)
+                throw CancellationError()
+            }
+            let failure = AgentError(thrown: error)
+            self.emit(.failed, failure)
+            throw failure
+        }
+    }
+
+    /// Continues a run of an `AgentReference` as a run of the agent that it stands for.
+    func become(_ name: String, _ input: some Encodable & Sendable, in run: RunContext) async throws -> Payload {
+        let agent = try self.find(name)
+        guard let limit = agent.timeout else { return try await agent.execute(converting: input, in: run) }
+        return try await self.limited(to: limit) { try await agent.execute(converting: input, in: run) }
+    }
+
+    private func limited<Value: Sendable>(to limit: Duration, _ body: @escaping @Sendable () async throws -> Value)
+        async throws -> Value
+    {
+        try await withTimeout(limit, throwing: AgentError("timeout", "\(self.agent) took longer than \(limit)"), body)
+    }
+
+    private func find(_ name: String) throws(AgentError) -> any Agent {
+        let known = self.callees.first { $0.name == name && !($0 is any Reference) }
+        if let known { return known }
+        if let parent = self.parent { return try parent.find(name) }
+        if let registered = self.system.table.agents[name] { return registered }
+        throw AgentError("not_found", "there is no agent '\(name.prefix(64))'", hint: "pass it to AgentSystem(agents:)")
+    }
+
+    private func emit(_ kind: AgentEvent.Kind, _ payload: @autoclosure () -> Payload, step: String? = nil) {
+        self.tree?.events.add(AgentEvent(kind: kind, step: step, cursor: nil, origin: self.origin, payload: payload()))
+    }
+
+    // MARK: Children
+
+    func ask<Child: Agent>(
+        _ agent: Child, _ input: Child.Input, timeout: Duration?, chunks: ChunkReceiver?, in run: RunContext
+    ) async throws -> Child.Output {
+        try await LocalRun(agent, input, system: self.system, parent: self, receiver: chunks)
+            .execute(agent, input, timeout: timeout)
+    }
+
+    func call(_ child: ChildCall, as step: StepIdentity) async throws -> JSONValue {
+        guard child.session == nil, child.budget == nil else {
+            throw AgentError("unsupported", "sessions and budgets need a mesh", hint: "attach a MeshWorker")
+        }
+        func call<Child: Agent>(_ agent: Child) async throws -> JSONValue {
+            let input: Child.Input = try convert(child.input, code: "invalid_input", as: "the input of \(child.agent)")
+            let run = LocalRun(agent, input, system: self.system, parent: self, variables: child.variables)
+            let output = try await run.execute(agent, input, timeout: child.timeout)
+            return try JSONValue(output, as: "the output of \(child.agent)")
+        }
+        return try await call(self.find(child.agent))
+    }
+
+    func detach(_ flow: FlowNode, _ input: JSONValue, variables: [String: JSONValue], id: String) throws -> String {
+        let side = Flow<JSONValue, JSONValue> { builder in
+            builder.callees = self.callees
+            return flow
+        }
+        let (name, logger) = (self.agent, self.system.logger)
+        let logged = FunctionAgent<JSONValue, JSONValue>(name) { input, run in
+            do { return try await run.ask(side, input) } catch let error as AgentError {
+                logger.warning("a diverted flow failed", metadata: ["flow": "\(name)", "error": "\(error)"])
+                throw error
+            }
+        }
+        return try self.system.run(logged, input).id
+    }
+
+    // MARK: Steps
+
+    func step<Value: Codable & Sendable>(_ step: StepIdentity, once: Bool, _ body: (RunStep) async throws -> Value)
+        async throws -> RunContext.Recorded<Value>
+    {
+        try Task.checkCancellation()
+        let running = RunStep(
+            key: step.key, idempotencyKey: digest(Self.process, "\(self.number)", step.key), output: self)
+        do { return RunContext.Recorded(key: step.key, value: try await body(running)) } catch {
+            throw Task.isCancelled ? CancellationError() : AgentError(thrown: error)
+        }
+    }
+
+    func recordedResult(of key: String) -> JSONValue? { nil }
+
+    func sleep(for duration: Duration, as step: StepIdentity) async throws {
+        try await Task.sleep(for: .milliseconds(duration.timerMilliseconds))
+    }
+
+    func ask(_ prompt: String, schema: JSONValue, timeout: Duration?, as step: StepIdentity) async throws -> Answer {
+        guard let tree = self.tree else {
+            throw AgentError(
+                "not_durable", "a run started by `ask` cannot wait for a person",
+                hint: "start it with `run`, and answer with `resume`")
+        }
+        let question = Question(
+            id: "\(self.id):\(step.key)", prompt: prompt, schema: schema, run: self.id, agent: self.agent,
+            step: step.key, deadline: timeout.map { wallTime(wallClock() + $0.timerMilliseconds) })
+        let ask: @Sendable () async throws -> Answer = {
+            try await tree.ask(question) { self.emit(.inputRequired, question, step: step.key) }
+        }
+        guard let timeout else { return try await ask() }
+        let expired = AgentError("question_expired", "nobody answered within \(timeout)")
+        return try await withTimeout(timeout, throwing: expired, ask)
+    }
+
+    // MARK: Events
+
+    func yield(_ chunk: Payload) throws {
+        self.emit(.chunk, chunk, step: "body")
+        try self.receiver?(chunk, self.chunkCount.add(1, ordering: .relaxed).oldValue)
+    }
+
+    func report(progress: Payload) { self.emit(.progress, progress, step: "body") }
+    func chunk(_ text: String, key: String) { self.emit(.chunk, text, step: key) }
+    func reset(key: String) { self.emit(.reset, JSONValue.null, step: key) }
+    func progress(_ value: JSONValue, key: String) { self.emit(.progress, value, step: key) }
+}

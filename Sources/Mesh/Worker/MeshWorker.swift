@@ -1,0 +1,126 @@
+internal import FoundationEssentials
+public import Logging
+internal import MeshAPI
+public import MeshActors
+internal import MeshRuns
+public import ServiceLifecycle
+
+/// Attaches agents, flows and virtual actors to a mesh, which makes them durable.
+///
+/// ```swift
+/// try await MeshWorker(agents: [Research(), polish]).run()
+/// ```
+///
+/// The worker connects again for ever, and tries each node in turn. In a `ServiceGroup`, a graceful shutdown lets the
+/// current steps and turns end, and the runs continue on other workers.
+public struct MeshWorker: Service {
+    private let agents: [any Agent]
+    private let actors: [any VirtualActor]
+    private let nodes: Nodes
+    private let slots: Int
+    private let drainTimeout: Duration
+    private let logger: Logger
+
+    /// Creates a worker. It connects in ``run()``.
+    ///
+    /// - Parameters:
+    ///   - agents: the agents and flows to serve. Their ``Agent/callees`` are served too.
+    ///   - actors: the virtual actors to serve.
+    ///   - nodes: where to connect.
+    ///   - slots: how many runs execute at once. A run that only waits needs none.
+    ///   - drainTimeout: how long a graceful shutdown waits for the current steps.
+    ///   - logger: gets the changes of the connection, and failed runs.
+    public init(
+        agents: [any Agent] = [], actors: [any VirtualActor] = [], nodes: Nodes = .environment, slots: Int = 64,
+        drainTimeout: Duration = .seconds(30), logger: Logger = Logger(label: "mesh.worker")
+    ) {
+        (self.agents, self.actors, self.nodes) = (agents, actors, nodes)
+        (self.slots, self.drainTimeout, self.logger) = (slots, drainTimeout, logger)
+    }
+
+    /// Serves until a graceful shutdown or a cancellation.
+    ///
+    /// It throws only an error that another try cannot fix, such as a duplicate name or a refused token.
+    public func run() async throws {
+        let (setup, addresses) = (try self.setup(), try self.nodes.resolve())
+        let endings = Inbox<WorkerConnection.Ending>()
+        try await withGracefulShutdownHandler {
+            try await withThrowingDiscardingTaskGroup { group in
+                var (reader, index, failures, wasWelcomed) = (Inbox.Reader(endings), 0, 0, false)
+                while true {
+                    let (address, pause) = (
+                        addresses[index], reconnectPause(failures: failures, nodes: addresses.count)
+                    )
+                    // A connection whose node is going away finishes its work while the next one starts.
+                    group.addTask { await WorkerConnection.serve(address, after: pause, setup, endings) }
+                    guard let ending = try await reader.next() else { return }
+                    wasWelcomed = wasWelcomed || ending.lasted != nil
+                    // A token that has worked may be refused by one node only, or for a moment.
+                    if ending.isFinal || ending.isDenied && !wasWelcomed { throw ending.reason }
+                    failures = ending.lasted ?? .zero > .seconds(5) ? 1 : failures + 1
+                    index = (index + 1) % addresses.count
+                    self.logger.log(
+                        level: failures <= addresses.count ? .warning : .debug, "\(ending.reason); trying again")
+                }
+            }
+        } onGracefulShutdown: {
+            endings.finish()
+        }
+    }
+
+    private func setup() throws -> WorkerSetup {
+        let agents = try AgentTable(self.agents).agents
+        for case let flow as any AnyFlow in agents.values { try flow.validate() }
+        guard self.slots > 0, !agents.isEmpty || !self.actors.isEmpty else {
+            throw AgentError("invalid_argument", "a worker needs a slot, and at least one agent or actor")
+        }
+        var actors: [String: AnyVirtualActor] = [:]
+        for actor in try self.actors.map({ try AnyVirtualActor($0) }) {
+            guard actors.updateValue(actor, forKey: actor.name) != nil else { continue }
+            throw AgentError("duplicate_name", "two actors have the name '\(actor.name)'")
+        }
+        let process = ProcessInfo.processInfo
+        var hello: Frame = [
+            "type": "hello", "protocol": 1, "slots": .integer(self.slots),
+            "instance": .string(
+                "swift-\(process.processIdentifier)-\(String(UInt32.random(in: 0 ... .max), radix: 16))"),
+            "agents": .array(agents.values.map { $0.contract }), "actors": .array(actors.values.map(\.contract)),
+        ]
+        hello["worker"] = process.environment["MESHNODE_WORKER"].map(JSONValue.string)
+        return WorkerSetup(
+            hello: hello, agents: agents, actors: actors, client: try NodeClient(nodes: self.nodes),
+            drainTimeout: self.drainTimeout, logger: self.logger)
+    }
+}
+
+/// What all connections of a worker share.
+struct WorkerSetup: Sendable {
+    let hello: Frame
+    let agents: [String: any Agent]
+    let actors: [String: AnyVirtualActor]
+    let client: NodeClient
+    let drainTimeout: Duration
+    let logger: Logger
+}
+
+extension AnyVirtualActor {
+    fileprivate var contract: JSONValue {
+        ["name": .string(self.name), "path": .string(self.path), "mailbox_limit": .integer(self.mailboxLimit)]
+    }
+}
+
+extension Agent {
+    fileprivate var contract: JSONValue {
+        let card = self.card
+        var contract: [String: JSONValue] = [
+            "name": .string(self.name), "description": .string(card.description),
+            "tags": .array(card.tags.map(JSONValue.string)),
+            "input_schema": card.inputSchema ?? .schema(of: Input.self),
+            "output_schema": card.outputSchema ?? .schema(of: Output.self),
+        ]
+        contract["timeout_ms"] = self.timeout.map { .integer(Int(min($0.timerMilliseconds, UInt64(UInt32.max)))) }
+        // With the type `string`, the node would join the chunks.
+        if self is any StreamingAgent { (contract["streaming"], contract["chunk_schema"]) = (true, [:]) }
+        return .object(contract)
+    }
+}

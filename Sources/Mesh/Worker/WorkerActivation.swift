@@ -1,0 +1,41 @@
+internal import Logging
+internal import MeshAPI
+internal import MeshActors
+internal import MeshRuns
+
+/// One activation of a virtual actor in a worker. The node sends its turns one at a time.
+struct WorkerActivation: Work {
+    private let frame: Frame
+    private let writer: FrameWriter
+    private let setup: WorkerSetup
+    private let turns = Inbox<[UInt8]>()
+
+    init(_ frame: Frame, writer: FrameWriter, setup: WorkerSetup) {
+        (self.frame, self.writer, self.setup) = (frame, writer, setup)
+    }
+
+    func serve() async {
+        let path = self.frame["path"]?.string ?? ""
+        var last: Frame = ["type": "stopped", "id": self.frame["id"] ?? .null]
+        do {
+            guard let actor = self.setup.actors[self.frame["actor"]?.string ?? ""] else {
+                throw AgentError("not_found", "this worker has no actor for \(path)")
+            }
+            var (activation, turns) = (try actor.activate(path: path), Inbox.Reader(self.turns))
+            while let turn = try await turns.next() {
+                let answer = try await activation.answer(turn)
+                // The error of a canceled turn would consume its message.
+                try Task.checkCancellation()
+                try self.writer.send(encoded: answer)
+            }
+        } catch is CancellationError {
+        } catch {
+            self.setup.logger.warning("the actor \(path) crashed: \(error)")
+            last["error"] = JSONValue(encoding: AgentError(thrown: error))
+        }
+        try? self.writer.send(last)
+    }
+
+    func receive(_ frame: [UInt8], type: String) { if type == "turn" { self.turns.add(frame) } }
+    func stop() {}
+}

@@ -1,0 +1,155 @@
+internal import Logging
+internal import MeshAPI
+internal import NIOCore
+internal import ServiceLifecycle
+internal import Synchronization
+
+/// An execution of a run, or an activation of an actor.
+protocol Work: Sendable {
+    /// Returns once it has sent its last frame.
+    func serve() async
+    func receive(_ frame: [UInt8], type: String)
+    /// The task of `serve` is canceled next.
+    func stop()
+}
+
+/// One WebSocket of a worker, and the work that it has brought.
+final class WorkerConnection: Sendable {
+    /// Why the worker needs another connection. This one may still have work to finish.
+    struct Ending: Sendable {
+        var reason: AgentError
+        var isFinal = false
+        /// Since the welcome, if there was one.
+        var lasted: Duration?
+
+        var isDenied: Bool { ["unauthenticated", "forbidden"].contains(self.reason.code) }
+    }
+
+    private struct State {
+        var work: [Int: (work: any Work, task: Task<Void, Never>)] = [:]
+        var welcomed: ContinuousClock.Instant?
+        var isDraining = false
+        var hasEnded = false
+    }
+
+    private let connection: Connection
+    private let writer: FrameWriter
+    private let setup: WorkerSetup
+    private let endings: Inbox<Ending>
+    private let state = Mutex(State())
+
+    private init(_ connection: Connection, _ setup: WorkerSetup, _ endings: Inbox<Ending>) {
+        (self.connection, self.writer) = (connection, FrameWriter(connection.channel))
+        (self.setup, self.endings) = (setup, endings)
+    }
+
+    /// Adds exactly one ending.
+    static func serve(_ address: NodeAddress, after pause: Duration, _ setup: WorkerSetup, _ endings: Inbox<Ending>)
+        async
+    {
+        let connection: Connection
+        do {
+            connection = try await cancelWhenGracefulShutdown {
+                try await Task.sleep(for: pause)
+                let connection = try await Connection(
+                    to: address, .init(path: "/v1/workers/connect", isWebSocket: true))
+                _ = try await connection.response()
+                return connection
+            }
+        } catch { return endings.add(Ending(reason: AgentError(thrown: error))) }
+        let worker = WorkerConnection(connection, setup, endings)
+        do { try worker.writer.send(setup.hello) } catch { return worker.end(error, isFinal: true) }
+        await withGracefulShutdownHandler {
+            await worker.serve()
+        } onGracefulShutdown: {
+            try? worker.writer.send(["type": "drain"])
+            worker.drain()
+        }
+    }
+
+    private func serve() async {
+        let unwelcome = self.connection.channel.eventLoop.scheduleTask(in: .seconds(30)) {
+            if self.state.withLock({ $0.welcomed == nil }) { self.connection.close() }
+        }
+        do {
+            while case let messages = try await self.connection.take(), !messages.isEmpty {
+                for line in messages.flatMap({ $0.readableBytesView.split(separator: 0x0A) }) {
+                    try self.handle(Array(line))
+                }
+            }
+            self.end(AgentError(Connection.failed, "\(self.connection.address.text) does not take workers"))
+        } catch { self.end(AgentError(thrown: error)) }
+        unwelcome.cancel()
+        self.connection.close()
+        // The work continues on other workers.
+        let open = self.state.withLock { Array($0.work.values) }
+        for entry in open {
+            entry.work.stop()
+            entry.task.cancel()
+        }
+        for entry in open { await entry.task.value }
+    }
+
+    private func handle(_ line: [UInt8]) throws {
+        // An actor's message may be JSON that `JSONValue` cannot hold.
+        struct Header: Decodable {
+            var type: String
+            var id: Int?
+        }
+        let header = try JSON.decode(Header.self, from: line)
+        let id = header.id ?? -1
+        if let entry = self.state.withLock({ $0.work[id] }) {
+            guard header.type == "stop" else { return entry.work.receive(line, type: header.type) }
+            entry.work.stop()
+            return entry.task.cancel()
+        }
+        let frame = (try? JSON.decode(Frame.self, from: line)) ?? [:]
+        switch header.type {
+        case "run": self.begin(id, WorkerRun(frame, writer: self.writer, setup: self.setup))
+        case "activate": self.begin(id, WorkerActivation(frame, writer: self.writer, setup: self.setup))
+        case "welcome":
+            self.state.withLock { $0.welcomed = .now }
+            let names = (self.setup.agents.keys.sorted() + self.setup.actors.keys.sorted()).joined(separator: ", ")
+            self.setup.logger.info("serving \(names) through the node \(frame["node"]?.text ?? "")")
+        case "drain":
+            self.end(AgentError(Connection.failed, "the node at \(self.connection.address.text) is going away"))
+            self.drain()
+        case "error":
+            self.end(AgentError(json: frame["error"] ?? .null), isFinal: frame["retry"] != true)
+            self.connection.close()
+        default: break
+        }
+    }
+
+    /// The node cancels each piece of work separately, which a task group cannot do. `serve` waits for these tasks.
+    private func begin(_ id: Int, _ work: some Work) {
+        self.state.withLock { state in
+            let task = Task {
+                await work.serve()
+                self.state.withLock { $0.work[id] = nil }
+                self.closeIfDrained()
+            }
+            state.work[id] = (work, task)
+        }
+    }
+
+    private func drain() {
+        let loop = self.connection.channel.eventLoop
+        // The node may have sent work before it saw the drain.
+        loop.scheduleTask(in: .milliseconds(50)) {
+            self.state.withLock { $0.isDraining = true }
+            self.closeIfDrained()
+        }
+        let deadline = loop.scheduleTask(in: TimeAmount(self.setup.drainTimeout)) { self.connection.close() }
+        self.connection.channel.closeFuture.whenComplete { _ in deadline.cancel() }
+    }
+
+    private func closeIfDrained() {
+        if self.state.withLock({ $0.isDraining && $0.work.isEmpty }) { self.writer.close() }
+    }
+
+    private func end(_ reason: AgentError, isFinal: Bool = false) {
+        let (hadEnded, welcomed) = self.state.withLock { (exchange(&$0.hasEnded, with: true), $0.welcomed) }
+        if !hadEnded { self.endings.add(Ending(reason: reason, isFinal: isFinal, lasted: welcomed.map { .now - $0 })) }
+    }
+}

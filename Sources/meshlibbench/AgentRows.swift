@@ -1,0 +1,62 @@
+internal import Mesh
+
+private struct AddOne: Agent {
+    func execute(_ number: Int, in run: RunContext) -> Int { number + 1 }
+}
+
+private struct Sequencer: Agent {
+    func execute(_ count: Int, in run: RunContext) async throws -> Int {
+        try await run.sequence((0..<count).map { AddOne()($0) }).count
+    }
+}
+
+private struct Traverser: Agent {
+    func execute(_ count: Int, in run: RunContext) async throws -> Int {
+        try await run.traverse(Array(0..<count), through: AddOne()).count
+    }
+}
+
+private struct Counting: StreamingAgent {
+    func execute(_ count: Int, in run: RunContext) -> AsyncStream<Int> {
+        AsyncStream { chunks in
+            for number in 0..<count { chunks.yield(number) }
+            chunks.finish()
+        }
+    }
+}
+
+extension Row {
+    private init(_ name: String, operations: Int, _ round: @escaping @Sendable (AgentSystem) async throws -> Int) {
+        self.init(name: name, operations: operations) {
+            let system = AgentSystem()
+            return try await timed(expecting: operations) { try await round(system) }
+        }
+    }
+
+    private init(_ name: String, asking agent: some Agent<Int, Int>, _ input: Int, times: Int, operations: Int) {
+        self.init(name, operations: operations) { system in
+            var total = 0
+            for _ in 0..<times { total += try await system.ask(agent, input) }
+            return total
+        }
+    }
+
+    static let agentAsk = Row("agent-ask", asking: AddOne(), 0, times: 2_000, operations: 2_000)
+    /// An operation is one child.
+    static let sequence = Row("sequence", asking: Sequencer(), 50, times: 10, operations: 500)
+    static let traverse = Row("traverse", asking: Traverser(), 100, times: 5, operations: 500)
+
+    /// The chunks of one run, read as its events.
+    static let stream = Row("stream", operations: 200) { system in
+        try await system.run(Counting(), 200).reduce(0) { $0 + ($1.kind == .chunk ? 1 : 0) }
+    }
+
+    /// Runs one after another, each read to its last event.
+    static let run = Row("run", operations: 200) { system in
+        var completed = 0
+        for _ in 0..<200 {
+            for try await event in try system.run(AddOne(), 0) where event.kind == .completed { completed += 1 }
+        }
+        return completed
+    }
+}

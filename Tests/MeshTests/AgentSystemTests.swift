@@ -1,0 +1,62 @@
+import Mesh
+import Testing
+
+@Suite("The agent system", .timeLimit(.minutes(3)))
+struct AgentSystemTests {
+    struct Greeter: Agent {
+        var greeting: String
+
+        func execute(_ name: String, in run: RunContext) -> String { "\(self.greeting) \(name)" }
+    }
+
+    struct Endless: Agent {
+        func execute(_ depth: Int, in run: RunContext) async throws -> Int { try await run.ask(self, depth + 1) }
+    }
+
+    @Test("the id of a run in progress is refused, and is free after it")
+    func ids() async throws {
+        let system = AgentSystem()
+        let run = try system.run(Hanging(), 0, id: "one")
+        #expect(await code { try system.run(Doubler(), 0, id: "one") } == "duplicate_run")
+        #expect(await system.abort("one"))
+        #expect(await code { try await run.output } == "canceled")
+        #expect(await !system.abort("one"))
+        #expect(try await system.run(Doubler(), 2, id: "one").output == 4)
+    }
+
+    @Test("a shutdown aborts runs, and refuses new ones")
+    func shutdown() async throws {
+        let system = AgentSystem()
+        let run = try system.run(Hanging(), 0)
+        await system.shutdown()
+        #expect(try await run.status == .canceled)
+        #expect(await code { try system.run(Doubler(), 0) } == "unavailable")
+    }
+
+    @Test("progress keeps its type")
+    func progress() async throws {
+        let event = try await AgentSystem().run(Doubler(), 1).first { $0.kind == .progress }
+        #expect(try event?.value(as: String.self) == "doubling")
+    }
+
+    @Test("two different agents cannot have one name")
+    func names() async throws {
+        #expect(await code { try AgentSystem(agents: [Doubler(), Doubler()]) } == "duplicate_name")
+        #expect(await code { try AgentSystem(agents: [Flow(Doubler()).named("a b")]) } == "invalid_argument")
+        let mixed = Flow(Greeter(greeting: "hi")).then(Greeter(greeting: "ho"))
+        #expect(await code { try await AgentSystem().ask(mixed, "ann") } == "duplicate_name")
+        let repeated = Flow(Greeter(greeting: "hi")).then(Greeter(greeting: "hi"))
+        #expect(try await AgentSystem().ask(repeated, "ann") == "hi hi ann")
+    }
+
+    @Test("an agent that asks itself for ever, or a person whom nobody can reach, fails")
+    func noHang() async {
+        #expect(await code { try await AgentSystem().ask(Endless(), 0) } == "too_deep")
+        #expect(await code { try await AgentSystem().ask(approving, "") } == "not_durable")
+    }
+
+    @Test("a bad address is refused", arguments: ["node:7950", "ftp://node", "http://node/v1", "http://node:0", ""])
+    func addresses(text: String) async {
+        #expect(await code { try NodeClient(nodes: Nodes([text])) } == "invalid_argument")
+    }
+}

@@ -1,0 +1,130 @@
+import Mesh
+
+struct Doubler: Agent {
+    let card = AgentCard(description: "Doubles a number.", tags: ["math"])
+
+    func execute(_ number: Int, in run: RunContext) -> Int {
+        run.progress("doubling")
+        return 2 * number
+    }
+}
+
+struct Failing: Agent {
+    struct Refusal: Error {}
+
+    func execute(_ number: Int, in run: RunContext) throws -> Int { throw Refusal() }
+}
+
+/// Waits until it is canceled. Each test gives it a number of its own.
+struct Hanging: Agent {
+    static let started = Shared<Set<Int>>([])
+    static let ended = Shared<Set<Int>>([])
+    private static let last = Shared(1_000)
+
+    static func ticket() -> Int {
+        self.last.change { last in
+            last += 1
+            return last
+        }
+    }
+
+    func execute(_ ticket: Int, in run: RunContext) async throws -> Int {
+        Self.started.change { _ = $0.insert(ticket) }
+        defer { Self.ended.change { _ = $0.insert(ticket) } }
+        try await Task.sleep(for: .seconds(600))
+        return 0
+    }
+}
+
+/// Streams the numbers below its input. For a negative input it streams 0, 1 and 2, and never ends.
+struct Counting: StreamingAgent {
+    func execute(_ count: Int, in run: RunContext) -> AsyncStream<Int> {
+        AsyncStream { chunks in
+            for number in 0..<(count < 0 ? 3 : count) { chunks.yield(number) }
+            if count >= 0 { chunks.finish() } else { Self.endless.change { $0.append(chunks) } }
+        }
+    }
+
+    private static let endless = Shared<[AsyncStream<Int>.Continuation]>([])
+}
+
+struct Cart: VirtualActor {
+    static let path = "/carts/{user}"
+    let initialState: [String] = []
+
+    func receive(_ item: String, context: inout Context) throws -> [String] {
+        context.state.append(item)
+        guard !item.isEmpty else { throw Failing.Refusal() }
+        return context.state
+    }
+}
+
+let afterHanging = FunctionAgent("after_hanging") { (ticket: Int, _) in
+    try await eventually("the sibling has started") { Hanging.started.value.contains(ticket) }
+    return ticket
+}
+
+let failsAfterHanging = FunctionAgent("fails_after_hanging") { (ticket: Int, run) -> Int in
+    _ = try await run.ask(afterHanging, ticket)
+    throw AgentError("gave_up", "it gave up")
+}
+
+let combining = FunctionAgent("combining") { (number: Int, run) -> [Int] in
+    let (doubled, counted) = try await run.zip(Doubler()(number), Counting()(2))
+    let listed = try await run.sequence([Doubler()(1), AgentReference<Int, Int>("Doubler")(2)])
+    return [doubled] + counted + listed + (try await run.traverse([5, 6, 7], through: Doubler(), concurrency: 2))
+}
+
+let racing = FunctionAgent("racing") { (ticket: Int, run) in
+    try await run.race([Failing()(0), Hanging()(ticket), afterHanging(ticket)])
+}
+
+let failingSequence = FunctionAgent("failing_sequence") { (ticket: Int, run) in
+    try await run.sequence([Hanging()(ticket), failsAfterHanging(ticket)])
+}
+
+let parent = FunctionAgent("parent") { (ticket: Int, run) in try await run.ask(Hanging(), ticket) }
+
+let summing = FunctionAgent("summing") { (count: Int, run) in
+    try await run.stream(Counting(), count) { try await $0.prefix(abs(count)).reduce(0, +) }
+}
+
+let mistaken = FunctionAgent("mistaken") { (_: Int, run) -> [String?] in
+    [
+        await code { try await run.race([AgentCall<Int>]()) },
+        await code { try await run.race([Failing()(0)]) },
+        await code { try await run.ask(AgentReference<Int, Int>("nobody"), 0) },
+        await code { try await run.ask(AgentReference<Int, String>("Doubler"), 0) },
+        await code { try await run.ask(Hanging(), Hanging.ticket(), timeout: .milliseconds(50)) },
+        await code { try await run.step("throw") { _ -> Int in throw Failing.Refusal() } },
+    ]
+}
+
+let approving = FunctionAgent("approving") { (text: String, run) in
+    let draft = try await run.step("draft") { step in
+        step.chunk(text)
+        return text + "!"
+    }
+    return try await run.askPerson("Publish?", for: Bool.self) ? draft : "dropped"
+}
+
+let diverted = Shared<Set<Int>>([])
+
+let arithmetic = Flow(Doubler()).map(expression: "input + 1", to: Int.self).filter("input < 100")
+    .then(Flow(Failing()).fallback(to: Doubler()))
+    .divert(to: FunctionAgent("side") { (number: Int, _) in diverted.change { $0.insert(number).inserted } })
+    .map("spell") { "\($0)" }.named("arithmetic")
+
+let merger = FunctionAgent("merger") { (proposals: Proposals<Int, Int>, _) in
+    proposals.succeeded.reduce(proposals.failed.count, +)
+}
+
+let panel = Flow.mixture([
+    MixtureLayer(proposers: [Doubler(), Failing(), Doubler()], aggregator: merger, quorum: 2),
+    MixtureLayer(proposers: [Doubler()], aggregator: merger),
+]).named("panel")
+
+let samples: [any Agent] = [
+    Doubler(), Failing(), Hanging(), Counting(), afterHanging, failsAfterHanging, combining, racing, failingSequence,
+    parent, summing, mistaken, approving, arithmetic, panel,
+]
