@@ -118,7 +118,7 @@ class SwiftExample(MeshCase):
         run("openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes", "-keyout", key, "-out", certificate, *subject)
         tls = ["--tls-cert", str(certificate), "--tls-key", str(key)]
         node = self.mesh.create("alpha", "--http", f"{self.mesh.address}:0", *tls)
-        address = node.addresses()["http"].split("://")[-1]
+        address = node.addresses["http"].split("://")[-1]
 
         def environment(role):
             created = node.request("POST", "/v1/apikeys", json.dumps({"name": role, "role": role})).json
@@ -129,7 +129,7 @@ class SwiftExample(MeshCase):
             }
 
         as_worker, as_admin = environment("worker"), environment("admin")
-        for mistake, expected in ({"MESHNODE_CA_FILE": ""}, "TLS handshake"), ({"MESHNODE_API_KEY": "x"}, "Error"):
+        for mistake, expected in ({"MESHNODE_CA_FILE": ""}, "TLS handshake"), ({"MESHNODE_API_KEY": "x"}, "not valid"):
             refused = self.spawn("client", **{**as_admin, **mistake})
             self.assertNotEqual(refused.process.wait(PATIENCE), 0)
             self.assertIn(expected, refused.text())
