@@ -2,12 +2,14 @@
 public struct AgentError: Error, Hashable, Sendable, Codable, CustomStringConvertible {
     /// Stable, for programs: `model_timeout`, `max_iterations`.
     public var code: String
+    /// What has happened, for people.
     public var message: String
     /// What the caller can do about it; empty if nothing is known.
     public var hint: String
     /// For an exception in a worker: its `type`, `traceback` and `node`.
     public var details: JSONValue?
 
+    /// Creates an error.
     public init(_ code: String, _ message: String, hint: String = "", details: JSONValue? = nil) {
         self.code = code
         self.message = message
@@ -20,10 +22,14 @@ public struct AgentError: Error, Hashable, Sendable, Codable, CustomStringConver
 
 /// Tokens and cost of a step, or of a run with its children.
 public struct Usage: Hashable, Sendable, Codable {
+    /// The tokens that models have read.
     public var tokensIn: Int
+    /// The tokens that models have written.
     public var tokensOut: Int
+    /// In the unit of the models' prices.
     public var cost: Double
 
+    /// Creates a count.
     public init(tokensIn: Int = 0, tokensOut: Int = 0, cost: Double = 0) {
         self.tokensIn = tokensIn
         self.tokensOut = tokensOut

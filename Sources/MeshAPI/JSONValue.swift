@@ -2,21 +2,33 @@ internal import FoundationEssentials
 
 /// Any JSON value.
 public enum JSONValue: Hashable, Sendable {
+    /// `null`.
     case null
+    /// `true` or `false`.
     case bool(Bool)
+    /// A whole number that fits an `Int`.
     case integer(Int)
+    /// Any other number.
     case number(Double)
+    /// A string.
     case string(String)
+    /// An array.
     case array([JSONValue])
+    /// An object. The order of its members is not kept.
     case object([String: JSONValue])
 
     /// The member of an object; nil for any other value.
     public subscript(key: String) -> JSONValue? { self.object?[key] }
 
+    /// Nil unless it is a Boolean.
     public var bool: Bool? { if case .bool(let value) = self { value } else { nil } }
+    /// Nil unless it is a whole number.
     public var integer: Int? { if case .integer(let value) = self { value } else { nil } }
+    /// Nil unless it is a string.
     public var string: String? { if case .string(let value) = self { value } else { nil } }
+    /// Nil unless it is an array.
     public var array: [JSONValue]? { if case .array(let value) = self { value } else { nil } }
+    /// Nil unless it is an object.
     public var object: [String: JSONValue]? { if case .object(let value) = self { value } else { nil } }
 
     /// A number of either kind.
