@@ -97,7 +97,7 @@ let programs: [Target] = [
             "MeshRuns",
             "MeshCore", "MeshAPI", "MeshDocuments", "MeshTransport", "MeshStorage", "MeshWorkers", "MeshGateway",
             "MeshAgents", "MeshServing", "MeshDaemon", arguments, signals, httpClient, subprocess, systemPackage,
-            logging,
+            logging, tls,
         ] + nio, linking: daemonRuntime),
     program("meshlibbench", ["MeshActors", "Mesh"]),
     tests("Mesh", ["Mesh", logging, lifecycle]),

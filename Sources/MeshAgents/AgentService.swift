@@ -14,6 +14,7 @@ public struct AgentService: Sendable {
     let live = RunService()
     let providerKeys = ProviderKeys()
     let workers: WorkerHub?
+    private(set) var budgets: TokenBudgets
     /// Limits the agents, runs and sessions that this value offers.
     public var caller = Caller.admin
     /// The W3C `traceparent` that new runs continue, or an empty string.
@@ -25,6 +26,7 @@ public struct AgentService: Sendable {
     ) {
         self.workers = workers
         self.actors = ActorClient(mesh: mesh)
+        self.budgets = TokenBudgets(actors: self.actors)
         self.catalog = catalog
         self.settings = settings
         self.logger = logger
@@ -53,6 +55,7 @@ public struct AgentService: Sendable {
                 inline(.limit, GateActor()), inline(.files, GateActor()), self.settings.chunks.kind,
                 inline(.segment, SegmentActor()), inline(.index, IndexActor()), inline(.indexPage, IndexPageActor()),
                 inline(.usage, UsageActor()),
+                inline(.budget, BudgetActor()),
                 HandlerKind(name: SystemPath.attempt.rawValue, execution: attempts, idleTimeout: .milliseconds(500)),
             ], services: services)
     }
@@ -74,16 +77,21 @@ public struct AgentService: Sendable {
         (settings.isEphemeral, settings.parkAfter) = (true, .seconds(365 * 86_400))
         var service = AgentService(
             mesh: mesh, catalog: self.catalog, workers: self.workers, settings: settings, logger: self.logger)
-        service.trace = self.trace
-        return try await mesh.running(service.meshExtension) { try await body(service) }
+        service.budgets = self.budgets
+        // Attempts call other agents whatever the caller may use.
+        let installed = service.meshExtension
+        (service.caller, service.trace) = (self.caller, self.trace)
+        return try await mesh.running(installed) { [service] in try await body(service) }
     }
 
     // MARK: Agents
 
-    public func agents() -> [AgentContract] { self.catalog.agents(in: self.actors.mesh).map(self.contract) }
+    public func agents() -> [AgentContract] {
+        self.catalog.agents(in: self.actors.mesh).filter { self.caller.mayUse($0.contract.name) }.map(self.contract)
+    }
 
     public func agent(_ name: String) throws -> AgentContract {
-        self.contract(of: try self.catalog.find(name, in: self.actors.mesh).agent)
+        self.contract(of: try self.definition(of: name).agent)
     }
 
     private func contract(of agent: Agent) -> AgentContract {
@@ -104,7 +112,11 @@ public struct AgentService: Sendable {
         var request = try self.request(for: start)
         request.watchers = [self.actors.mesh.localNode.description]
         request.traceparent = self.trace.isEmpty ? nil : self.trace
-        let id = start.id ?? start.idempotencyKey.map { digest(start.agent, $0) } ?? randomID()
+        let id = start.id ?? start.idempotencyKey.map { scoped(digest(start.agent, $0), to: request.owner) } ?? randomID()
+        do { try await self.checkBudget() } catch let error as AccessError {
+            // A repeated request still finds its run.
+            guard start.id ?? start.idempotencyKey != nil, try await self.record(of: id) != nil else { throw error }
+        }
         request.keyMarker = try start.providerKey.map { try self.providerKeys.hold($0, on: self.actors.mesh.localNode) }
         defer { if let marker = request.keyMarker { self.providerKeys.release(marker, after: id, of: self) } }
         if start.session != nil, let session = request.gates.first?.actor {
@@ -127,8 +139,9 @@ public struct AgentService: Sendable {
 
     /// Checks a call against the agent's contract and the limits.
     func request(for start: RunStart) throws -> RunRequest {
+        try self.caller.checkMayChange()
         let (name, input, variables, session) = (start.agent, start.input, start.variables, start.session)
-        let (agent, stored) = try self.catalog.find(name, in: self.actors.mesh)
+        let (agent, stored) = try self.definition(of: name)
         guard agent.contract.invocable else {
             throw MeshError(
                 .invalidArgument, "\(name) is a background task and cannot be called",
@@ -146,7 +159,7 @@ public struct AgentService: Sendable {
                 hint: "'meshnode agents \(name)' shows its input schema")
         }
         var gates =
-            try session.map { [Gate(path: try Self.path(ofSession: $0, agent: name).description, capacity: 1)] } ?? []
+            try session.map { [Gate(path: try self.path(ofSession: $0, agent: name).description, capacity: 1)] } ?? []
         if let limit = agent.concurrencyMax {
             gates.append(Gate(path: SystemPath.limit(name).description, capacity: limit))
         }
@@ -154,17 +167,19 @@ public struct AgentService: Sendable {
             agent: name, session: session, input: input, variables: variables.isEmpty ? nil : variables,
             definition: stored,
             gates: gates, timeout: agent.timeout?.wholeMilliseconds,
-            retention: self.settings.retention.wholeMilliseconds, budget: start.budget)
+            retention: self.settings.retention.wholeMilliseconds, budget: start.budget,
+            owner: self.caller.id, tokensPerDay: self.caller.tokensPerDay)
     }
 
     func record(of id: String) async throws -> RunRecord? {
         guard SystemPath.isSegment(id) else { return nil }
         return try await self.actors.call(SystemPath.run(id), RunActor.Command.read(from: nil), as: RunRecord?.self)
-            .answer
+            .answer.flatMap { self.maySee($0) ? $0 : nil }
     }
 
     func find(_ id: String, detail: JournalDetail = .shown) async throws -> RunHistory? {
-        SystemPath.isSegment(id) ? try await self.actors.history(of: id, detail: detail) : nil
+        guard SystemPath.isSegment(id) else { return nil }
+        return try await self.actors.history(of: id, detail: detail).flatMap { self.maySee($0.record) ? $0 : nil }
     }
 
     public func run(_ id: String) async throws -> RunHistory {
@@ -184,7 +199,7 @@ public struct AgentService: Sendable {
         guard SystemPath.isSegment(id) else { throw MeshError.noRun(id) }
         let watch = self.watch(id, topic: .status(id))
         var known: RunHistory?
-        while let page = try await watch.next(from: known?.count ?? 0) {
+        while let page = try await watch.next(from: known?.count ?? 0), self.maySee(page.record) {
             var history = known ?? RunHistory(id: id, record: page.record)
             history.record = page.record
             for entry in page.entries { history.apply(entry) }
@@ -196,13 +211,16 @@ public struct AgentService: Sendable {
 
     /// Returns the run once it has ended. Canceling a run that has ended changes nothing.
     public func cancel(_ id: String) async throws -> RunHistory {
+        try self.caller.checkMayChange()
         guard SystemPath.isSegment(id) else { throw MeshError.noRun(id) }
+        if self.caller.role != .admin, try await self.record(of: id) == nil { throw MeshError.noRun(id) }
         _ = try await self.actors.call(SystemPath.run(id), RunActor.Command.cancel, as: Ignored.self)
         return try await self.end(of: id)
     }
 
     /// Deletes a run that has ended, and the runs below it.
     public func delete(_ id: String) async throws {
+        try self.caller.checkMayChange()
         guard let history = try await self.find(id, detail: .none) else { throw MeshError.noRun(id) }
         _ = try await self.actors.call(SystemPath.run(id), RunActor.Command.delete, as: Ignored.self)
         for child in history.steps.values.compactMap(\.start.child) {
@@ -233,7 +251,7 @@ public struct RunStart: Sendable {
     /// For templates.
     public var variables: [String: JSONValue]
     public var session: String?
-    /// The same agent and key give the same run, for as long as that run is kept.
+    /// The same caller, agent and key give the same run, for as long as that run is kept.
     public var idempotencyKey: String?
     /// Replaces the key for a protocol that must find the run without knowing its agent: 32 hexadecimal digits.
     package var id: String?

@@ -27,10 +27,12 @@ public struct HTTPGateway: Sendable {
 
     public struct Listener: Sendable {
         public var address: Address
-        /// What callers must show; nil trusts whoever can open the socket.
+        /// The admin token; nil trusts whoever can open the socket.
         public var token: String?
+        public var tls: TLSCertificate?
 
-        public init(_ address: Address, token: String?) {
+        public init(_ address: Address, token: String?, tls: TLSCertificate? = nil) {
+            self.tls = tls
             self.address = address
             self.token = token
         }
@@ -69,6 +71,7 @@ public struct HTTPGateway: Sendable {
     }
 
     private let listeners: [Listener]
+    private let access: AccessPolicy
     private let limits: Limits
     private let routes: [any RouteGroup]
     private let metrics: PrometheusRegistry
@@ -80,10 +83,12 @@ public struct HTTPGateway: Sendable {
     ///   - group: nil for the one that all of the process share.
     public init(
         control: any NodeControl, listeners: [Listener], definitions: @escaping DefinitionDecoder,
-        routes: [any RouteGroup] = [], metrics: PrometheusRegistry, limits: Limits = Limits(),
+        routes: [any RouteGroup] = [], access: AccessPolicy = AccessPolicy(), metrics: PrometheusRegistry,
+        limits: Limits = Limits(),
         group: (any EventLoopGroup)? = nil, logger: Logger
     ) {
         self.listeners = listeners
+        self.access = access
         self.limits = limits
         self.group = group ?? MultiThreadedEventLoopGroup.singleton
         self.logger = logger
@@ -155,8 +160,10 @@ public struct HTTPGateway: Sendable {
     private func server(
         _ listener: Listener, onBound: @escaping @Sendable (Address) -> Void
     ) -> BoundServer {
+        let authenticator = Authenticator(
+            policy: self.access, token: listener.token.map(BearerToken.init), hasTLS: listener.tls != nil)
         let router = GatewayRouter(
-            self.routes, token: listener.token.map(BearerToken.init), limits: self.limits, metrics: self.metrics)
+            self.routes, authenticator: authenticator, limits: self.limits, metrics: self.metrics)
         let service = RequestService(router: router, limits: self.limits, logger: self.logger)
         return BoundServer(
             listener: listener, service: service, limits: self.limits, group: self.group, logger: self.logger,

@@ -30,7 +30,7 @@ struct Meshnode: AsyncParsableCommand {
                 name: "Mesh",
                 subcommands: [
                     StartCommand.self, TokenCommand.self, InitCommand.self, MembersCommand.self, SettingsCommand.self,
-                    DrainCommand.self, LeaveCommand.self, KeysCommand.self, EventCommand.self,
+                    DrainCommand.self, LeaveCommand.self, KeysCommand.self, APIKeyCommand.self, EventCommand.self,
                     EvictCommand.self, RecoverCommand.self, BackupCommand.self, RestoreCommand.self,
                 ]),
             CommandGroup(

@@ -22,7 +22,7 @@ import NIOPosix
         let value = String(pair[1].drop { $0 == " " })
         if HTTPField.isValidValue(value) { headers.append(HTTPField(name: name, value: value)) }
     }
-    try? token.check(headers)
+    _ = headers[.authorization].flatMap(BearerToken.offered).map(token.matches)
     let head = HTTPRequest(method: method, scheme: nil, authority: nil, path: String(words[1]), headerFields: headers)
     answer(head, body: parts.body)
 }
@@ -46,7 +46,8 @@ private func answer(_ head: HTTPRequest, body: [UInt8]) {
     let routes = adminRoutes(
         of: ScriptedNode(), definitions: { files throws(MeshError) in try AgentDefinitions.read(files) },
         metrics: metrics)
-    let router = GatewayRouter(routes, token: nil, limits: HTTPGateway.Limits(), metrics: metrics)
+    let authenticator = Authenticator(policy: AccessPolicy(), token: nil, hasTLS: false)
+    let router = GatewayRouter(routes, authenticator: authenticator, limits: HTTPGateway.Limits(), metrics: metrics)
     let status = MultiThreadedEventLoopGroup.singleton.any().makeFutureWithTask {
         try await router.respond(to: request, Exchange(request, on: nil, logger: Logger(label: "fuzz"))).status.code
     }

@@ -1,4 +1,4 @@
-# How Prometheus reads a mesh: every node by itself, with that node's admin token.
+# How Prometheus reads a mesh: every node by itself, with an observer's API key or that node's admin token.
 global:
   scrape_interval: 15s
   evaluation_interval: 15s
@@ -10,7 +10,7 @@ scrape_configs:
   - job_name: meshnode
     metrics_path: /metrics
     authorization:
-      # The content of DATA/admin.token. Each node has its own: make it the same file on all, or one job per node.
+      # The output of `meshnode apikey create prometheus --role observer`, which every node accepts.
       credentials_file: /etc/prometheus/meshnode.token
     static_configs:
       - targets: [node-a.example:7950, node-b.example:7950, node-c.example:7950]

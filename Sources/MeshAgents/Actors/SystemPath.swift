@@ -2,7 +2,7 @@ internal import MeshCore
 
 /// The kinds of system actors, and where each lives below `/meshnode/`.
 enum SystemPath: String {
-    case memory, tool, webhook
+    case memory, tool, webhook, budget
     case run, attempt, session, limit, segment, index
     case indexPage = "index-page"
     case usage

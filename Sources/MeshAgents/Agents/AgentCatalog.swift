@@ -29,9 +29,11 @@ public final class AgentCatalog: Sendable {
             .sorted { $0.contract.name < $1.contract.name }
     }
 
-    func find(_ name: String, in mesh: any MeshClient) throws -> (agent: Agent, stored: StoredAgent) {
+    func find(_ name: String, in mesh: any MeshClient, suggesting isShown: (String) -> Bool = { _ in true }) throws -> (
+        agent: Agent, stored: StoredAgent
+    ) {
         guard let stored = mesh.definition(named: Self.key(of: name)).flatMap(StoredAgent.init) else {
-            let guess = nearest(to: name, among: self.agents(in: mesh).map(\.contract.name))
+            let guess = nearest(to: name, among: self.agents(in: mesh).map(\.contract.name).filter(isShown))
             throw MeshError(
                 .notFound, "there is no agent '\(name.prefix(64))'",
                 hint: guess.map { "did you mean '\($0)'?" }

@@ -100,7 +100,8 @@ struct Toolbox: Sendable {
 
     private func context(of step: RunStep, in run: RunContext) -> Builtin.Context {
         var context = Builtin.Context(
-            environment: self.environment, agent: run.agent, session: run.session, idempotencyKey: step.idempotencyKey,
+            environment: self.environment, agent: run.agent, session: run.session, owner: run.owner,
+            idempotencyKey: step.idempotencyKey,
             pipeline: self.agent?.spec.memory.knowledge?.pipeline)
         if let chat = self.agent?.chat {
             context.summarize = { try await chat.summary(of: $1, $0, step: step, in: run) }

@@ -20,7 +20,10 @@ extension Attempt: RunHost {
         var start = StepStart(step)
         if self.state.withLock({ $0.hidesChildren }) { start.isHidden = true }
         let end = try await self.wait(start) {
-            var request = try self.service.request(
+            // A child has its parent's owner, but is not limited to that owner's agents.
+            var service = self.service
+            service.caller = Caller(id: self.record.owner, role: .admin, tokensPerDay: self.record.tokensPerDay)
+            var request = try service.request(
                 for: RunStart(
                     agent: child.agent, input: child.input, variables: child.variables, session: child.session))
             request.parent = try self.parent(of: request, step: start.key)
@@ -66,7 +69,8 @@ extension Attempt: RunHost {
         let request = RunRequest(
             agent: self.agent, input: input, variables: variables.isEmpty ? nil : variables,
             definition: StoredAgent(kind: FlowSpec.kind, spec: FlowSpec.document(self.agent, flow).json),
-            gates: [], retention: self.service.settings.retention.wholeMilliseconds)
+            gates: [], retention: self.service.settings.retention.wholeMilliseconds, owner: self.record.owner,
+            tokensPerDay: self.record.tokensPerDay)
         _ = try await self.actors.call(SystemPath.run(id), RunActor.Command.start(request), as: Ignored.self)
         return id
     }

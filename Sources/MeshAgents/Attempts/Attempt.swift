@@ -136,7 +136,8 @@ final class Attempt: Sendable {
     func abandon() { self.change { $0.isOver = true } }
 
     func send(_ command: RunActor.Command, entries: [[UInt8]] = []) async throws -> RunActor.Verdict {
-        try await self.actors.call(run: self.id, command, entries: entries, hasParent: self.record.parent != nil)
+        try await self.charge(command)
+        return try await self.actors.call(run: self.id, command, entries: entries, hasParent: self.record.parent != nil)
     }
 
     private func outcome(of function: (RunContext) async throws -> JSONValue) async -> Result<JSONValue, AgentError> {

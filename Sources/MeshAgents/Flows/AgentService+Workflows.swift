@@ -5,6 +5,7 @@ internal import MeshCore
 extension AgentService {
     /// Of a workflow or a flow.
     public func workflow(_ name: String) throws -> JSONValue {
+        try self.checkMayUse(name)
         guard let spec = self.actors.mesh.definition(named: AgentCatalog.key(of: name)).flatMap({ FlowSpec($0) }) else {
             throw MeshError(
                 .notFound, "there is no workflow '\(name.prefix(64))'", hint: "GET /v1/workflows lists them")
@@ -32,6 +33,7 @@ extension AgentService {
 
     /// The links of an agent's chain, and of the chains of those agents.
     public func chain(of name: String) throws -> JSONValue {
+        try self.checkMayUse(name)
         func chain(of name: String) -> Chain? {
             self.actors.mesh.definition(named: AgentCatalog.key(of: name)).flatMap { AgentSpec($0) }?.chain
         }

@@ -43,6 +43,7 @@ struct IndexEntry: Codable, Sendable {
     var session: String?
     /// Nil while the run is open, as far as the index has heard.
     var end: RunStatus?
+    var owner: String?
 }
 
 /// Holds the entries of `IndexActor.slotsPerPage` consecutive slots.

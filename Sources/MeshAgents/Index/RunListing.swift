@@ -6,6 +6,7 @@ public struct RunFilter: Codable, Sendable {
     public var agent: String?
     public var session: String?
     public var status: RunStatus?
+    public var owner: String?
 
     public init(agent: String? = nil, session: String? = nil, status: RunStatus? = nil) {
         self.agent = agent
@@ -16,6 +17,7 @@ public struct RunFilter: Codable, Sendable {
     /// The index lags behind the runs, so an open entry may have any status.
     func mayMatch(_ entry: IndexEntry) -> Bool {
         entry.agent == self.agent ?? entry.agent && entry.session == self.session ?? entry.session
+            && (self.owner == nil || entry.owner == self.owner)
             && (entry.end == nil || entry.end == self.status ?? entry.end)
     }
 }
@@ -36,6 +38,8 @@ extension AgentService {
         guard cursor == nil || before ?? -1 >= 0 else {
             throw MeshError(.invalidArgument, "'after' is not a cursor", hint: "pass the 'next' of the previous page")
         }
+        var filter = filter
+        if !self.caller.seesOthers { filter.owner = filter.owner ?? self.caller.id }
         let root = IndexActor.Command.read(through: before.map { ($0 - 1) / IndexActor.slotsPerPage })
         let pages = try await self.actors.call(IndexActor.path, root, as: [Int].self).answer
         var (runs, budget) = ([RunView](), Self.candidatesMax)

@@ -34,7 +34,7 @@ struct AgentMemory: Sendable {
     private func prepareSession(in run: RunContext) async throws {
         let (ttl, episodes) = (self.spec.timeToLive?.timerMilliseconds, self.spec.episodic != nil)
         guard ttl != nil || episodes, let session = run.session else { return }
-        let path = try AgentService.path(ofSession: session, agent: run.agent)
+        let path = try AgentService.path(ofSession: session, agent: run.agent, owner: run.owner)
         let command = GateActor.Command.keep(run: run.id, milliseconds: ttl, episodes: episodes)
         // A canceled run still replays its steps, so this must not throw for a cancellation.
         _ = try await Task { try await run.attempt.actors.call(path, command, as: Bool.self).answer }.value
@@ -50,7 +50,8 @@ struct AgentMemory: Sendable {
         if let semantic = self.spec.semantic {
             recall.semantic = try await Self.step("recall", in: run) { _ in
                 let found = try await self.environment.memory().collection(semantic, of: run.agent).search(
-                    query, scope: semantic.scope(agent: run.agent, session: run.session), limit: 2 * semantic.resultsMax
+                    query, scope: semantic.scope(agent: run.agent, session: run.session, owner: run.owner),
+                    limit: 2 * semantic.resultsMax
                 )
                 var seen: Set<String> = []
                 let distinct = found.filter { $0.score >= semantic.threshold && seen.insert($0.content).inserted }
@@ -61,7 +62,8 @@ struct AgentMemory: Sendable {
             recall.episodes = try await Self.step("episodes", in: run) { _ -> [Episode] in
                 var query = EpisodeQuery(limit: episodic.recalled)
                 query.session = episodic.isPerSession ? run.session : nil
-                return try await self.environment.memory().episodes(of: run.agent, query).episodes.reversed()
+                return try await self.environment.memory().owned(by: run.owner).episodes(of: run.agent, query).episodes
+                    .reversed()
             }
         }
         if let knowledge = self.spec.knowledge {
@@ -105,7 +107,8 @@ struct AgentMemory: Sendable {
                 chunker.chunks(of: text).prefix(Self.passagesPerMessage).map { "\(role): \($0)" }
             }
             try await self.environment.memory().collection(semantic, of: run.agent).store(
-                passages, source: run.id, scope: semantic.scope(agent: run.agent, session: run.session),
+                passages, source: run.id,
+                scope: semantic.scope(agent: run.agent, session: run.session, owner: run.owner),
                 metadata: run.session.map { ["session": .string($0)] } ?? [:])
         }
     }
@@ -118,7 +121,7 @@ struct AgentMemory: Sendable {
                 run: run.id, session: run.session, time: wallTime(wallClock()), type: type,
                 input: input.clipped(to: Self.episodeTextLength), output: output.clipped(to: Self.episodeTextLength),
                 tools: Array(Set(calls.map { $0.name.clipped(to: 64) }).sorted().prefix(64)))
-            try await self.environment.memory().record(episode, of: run.agent)
+            try await self.environment.memory().owned(by: run.owner).record(episode, of: run.agent)
         }
     }
 

@@ -85,9 +85,10 @@ extension MemoryService {
     private func episodeLog(of agent: String, session: String?) throws -> MemoryLog {
         guard AgentSpec.isName(agent) else { throw MeshError(.notFound, "there is no agent '\(agent.prefix(64))'") }
         let path = try session.map {
-            SystemPath.episodes(ofSession: try AgentService.path(ofSession: $0, agent: agent))
+            SystemPath.episodes(ofSession: try AgentService.path(ofSession: $0, agent: agent, owner: self.owner))
         }
-        return MemoryLog(actors: self.actors, path: path ?? SystemPath.memory("episodes", agent))
+        let owned = self.owner.map { SystemPath.memory("episodes", agent, digest($0)) }
+        return MemoryLog(actors: self.actors, path: path ?? owned ?? SystemPath.memory("episodes", agent))
     }
 }
 

@@ -8,10 +8,18 @@ public struct MemoryService: Sendable {
     let actors: ActorClient
     let models: ModelClient
     let indexes = VectorIndexCache()
+    /// Each caller has its own semantic and episodic memory. RAG pipelines are shared.
+    private(set) var owner: String?
 
     public init(mesh: any MeshClient, models: ModelClient) {
         self.actors = ActorClient(mesh: mesh)
         self.models = models
+    }
+
+    public func owned(by owner: String?) -> MemoryService {
+        var service = self
+        service.owner = owner
+        return service
     }
 
     public var meshExtension: MeshExtension {
@@ -26,10 +34,10 @@ public struct MemoryService: Sendable {
     public func search(_ query: String, ofAgent agent: String, session: String?, limit: Int) async throws -> [Passage] {
         let semantic = try self.semantic(of: agent)
         return try await self.collection(semantic, of: agent).search(
-            query, scope: semantic.scope(agent: agent, session: session), limit: limit)
+            query, scope: semantic.scope(agent: agent, session: session, owner: self.owner), limit: limit)
     }
 
-    /// Deletes what one run has added to an agent's semantic memory, or all of it.
+    /// Deletes what one run has added to an agent's semantic memory, or all of it, whatever the owner.
     public func forget(run: String?, ofAgent agent: String) async throws {
         try await self.collection(self.semantic(of: agent), of: agent).remove(source: run)
     }

@@ -33,8 +33,9 @@ struct MemorySpec: Sendable {
         }
 
         /// A run recalls only what runs with the same scope have stored.
-        func scope(agent: String, session: String?) -> String {
-            self.isPerSession == true ? "\(agent)/\(session ?? "")" : agent
+        func scope(agent: String, session: String?, owner: String?) -> String {
+            // No agent's name has a colon.
+            (owner.map { digest($0) + ":" } ?? "") + (self.isPerSession == true ? "\(agent)/\(session ?? "")" : agent)
         }
     }
 

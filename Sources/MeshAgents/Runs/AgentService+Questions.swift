@@ -9,6 +9,7 @@ extension AgentService {
     ///
     /// - Parameter questionID: may be nil while only one question is open.
     public func resume(_ id: String, with answer: Answer, to questionID: String? = nil) async throws -> RunHistory {
+        try self.caller.checkMayChange()
         let question = try Self.question(questionID, of: try await self.run(id))
         try Self.check(answer, to: question)
         let end = StepEnd(key: question.step, result: JSONValue(encoding: answer), token: randomID())

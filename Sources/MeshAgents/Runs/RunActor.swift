@@ -12,6 +12,8 @@ struct RunActor: CommandActor {
         /// Ends the step of an open question.
         case answer(StepEnd)
         case cancel
+        /// Stops the run like a cancel, but with an error.
+        case fail(AgentError)
         case delete
         /// Answers the webhooks after the change.
         case webhooks(put: RunWebhook?, remove: String?)

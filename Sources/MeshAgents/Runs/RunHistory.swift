@@ -82,7 +82,7 @@ public struct RunHistory: Sendable {
     public var view: RunView {
         let steps = self.steps.values.sorted { $0.index < $1.index }.map(self.view)
         return RunView(
-            id: self.id, agent: self.record.agent, session: self.record.session,
+            id: self.id, agent: self.record.agent, session: self.record.session, owner: self.record.owner,
             status: self.status, input: self.input, output: self.output,
             error: self.end?.error, usage: steps.reduce(Usage()) { $0 + $1.usage }, attempts: self.attempt?.number ?? 0,
             parent: self.record.parent?.run, question: self.questions.first, questions: self.questions, steps: steps,

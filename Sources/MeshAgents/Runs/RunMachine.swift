@@ -43,6 +43,7 @@ struct RunMachine {
         run.record.keyMarker = request.keyMarker
         run.record.trace = RunTrace(
             run: turn.runID, created: turn.now, continuing: request.traceparent, sampler: settings.telemetry?.sampler)
+        (run.record.owner, run.record.tokensPerDay) = (request.owner, request.tokensPerDay)
         run.turn.store(request.definition, as: RunActor.definitionKey)
         run.append(.accepted(input: request.input, variables: request.variables, blob: request.large?.blob))
         if !settings.isEphemeral { run.turn.tell(IndexActor.path, IndexActor.Command.add(run: turn.runID)) }
@@ -57,7 +58,7 @@ struct RunMachine {
         self.turn.reply(true)
         switch command {
         case .start(let request):
-            guard request.fingerprint == self.record.fingerprint else {
+            guard request.fingerprint == self.record.fingerprint, request.owner == self.record.owner else {
                 throw MeshError(
                     .conflict, "this idempotency key belongs to run \(self.turn.runID), which has a different input",
                     hint: "use a new key for a new request")
@@ -67,6 +68,7 @@ struct RunMachine {
         case .watch(let node): self.watch(from: node)
         case .cancel: self.stop(RunEnd(status: .canceled))
         case .webhooks(let put, let remove): try self.changeWebhooks(put: put, remove: remove)
+        case .fail(let error): self.stop(RunEnd(status: .failed, error: error))
         case .delete, .expired: try self.delete()
         case .claim, .begin, .end, .record, .cancelWait, .park, .finish:
             let verdict = self.handleAttempt(command)
@@ -269,6 +271,9 @@ struct RunMachine {
         guard let slot = self.record.slot else { return }
         let status = self.record.status.isFinal ? self.record.status : nil
         self.turn.updateIndex(
-            slot, IndexEntry(run: self.turn.runID, agent: self.record.agent, session: self.record.session, end: status))
+            slot,
+            IndexEntry(
+                run: self.turn.runID, agent: self.record.agent, session: self.record.session, end: status,
+                owner: self.record.owner))
     }
 }

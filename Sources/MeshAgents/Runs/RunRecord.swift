@@ -20,6 +20,9 @@ struct RunRequest: Codable, Sendable {
     var retention: UInt64
     var parent: RunParent?
     var budget: Budget?
+    /// The `Caller.id` that started the run or its root, and that caller's budget at the time.
+    var owner: String?
+    var tokensPerDay: Int?
     /// Ids of the nodes to notify of changes.
     var watchers: [String] = []
     /// In place of `input` and `variables`.
@@ -139,6 +142,9 @@ struct RunRecord: Codable, Sendable {
     var slot: Int?
     var trace: RunTrace?
     var open: Open?
+    /// See `RunRequest`.
+    var owner: String?
+    var tokensPerDay: Int?
     var keyMarker: KeyMarker?
 
     /// The id of the child that a step of this run starts.

@@ -5,6 +5,8 @@ public struct RunView: Codable, Sendable {
     public var id: String
     public var agent: String
     @Nullable public var session: String?
+    /// The API key or JWT subject that started the run or its root; nil for an admin token or the Unix socket.
+    public var owner: String?
     public var status: RunStatus
     public var input: JSONValue
     /// Of a canceled run, its partial text.
@@ -29,7 +31,7 @@ public struct RunView: Codable, Sendable {
 
     private enum CodingKeys: String, CodingKey {
         case id, agent, session, status, input, output, error, usage, attempts, parent, question, steps, created, ended
-        case questions
+        case questions, owner
         case waitingFor = "waiting_for"
         case traceID = "trace_id"
     }

@@ -50,6 +50,7 @@ extension AgentService {
     }
 
     private func changeWebhooks(of id: String, _ command: RunActor.Command) async throws -> [RunWebhook] {
+        try self.caller.checkMayChange()
         _ = try await self.run(id)
         return try await self.actors.call(SystemPath.run(id), command, as: [RunWebhook].self).answer
     }

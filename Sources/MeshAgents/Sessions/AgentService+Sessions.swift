@@ -17,9 +17,10 @@ public struct SessionView: Codable, Sendable {
 extension AgentService {
     private static let pageBytesMax = 4 << 20
 
-    static func path(ofSession session: String, agent: String) throws(MeshError) -> ActorPath {
+    static func path(ofSession session: String, agent: String, owner: String?) throws(MeshError) -> ActorPath {
         guard SystemPath.isSegment(agent) else { throw MeshError(.notFound, "there is no agent '\(agent.prefix(64))'") }
-        return SystemPath.session(agent, try SystemPath.segment(ofSession: session))
+        let name = try SystemPath.segment(ofSession: session)
+        return owner.map { SystemPath.session(agent, name, digest($0)) } ?? SystemPath.session(agent, name)
     }
 
     /// A session outlives its agent's definition.
@@ -27,7 +28,7 @@ extension AgentService {
         guard let first = Int(cursor ?? "0"), first >= 0 else {
             throw MeshError(.invalidArgument, "'after' is not a cursor", hint: "pass the 'next' of the previous page")
         }
-        let path = try Self.path(ofSession: name, agent: agent)
+        let path = try self.path(ofSession: name, agent: agent)
         let gate = try await self.settledSession(at: path)
         let count = gate.conversation.count
         guard count > 0 || !gate.running.isEmpty else { throw Self.noSession(name, agent) }
@@ -39,7 +40,8 @@ extension AgentService {
 
     /// Forgets the conversation and the files. Its runs stay until they expire.
     public func deleteSession(_ name: String, of agent: String) async throws {
-        let path = try Self.path(ofSession: name, agent: agent)
+        try self.caller.checkMayChange()
+        let path = try self.path(ofSession: name, agent: agent)
         let gate = try await self.settledSession(at: path)
         guard gate.conversation.count > 0 || !gate.running.isEmpty else { throw Self.noSession(name, agent) }
         _ = try await self.actors.call(path, GateActor.Command.clear, as: Ignored.self)

@@ -132,12 +132,19 @@ extension AgentService {
 
     /// A session's files go with the session.
     public func deleteFiles(of agent: String) async throws {
+        try self.caller.checkMayChange()
         _ = try await self.actors.call(self.owner(ofFiles: agent, nil), GateActor.Command.clear, as: Ignored.self)
     }
 
     private func owner(ofFiles agent: String, _ session: String?) async throws -> ActorPath {
-        let path = try Self.path(ofSession: session ?? "-", agent: agent)
-        guard session != nil else { return SystemPath.files(agent) }
+        let path = try self.path(ofSession: session ?? "-", agent: agent)
+        guard session != nil else {
+            guard self.caller.role != .invoker else {
+                throw AccessError(
+                    .forbidden, "the files of runs without a session are shared by all callers", hint: "name a session")
+            }
+            return SystemPath.files(agent)
+        }
         _ = try await self.settledSession(at: path)
         return path
     }

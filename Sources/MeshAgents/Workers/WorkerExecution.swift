@@ -71,6 +71,7 @@ final class WorkerExecution: Sendable {
             "type": "run", "agent": .string(self.run.agent), "run": .string(self.run.id), "input": self.run.input,
             "attempt": .integer(self.attempt.number), "context": .object(self.run.variables),
             "session": self.run.session.map(JSONValue.string) ?? .null, "ephemeral": .bool(self.isEphemeral),
+            "owner": self.run.owner.map(JSONValue.string) ?? .null,
             "parent": self.attempt.state.withLock { $0.history.record.parent }.map { .string($0.run) } ?? .null,
             "traceparent": self.attempt.record.trace?.traceparent().map(JSONValue.string) ?? .null,
         ])

@@ -92,8 +92,21 @@ public struct WorkerRegistry: Sendable {
     }
 
     /// Serves one worker until its connection ends.
-    public func serve(_ socket: any WorkerSocket) async {
-        await self.hub.serve(socket) { try await self.register($0) }
+    public func serve(_ socket: any WorkerSocket, as caller: Caller = .admin) async {
+        await self.hub.serve(socket, isRestricted: caller.role != .admin) {
+            try Self.check($0, against: caller)
+            try await self.register($0)
+        }
+    }
+
+    private static func check(_ hello: WorkerHello, against caller: Caller) throws(MeshError) {
+        guard let patterns = caller.agents else { return }
+        let names = (hello.agents ?? []).map { $0["name"]?.string ?? "" }
+        let refused = names.first { !caller.mayUse($0) }.map { "the agent '\($0.prefix(64))'" }
+        guard refused != nil || hello.actors?.isEmpty == false else { return }
+        throw MeshError(
+            .unauthenticated, "\(caller.id ?? "") may not serve \(refused ?? "actors")",
+            hint: "it is limited to the agents \(patterns.joined(separator: ", "))")
     }
 
     public func load(ofWorker name: String) -> Load {

@@ -52,6 +52,7 @@ public struct ConfigurationLayers: Sendable {
                 try self.assign(parts, of: setting, from: .flag(setting.name), to: &configuration)
             }
         }
+        try configuration.access.check()
         fillDefaults(&configuration, home: self.environment["HOME"])
         return configuration
     }

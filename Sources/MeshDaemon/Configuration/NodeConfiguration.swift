@@ -31,6 +31,7 @@ public struct NodeConfiguration: Sendable {
     public var advertise: HostPort?
     /// nil switches HTTP over TCP off; the socket in the data folder stays.
     public var http: HostPort? = HostPort(host: "127.0.0.1", port: Self.httpPortDefault)
+    public var access = AccessSettings()
     /// Of each HTTP listener; the open file limit may lower it.
     public var maxConnections = 10_000
     /// Runs that execute on this node at once; the open file limit may lower it.

@@ -55,6 +55,43 @@ public struct Setting: Sendable {
         } show: {
             $0.http?.description ?? "none"
         },
+        .one("tls-cert", "FILE", "PEM certificate chain; --http then serves HTTPS. Reloaded when it changes.") {
+            $0.access.tlsCertificate = $1
+        } show: {
+            $0.access.tlsCertificate ?? ""
+        },
+        .one("tls-key", "FILE", "PEM private key of --tls-cert.") {
+            $0.access.tlsKey = $1
+        } show: {
+            $0.access.tlsKey ?? ""
+        },
+        .one("public-url", "URL", "Scheme, host and port under which clients reach the HTTP API.") {
+            $0.access.publicURL = try AccessSettings.origin($1)
+        } show: {
+            $0.access.publicURL ?? ""
+        },
+        .list(
+            "cors-origin", key: "cors-origins", "ORIGIN", "A web origin that may call the API, or *; may be repeated."
+        ) {
+            $0.access.corsOrigins = try $1.map { $0 == "*" ? $0 : try AccessSettings.origin($0) }
+        } show: {
+            $0.access.corsOrigins.joined(separator: ",")
+        },
+        .one("jwt-issuer", "URL", "Accept JWTs with this 'iss'.") {
+            $0.access.jwtIssuer = $1
+        } show: {
+            $0.access.jwtIssuer ?? ""
+        },
+        .one("jwt-jwks", "URL|FILE", "The public keys of --jwt-issuer.") {
+            $0.access.jwks = try AccessSettings.jwks($1)
+        } show: {
+            $0.access.jwks ?? ""
+        },
+        .list("jwt-audience", key: "jwt-audiences", "AUDIENCE", "An accepted 'aud'; default --public-url.") {
+            $0.access.jwtAudiences = $1
+        } show: {
+            $0.access.jwtAudiences.joined(separator: ",")
+        },
         .one(
             "max-connections", "COUNT",
             "HTTP connections per listener, at most a quarter of the open file limit. Default 10000."

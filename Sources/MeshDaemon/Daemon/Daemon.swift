@@ -47,6 +47,8 @@ package struct Daemon: Sendable {
     let guardian: OrphanGuard
     let probe: HardwareProbe
     let serving: ServingService
+    let tls: TLSCertificate?
+    let jwt: JWTVerifier?
 
     /// Runs until a signal, `leave`, or an error ends it. `configure` reads the configuration anew when asked to reload.
     package static func run(
@@ -90,6 +92,8 @@ package struct Daemon: Sendable {
         _ configure: @escaping @Sendable () throws -> NodeConfiguration
     ) throws {
         self.configuration = configuration
+        self.tls = try configuration.access.loadCertificate()
+        self.jwt = configuration.access.makeVerifier()
         self.configure = configure
         self.folder = folder
         self.manager = manager
@@ -179,6 +183,10 @@ package struct Daemon: Sendable {
             self.part("compaction") { await self.reclaimSpace() },
             self.part("reloads") { await self.followReloads(reloads) },
         ]
+        if let tls = self.tls {
+            parts.append(self.part("certificate") { await tls.run(logger: Logger(label: "http")) })
+        }
+        if let jwt = self.jwt { parts.append(self.part("JWKS") { await jwt.run() }) }
         if let manager = self.manager {
             parts.append(self.part("service manager") { await self.keepInformed(manager) })
         }
@@ -242,7 +250,7 @@ package struct Daemon: Sendable {
         let admin = try self.folder.adminToken { randomBytes(32).map(hexadecimal).joined() }
         var listeners = [HTTPGateway.Listener(.unix(path: self.folder.apiSocket), token: nil)]
         if let http = self.configuration.http {
-            listeners.append(HTTPGateway.Listener(.tcp(host: http.host, port: http.port), token: admin))
+            listeners.append(HTTPGateway.Listener(.tcp(host: http.host, port: http.port), token: admin, tls: self.tls))
         }
         let service = NodeService(
             facts: NodeService.Facts(
@@ -265,10 +273,10 @@ package struct Daemon: Sendable {
                 WorkflowRoutes(agents) { [runtime = self.runtime, serving = self.serving] files in
                     _ = try await runtime.apply(MeshDefinitions(runtime: runtime, serving: serving).read(files))
                 },
-                StateRoutes(self.runtime),
+                StateRoutes(self.runtime), AccessRoutes(agents, self.apiKeys),
                 A2ARoutes(agents), MCPRoutes(agents, version: Self.version), DashboardRoutes(agents),
                 UsageRoutes(agents),
-            ] + shared, metrics: metrics,
+            ] + shared, access: self.accessPolicy, metrics: metrics,
             limits: limits, logger: Logger(label: "http"))
     }
 
@@ -281,7 +289,7 @@ package struct Daemon: Sendable {
     private func open(
         _ addresses: MeshNetwork.Addresses, _ listening: [HTTPGateway.Address]
     ) async throws {
-        let http = listening.dropFirst().first.map { "http://\($0)" }
+        let http = listening.dropFirst().first.map { (self.tls == nil ? "http://" : "https://") + "\($0)" }
         self.state.served(http: http)
         try self.folder.save(addresses: Addresses(addresses, http: http, socket: self.folder.apiSocket).json)
         if self.mesh.plan == .create {

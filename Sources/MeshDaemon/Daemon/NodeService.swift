@@ -1,5 +1,6 @@
 internal import MeshAPI
 internal import MeshCore
+internal import MeshGateway
 internal import MeshRuntime
 internal import MeshServing
 internal import MeshTransport
@@ -185,7 +186,9 @@ struct NodeService: NodeControl {
         return try await self.runtime.act(action, on: selection)
     }
 
-    func definitions() async -> [DefinitionView] { self.runtime.definitions(kind: nil) }
+    func definitions() async -> [DefinitionView] {
+        self.runtime.definitions(kind: nil).filter { $0.kind != APIKeys.kind }
+    }
 
     func apply(_ definitions: [ActorDefinition]) async throws -> [DefinitionView] {
         try self.requireReady()

@@ -3,6 +3,7 @@ internal import HTTPTypes
 internal import HummingbirdCore
 internal import Logging
 internal import MeshAPI
+internal import MeshAgents
 internal import MeshCore
 
 /// The node's events and log lines.
@@ -10,7 +11,9 @@ struct EventRoutes: RouteGroup {
     let control: any NodeControl
 
     func register(in routes: inout Routes) {
-        routes.add(.get, "/v1/events", label: "events", query: ["type", "after", "limit"]) { try self.events($0) }
+        routes.add(.get, "/v1/events", label: "events", access: .observe, query: ["type", "after", "limit"]) {
+            try self.events($0)
+        }
         routes.add(.post, "/v1/events", label: "raise", options: [.body, .uninterrupted]) { try await self.raise($0) }
         routes.add(.get, "/v1/logs", label: "logs", query: ["node", "after", "age_ms", "level", "lines", "actor"]) {
             try await self.logs($0)
@@ -30,7 +33,13 @@ struct EventRoutes: RouteGroup {
 
     /// A stream, or for who accepts JSON and no stream, a list of what there is.
     private func events(_ request: RoutedRequest) throws -> Response {
-        let kinds = try EventKind.parse(request.query["type"])
+        // Log lines and the payloads of user events may hold anything.
+        let visible: Set<EventKind> =
+            request.caller.role == .admin ? Set(EventKind.allCases) : [.membership, .definitions]
+        let kinds = try request.query["type"].map { try EventKind.parse($0) } ?? visible
+        guard kinds.isSubset(of: visible) else {
+            throw AccessError(.forbidden, "only an admin may read logs and user events", hint: "use type=membership")
+        }
         let after = try request.after()
         let journal = self.control.journal
         if request.headers[.accept]?.lowercased().hasPrefix("application/json") ?? false {

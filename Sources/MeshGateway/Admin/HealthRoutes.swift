@@ -9,11 +9,11 @@ struct HealthRoutes: RouteGroup {
     let metrics: PrometheusRegistry
 
     func register(in routes: inout Routes) {
-        routes.add(.get, "/healthz", label: "healthz") { _ in .text("ok\n") }
-        routes.add(.get, "/readyz", label: "readyz", query: ["replicated"]) {
+        routes.add(.get, "/healthz", label: "healthz", access: .anyone) { _ in .text("ok\n") }
+        routes.add(.get, "/readyz", label: "readyz", access: .anyone, query: ["replicated"]) {
             try await self.ready(replicated: $0.flag("replicated"))
         }
-        routes.add(.get, "/metrics", label: "metrics") { _ in
+        routes.add(.get, "/metrics", label: "metrics", access: .observe) { _ in
             await self.control.measure()
             return .text(self.metrics.text(), type: PrometheusText.contentType)
         }

@@ -8,17 +8,22 @@ struct MemberRoutes: RouteGroup {
     let control: any NodeControl
 
     func register(in routes: inout Routes) {
-        routes.add(.get, "/v1/status", label: "status") { _ in .json(await self.control.status()) }
+        routes.add(.get, "/v1/status", label: "status", access: .observe) { _ in .json(await self.control.status()) }
         routes.add(.get, "/v1/doctor", label: "doctor") { _ in .json(await self.control.doctor()) }
-        routes.add(.get, "/v1/members", label: "members") { _ in .json(["members": await self.control.status().members])
+        routes.add(.get, "/v1/members", label: "members", access: .observe) { _ in
+            .json(["members": await self.control.status().members])
         }
-        routes.add(.get, "/v1/members/{node}/why", label: "why") { .json(try await self.control.why($0["node"])) }
-        routes.add(.get, "/v1/capabilities", label: "capabilities", query: ["node"]) {
+        routes.add(.get, "/v1/members/{node}/why", label: "why", access: .observe) {
+            .json(try await self.control.why($0["node"]))
+        }
+        routes.add(.get, "/v1/capabilities", label: "capabilities", access: .observe, query: ["node"]) {
             .json(["nodes": try await self.control.capabilities(of: $0.query["node"].map(String.init))])
         }
 
         let drain = "/v1/members/{node}/drain"
-        routes.add(.get, drain, label: "drain") { .json(try await self.control.drain($0["node"], .look)) }
+        routes.add(.get, drain, label: "drain", access: .observe) {
+            .json(try await self.control.drain($0["node"], .look))
+        }
         routes.add(.post, drain, label: "drain", query: ["reason"], options: .uninterrupted) {
             .json(try await self.control.drain($0["node"], .begin(reason: String($0.query["reason"] ?? ""))))
         }
@@ -26,7 +31,7 @@ struct MemberRoutes: RouteGroup {
             .json(try await self.control.drain($0["node"], .cancel))
         }
 
-        routes.add(.get, "/v1/settings", label: "settings") { _ in
+        routes.add(.get, "/v1/settings", label: "settings", access: .observe) { _ in
             .json(try await self.control.settings(SettingsWish()))
         }
         routes.add(

@@ -1,6 +1,7 @@
 internal import HTTPTypes
 internal import HummingbirdCore
 internal import MeshAPI
+internal import MeshAgents
 internal import MeshCore
 internal import NIOCore
 
@@ -9,19 +10,21 @@ struct MessageRoutes: RouteGroup {
     let control: any NodeControl
 
     func register(in routes: inout Routes) {
-        routes.add(.post, "/v1/send/**", label: "send", options: [.body, .uninterrupted]) {
+        routes.add(.post, "/v1/send/**", label: "send", access: .work, options: [.body, .uninterrupted]) {
             try await self.send($0, to: $0["**"])
         }
-        routes.add(.post, "/v1/call/**", label: "call", options: .body) { try await self.call($0, to: $0["**"]) }
+        routes.add(.post, "/v1/call/**", label: "call", access: .work, options: .body) {
+            try await self.call($0, to: $0["**"])
+        }
     }
 
     private func send(_ request: RoutedRequest, to path: String) async throws -> Response {
-        let receipt = try await self.control.send(request.message(to: ActorPath(path), isCall: false))
+        let receipt = try await self.control.send(request.message(to: request.actor(at: path), isCall: false))
         return .json(receipt, status: .accepted, headers: [.messageID: receipt.id])
     }
 
     private func call(_ request: RoutedRequest, to path: String) async throws -> Response {
-        let reply = try await self.control.call(request.message(to: ActorPath(path), isCall: true))
+        let reply = try await self.control.call(request.message(to: request.actor(at: path), isCall: true))
         let type = isJSON(reply.body) ? "application/json" : "application/octet-stream"
         return Response(
             status: .ok, headers: [.contentType: type, .messageID: reply.id],
@@ -30,6 +33,18 @@ struct MessageRoutes: RouteGroup {
 }
 
 extension RoutedRequest {
+    /// System actors hold the runs and sessions of all callers.
+    fileprivate func actor(at text: String) throws -> ActorPath {
+        let path = try ActorPath(text)
+        guard self.caller.role == .admin || !path.isReserved else {
+            throw AccessError(.forbidden, "only an admin may send to a path below /meshnode/")
+        }
+        guard self.caller.agents == nil else {
+            throw AccessError(.forbidden, "a caller that is limited to agents may not send to actors")
+        }
+        return path
+    }
+
     /// The message that this request is, from its headers and body.
     fileprivate func message(to path: ActorPath, isCall: Bool) throws(MeshError) -> OutgoingMessage {
         if self.mediaType == "application/json", !isJSON(self.body) {

@@ -14,7 +14,9 @@ struct PartitionRoutes: RouteGroup {
         routes.add(.get, "/v1/explain/**", label: "explain") {
             .json(try await self.control.explain(ActorPath($0["**"])))
         }
-        routes.add(.get, "/v1/partitions", label: "partitions") { _ in .json(try await self.control.partitions()) }
+        routes.add(.get, "/v1/partitions", label: "partitions", access: .observe) { _ in
+            .json(try await self.control.partitions())
+        }
         routes.add(.get, "/v1/partitions/verify", label: "partitions") { _ in
             .json(try await self.control.verifyPartitions())
         }

@@ -12,28 +12,34 @@ public struct AgentRoutes: RouteGroup {
 
     public func register(in routes: inout Routes) {
         let session = "/v1/agents/{name}/sessions/{session}"
-        routes.add(.get, "/v1/agents", label: "agents", query: ["namespace", "label"], on: self.service) {
+        routes.add(.get, "/v1/agents", label: "agents", access: .read, query: ["namespace", "label"], on: self.service)
+        {
             try self.list($0)
         }
-        routes.add(.get, "/v1/agents/{name}", label: "agents", on: self.service) {
-            .json(try self.service.agent($0["name"]))
+        routes.add(.get, "/v1/agents/{name}", label: "agents", access: .read, on: self.service) {
+            .json(try $0.agents(self.service).agent($0["name"]))
         }
-        routes.add(.post, "/v1/agents/{name}/run", label: "run", options: .largeBody, on: self.service) {
+        routes.add(.post, "/v1/agents/{name}/run", label: "run", access: .invoke, options: .largeBody, on: self.service)
+        {
             try await Self($0.agents(self.service)).run(RunCall($0))
         }
-        routes.add(.get, session, label: "sessions", query: ["after"], on: self.service) {
+        routes.add(.get, session, label: "sessions", access: .read, query: ["after", "owner"], on: self.service) {
             .json(
-                try await self.service.session($0["session"], of: $0["name"], after: $0.query["after"].map(String.init))
+                try await $0.sessions(self.service).session(
+                    $0["session"], of: $0["name"], after: $0.query["after"].map(String.init))
             )
         }
-        routes.add(.delete, session, label: "sessions", options: .uninterrupted, on: self.service) {
-            try await self.service.deleteSession($0["session"], of: $0["name"])
+        routes.add(
+            .delete, session, label: "sessions", access: .invoke, query: ["owner"], options: .uninterrupted,
+            on: self.service
+        ) {
+            try await $0.sessions(self.service).deleteSession($0["session"], of: $0["name"])
             return Response(status: .noContent)
         }
     }
 
     private func list(_ request: RoutedRequest) throws -> Response {
-        var agents = self.service.agents()
+        var agents = request.agents(self.service).agents()
         if let namespace = request.query["namespace"] { agents.removeAll { $0.namespace != String(namespace) } }
         for label in request.query["label"]?.split(separator: ",") ?? [] {
             let parts = label.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false).map(String.init)
@@ -64,6 +70,7 @@ public struct AgentRoutes: RouteGroup {
         guard call.answer == .events else {
             return call.response(for: try await self.service.ephemeral { try await $0.end(of: $0.start(call.start)) })
         }
+        try await self.service.checkBudget()
         return .eventStream { stream in
             try await self.service.ephemeral { try await stream.send($0.events(of: $0.start(call.start))) }
         }

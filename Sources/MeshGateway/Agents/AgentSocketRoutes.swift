@@ -11,11 +11,16 @@ public struct AgentSocketRoutes: RouteGroup {
     public init(_ service: AgentService) { self.service = service }
 
     public func register(in routes: inout Routes) {
-        routes.add(.get, "/v1/ws/agent/{name}", label: "agent_socket", query: ["session_id"], on: self.service) {
+        routes.add(
+            .get, "/v1/ws/agent/{name}", label: "agent_socket", access: .invoke, query: ["session_id"], on: self.service
+        ) {
             request in
             let session = String(request.query["session_id"] ?? "default")
             return try await .webSocket(for: request) {
-                await AgentSocket(socket: $0, service: self.service, agent: request["name"], session: session).serve()
+                await AgentSocket(
+                    socket: $0, service: request.agents(self.service), agent: request["name"], session: session,
+                    request: request
+                ).serve()
             }
         }
     }
@@ -29,6 +34,7 @@ private struct AgentSocket: Sendable {
     let service: AgentService
     let agent: String
     let session: String
+    let request: RoutedRequest
 
     /// Keeps reading during a run, since that is how a disconnect shows.
     func serve() async {
@@ -53,6 +59,7 @@ private struct AgentSocket: Sendable {
         guard bytes.count <= Self.queuedBytesMax, let message = try? JSON.decode(JSONValue.self, from: bytes),
             let query = message["query"]
         else { throw MeshError(.invalidArgument, #"invalid JSON: send {"query": "Hello"}, with at most 1 MiB"#) }
+        try self.request.rates?.admit(self.request.credential)
         let start = RunStart(
             agent: self.agent, input: query, variables: message["context"]?.object ?? [:], session: self.session)
         // These tasks are not canceled by a disconnect, which must not leave a run behind.

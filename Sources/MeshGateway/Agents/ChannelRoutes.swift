@@ -31,13 +31,13 @@ public struct ChannelRoutes: RouteGroup {
                     path == Self.sharedPath ? ("whatsapp", nil) : (request["type"], request["name"])
                 return try ChannelInbox(type, of: agent, service: self.service, memory: self.tools.memory())
             }
-            routes.add(.get, path, label: "channels", query: Self.subscription) { request in
+            routes.add(.get, path, label: "channels", access: .anyone, query: Self.subscription) { request in
                 guard request.query["hub.mode"] == "subscribe",
                     try inbox(request).acceptsSubscription(token: String(request.query["hub.verify_token"] ?? ""))
                 else { throw HTTPFailure(.forbidden, "forbidden", "the verify token is wrong") }
                 return .text(String(request.query["hub.challenge"] ?? ""))
             }
-            routes.add(.post, path, label: "channels", options: .body, on: self.service) {
+            routes.add(.post, path, label: "channels", access: .anyone, options: .body, on: self.service) {
                 try await self.receive($0, in: inbox($0))
             }
         }

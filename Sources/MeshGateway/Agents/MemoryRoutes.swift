@@ -15,12 +15,20 @@ public struct MemoryRoutes: RouteGroup {
     public init(_ service: AgentService, _ tools: ToolEnvironment) { (self.service, self.tools) = (service, tools) }
 
     public func register(in routes: inout Routes) {
-        func add(_ method: HTTPRequest.Method, _ path: String, query: [String] = [], _ handler: @escaping Handler) {
+        func add(
+            _ method: HTTPRequest.Method, _ path: String, _ access: Route.Access, query: [String] = [],
+            _ handler: @escaping Handler
+        ) {
             let label = String(path.dropFirst(4).prefix { $0 != "/" })
             routes.add(
-                method, path, label: label, query: query, options: method == .post ? .body : [], on: self.service
+                method, path, label: label, access: access, query: query, options: method == .post ? .body : [],
+                on: self.service
             ) {
-                do { return try await handler($0, self.tools.memory()) } catch let error as AgentError {
+                let service = try $0.sessions(self.service)
+                if label == "memory" { try service.checkMayUse($0["name"]) }
+                do { return try await handler($0, self.tools.memory().owned(by: service.caller.id)) } catch let error
+                    as AgentError
+                {
                     throw HTTPFailure(.badGateway, error.code, error.message, hint: error.hint)
                 }
             }
@@ -28,37 +36,39 @@ public struct MemoryRoutes: RouteGroup {
         let (history, semantic, episodic) = (
             "/v1/memory/{name}/history/{session}", "/v1/memory/{name}/semantic", "/v1/memory/{name}/episodic"
         )
-        add(.get, history, query: ["limit"]) { request, _ in try await self.history(request) }
-        add(.delete, history) { request, _ in try await self.clearHistory(request) }
-        add(.get, semantic, query: ["query", "top_k", "session"], Self.search)
-        add(.delete, semantic, query: ["run"]) {
+        add(.get, history, .read, query: ["limit", "owner"]) { request, _ in try await self.history(request) }
+        add(.delete, history, .invoke, query: ["owner"]) { request, _ in try await self.clearHistory(request) }
+        add(.get, semantic, .read, query: ["query", "top_k", "session", "owner"], Self.search)
+        add(.delete, semantic, .admin, query: ["run"]) {
             try await $1.forget(run: $0.value("run"), ofAgent: $0["name"])
             return Response(status: .noContent)
         }
-        add(.get, episodic, query: ["session", "type", "since", "text", "before", "limit"], Self.episodes)
-        add(.delete, episodic, query: ["session"]) {
+        add(
+            .get, episodic, .read, query: ["session", "owner", "type", "since", "text", "before", "limit"],
+            Self.episodes)
+        add(.delete, episodic, .invoke, query: ["session", "owner"]) {
             try await $1.clearEpisodes(of: $0["name"], session: $0.value("session"))
             return Response(status: .noContent)
         }
-        add(.post, "/v1/rag/ingest", Self.ingest)
-        add(.post, "/v1/rag/query", Self.query)
-        add(.get, "/v1/rag/pipelines") {
+        add(.post, "/v1/rag/ingest", .admin, Self.ingest)
+        add(.post, "/v1/rag/query", .work, Self.query)
+        add(.get, "/v1/rag/pipelines", .observe) {
             .json(["pipelines": $1.pipelines().keys.sorted().map { ["name": $0] }])
         }
-        add(.get, "/v1/rag/pipelines/{name}") {
+        add(.get, "/v1/rag/pipelines/{name}", .admin) {
             _ = try $1.pipeline($0["name"])
             return .json($1.pipelines()[$0["name"]])
         }
-        add(.delete, "/v1/rag/pipelines/{name}/documents", query: ["source"]) {
+        add(.delete, "/v1/rag/pipelines/{name}/documents", .admin, query: ["source"]) {
             try await $1.pipeline($0["name"]).remove(source: $0.value("source"))
             return Response(status: .noContent)
         }
         for path in ["/v1/tools", "/v1/tools/builtin"] {
-            add(.get, path) { _, _ in
+            add(.get, path, .read) { _, _ in
                 .json(["tools": .array(Builtin.catalog), "count": .integer(Builtin.catalog.count)] as JSONValue)
             }
         }
-        add(.post, "/v1/tools/execute") { request, _ in try await self.execute(request) }
+        add(.post, "/v1/tools/execute", .admin) { request, _ in try await self.execute(request) }
     }
 
     private func history(_ request: RoutedRequest) async throws -> Response {
@@ -67,11 +77,11 @@ public struct MemoryRoutes: RouteGroup {
         var (turns, next): ([ChatMessage], String?) = ([], "0")
         while let cursor = next {
             do {
-                let page = try await self.service.session(session, of: agent, after: cursor)
+                let page = try await request.sessions(self.service).session(session, of: agent, after: cursor)
                 let said = page.messages.filter { [.user, .assistant].contains($0.role) && $0.toolCalls == nil }
                 (turns, next) = ((turns + said).suffix(limit), page.next)
             } catch let error as MeshError where error.code == .notFound {
-                _ = try self.service.agent(agent)
+                _ = try request.agents(self.service).agent(agent)
                 break
             }
         }
@@ -85,10 +95,10 @@ public struct MemoryRoutes: RouteGroup {
 
     private func clearHistory(_ request: RoutedRequest) async throws -> Response {
         let (agent, session) = (request["name"], request["session"])
-        do { try await self.service.deleteSession(session, of: agent) } catch let error as MeshError
+        do { try await request.sessions(self.service).deleteSession(session, of: agent) } catch let error as MeshError
             where error.code == .notFound
         {
-            _ = try self.service.agent(agent)
+            _ = try request.agents(self.service).agent(agent)
         }
         return .json(["status": "cleared", "agent": agent, "session_id": session])
     }

@@ -14,25 +14,33 @@ public struct RunRoutes: RouteGroup {
 
     public func register(in routes: inout Routes) {
         routes.add(
-            .get, "/v1/runs", label: "runs", query: ["agent", "session", "status", "after", "limit"], on: self.service
+            .get, "/v1/runs", label: "runs", access: .read,
+            query: ["agent", "session", "status", "owner", "after", "limit"], on: self.service
         ) {
             try await self.list($0)
         }
-        routes.add(.get, "/v1/runs/{id}", label: "runs", on: self.service) {
-            .json(try await self.service.run($0["id"]).view)
+        routes.add(.get, "/v1/runs/{id}", label: "runs", access: .read, on: self.service) {
+            .json(try await $0.agents(self.service).run($0["id"]).view)
         }
-        routes.add(.delete, "/v1/runs/{id}", label: "runs", options: .uninterrupted, on: self.service) {
-            try await self.service.delete($0["id"])
+        routes.add(.delete, "/v1/runs/{id}", label: "runs", access: .invoke, options: .uninterrupted, on: self.service)
+        {
+            try await $0.agents(self.service).delete($0["id"])
             return Response(status: .noContent)
         }
-        routes.add(.get, "/v1/runs/{id}/events", label: "run_events", on: self.service) {
-            let events = try await self.service.events(of: $0["id"], after: $0.lastEventID)
+        routes.add(.get, "/v1/runs/{id}/events", label: "run_events", access: .read, on: self.service) {
+            let events = try await $0.agents(self.service).events(of: $0["id"], after: $0.lastEventID)
             return .eventStream { try await $0.send(events) }
         }
-        routes.add(.post, "/v1/runs/{id}/cancel", label: "cancel", options: [.body, .uninterrupted], on: self.service) {
-            .json(try await self.service.cancel($0["id"]).view)
+        routes.add(
+            .post, "/v1/runs/{id}/cancel", label: "cancel", access: .invoke, options: [.body, .uninterrupted],
+            on: self.service
+        ) {
+            .json(try await $0.agents(self.service).cancel($0["id"]).view)
         }
-        routes.add(.post, "/v1/runs/{id}/resume", label: "resume", options: [.body, .uninterrupted], on: self.service) {
+        routes.add(
+            .post, "/v1/runs/{id}/resume", label: "resume", access: .invoke, options: [.body, .uninterrupted],
+            on: self.service
+        ) {
             try await self.resume($0)
         }
     }
@@ -53,7 +61,9 @@ public struct RunRoutes: RouteGroup {
             }
         }
         let answer = Answer(input, by: body["by"]?.string, comment: body["comment"]?.string)
-        return .json(try await self.service.resume(request["id"], with: answer, to: body["question"]?.string).view)
+        return .json(
+            try await request.agents(self.service).resume(request["id"], with: answer, to: body["question"]?.string)
+                .view)
     }
 
     private func list(_ request: RoutedRequest) async throws -> Response {
@@ -67,7 +77,8 @@ public struct RunRoutes: RouteGroup {
         guard let limit = Int(parameter("limit") ?? "50"), Self.limits.contains(limit) else {
             throw MeshError(.invalidArgument, "limit is a whole number from 1 to \(Self.limits.upperBound)")
         }
-        let filter = RunFilter(agent: parameter("agent"), session: parameter("session"), status: status)
-        return .json(try await self.service.runs(filter, after: parameter("after"), limit: limit))
+        var filter = RunFilter(agent: parameter("agent"), session: parameter("session"), status: status)
+        filter.owner = parameter("owner")
+        return .json(try await request.agents(self.service).runs(filter, after: parameter("after"), limit: limit))
     }
 }

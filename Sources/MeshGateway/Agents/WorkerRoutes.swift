@@ -14,11 +14,11 @@ public struct WorkerRoutes: RouteGroup {
     }
 
     public func register(in routes: inout Routes) {
-        routes.add(.get, "/v1/workers", label: "workers", on: self.service) { _ in
+        routes.add(.get, "/v1/workers", label: "workers", access: .observe, on: self.service) { _ in
             .json(["workers": self.registry.hub.workers])
         }
-        routes.add(.get, "/v1/workers/connect", label: "worker", on: self.service) { request in
-            try await .webSocket(for: request) { await self.registry.serve($0) }
+        routes.add(.get, "/v1/workers/connect", label: "worker", access: .work, on: self.service) { request in
+            try await .webSocket(for: request) { await self.registry.serve($0, as: request.caller) }
         }
     }
 }

@@ -20,32 +20,39 @@ public struct WorkflowRoutes: RouteGroup {
 
     public func register(in routes: inout Routes) {
         let (label, service, writes) = ("workflows", self.service, Route.Options([.body, .uninterrupted]))
-        routes.add(.get, "/v1/agents/{name}/chain", label: label, on: service) {
-            .json(try service.chain(of: $0["name"]))
+        routes.add(.get, "/v1/agents/{name}/chain", label: label, access: .read, on: service) {
+            .json(try $0.agents(service).chain(of: $0["name"]))
         }
         // Astromesh's path ends in a slash, and the router writes an empty segment as `%`.
         for path in ["/v1/workflows", "/v1/workflows/%"] {
-            routes.add(.get, path, label: label, on: service) { _ in
+            routes.add(.get, path, label: label, access: .read, on: service) { request in
+                let service = request.agents(service)
                 let kinds = [FlowSpec.kind, FlowSpec.workflowKind]
                 return .json(["workflows": service.agents().filter { kinds.contains($0.kind) }.map(\.name)])
             }
         }
-        routes.add(.get, "/v1/workflows/approvals", label: label, query: ["approver"], on: service) {
-            try await self.approvals(for: $0.query["approver"].map(String.init))
+        routes.add(.get, "/v1/workflows/approvals", label: label, access: .read, query: ["approver"], on: service) {
+            try await Self($0.agents(service), apply: self.apply).approvals(for: $0.query["approver"].map(String.init))
         }
         routes.add(.post, "/v1/workflows/register", label: label, options: writes, on: service) {
             try await self.register(Self.body(of: $0))
         }
-        routes.add(.get, "/v1/workflows/runs/{id}", label: label, on: service) {
-            .json(Self.view(try await service.run($0["id"])))
+        routes.add(.get, "/v1/workflows/runs/{id}", label: label, access: .read, on: service) {
+            .json(Self.view(try await $0.agents(service).run($0["id"])))
         }
         for verb in ["resume", "approve", "reject"] {
-            routes.add(.post, "/v1/workflows/runs/{id}/\(verb)", label: label, options: .body, on: service) {
-                try await self.answer($0["id"], verb: verb, body: Self.body(of: $0))
+            routes.add(
+                .post, "/v1/workflows/runs/{id}/\(verb)", label: label, access: .invoke, options: .body, on: service
+            ) {
+                try await Self($0.agents(service), apply: self.apply).answer(
+                    $0["id"], verb: verb, body: Self.body(of: $0))
             }
         }
-        routes.add(.get, "/v1/workflows/{name}", label: label, on: service) { .json(try service.workflow($0["name"])) }
-        routes.add(.post, "/v1/workflows/{name}/run", label: label, options: .body, on: service) {
+        routes.add(.get, "/v1/workflows/{name}", label: label, access: .read, on: service) {
+            .json(try $0.agents(service).workflow($0["name"]))
+        }
+        routes.add(.post, "/v1/workflows/{name}/run", label: label, access: .invoke, options: .body, on: service) {
+            let service = $0.agents(service)
             _ = try service.workflow($0["name"])
             let body = try Self.body(of: $0)
             let trigger = body["trigger"]?.object ?? [:]

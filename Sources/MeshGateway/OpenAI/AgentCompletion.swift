@@ -69,6 +69,7 @@ struct AgentCompletion: Sendable {
     func response() async throws -> Response {
         guard self.isStreamed else { return try await self.whole() }
         try self.service.check(self.start)
+        try await self.service.checkBudget()
         // The run starts inside the stream, which is never written for a caller that has already gone.
         return .eventStream { stream in
             do { try await self.write(to: &stream) } catch { try await stream.send(failure: error) }

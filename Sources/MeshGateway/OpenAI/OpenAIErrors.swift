@@ -14,7 +14,10 @@ extension HTTPFailure {
             case 500...: "server_error"
             default: "invalid_request_error"
             }
-        let code = ["unauthenticated": "invalid_api_key", "overloaded": "rate_limit_exceeded"][self.code] ?? self.code
+        let code =
+            self.status == .tooManyRequests && self.code == "budget_exceeded"
+            ? "insufficient_quota"
+            : ["unauthenticated": "invalid_api_key", "overloaded": "rate_limit_exceeded"][self.code] ?? self.code
         let message = self.hint.isEmpty ? self.message : "\(self.message); \(self.hint)"
         let param: JSONValue = code == "model_not_found" ? "model" : .null
         return ["error": ["message": .string(message), "type": type, "param": param, "code": .string(code)]]

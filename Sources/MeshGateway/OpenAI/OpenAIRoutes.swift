@@ -36,24 +36,30 @@ public struct OpenAIRoutes: RouteGroup {
     }
 
     public func register(in routes: inout Routes) {
-        routes.add(.get, "/v1/models", label: "openai_models", on: self.service) { _ in
-            .json(["object": "list", "data": .array(self.names.map(self.entry))] as JSONValue)
+        routes.add(.get, "/v1/models", label: "openai_models", access: .read, on: self.service) { request in
+            .json(["object": "list", "data": .array(self.limited(to: request).names.map(self.entry))] as JSONValue)
         }
-        routes.add(.get, "/v1/models/{name}", label: "openai_models", on: self.service) { request in
-            _ = try self.target(named: request["name"])
+        routes.add(.get, "/v1/models/{name}", label: "openai_models", access: .read, on: self.service) { request in
+            _ = try self.limited(to: request).target(named: request["name"])
             return .json(self.entry(request["name"]))
         }
-        routes.add(.post, "/v1/chat/completions", label: "openai_chat", options: .body, on: self.service) { request in
+        routes.add(
+            .post, "/v1/chat/completions", label: "openai_chat", access: .invoke, options: .body, on: self.service
+        ) { request in
             let name = try Self.model(of: request)
-            switch try self.target(named: name) {
+            switch try self.limited(to: request).target(named: name) {
             case .served(let call): return try await call.response(to: request.body, at: "/v1/chat/completions")
             case .agent(let agent):
-                return try await AgentCompletion(request, model: name, agent: agent, service: self.service).response()
+                return try await AgentCompletion(
+                    request, model: name, agent: agent, service: request.agents(self.service)
+                ).response()
             }
         }
-        routes.add(.post, "/v1/embeddings", label: "openai_embeddings", options: .body, on: self.service) { request in
+        routes.add(
+            .post, "/v1/embeddings", label: "openai_embeddings", access: .invoke, options: .body, on: self.service
+        ) { request in
             let name = try Self.model(of: request)
-            guard case .served(let call) = try self.target(named: name) else {
+            guard case .served(let call) = try self.limited(to: request).target(named: name) else {
                 throw MeshError(
                     .invalidArgument, "'\(name)' is an agent, and has no embeddings", hint: "name a served model")
             }
@@ -61,8 +67,10 @@ public struct OpenAIRoutes: RouteGroup {
         }
     }
 
+    private func limited(to request: RoutedRequest) -> Self { Self(request.agents(self.service), served: self.served) }
+
     private var names: [String] {
-        let served = self.served?.names ?? []
+        let served = (self.served?.names ?? []).filter(self.service.caller.mayUse)
         return served + self.service.agents().map { served.contains($0.name) ? Self.agentPrefix + $0.name : $0.name }
     }
 
@@ -82,8 +90,8 @@ public struct OpenAIRoutes: RouteGroup {
     }
 
     private func target(named name: String) throws -> Target {
-        if let served = self.served, served.names.contains(name) {
-            return .served(ServedCall(models: served, model: name))
+        if let served = self.served, served.names.contains(name), self.service.caller.mayUse(name) {
+            return .served(ServedCall(models: served, model: name, service: self.service))
         }
         do {
             let agent = name.hasPrefix(Self.agentPrefix) ? String(name.dropFirst(Self.agentPrefix.count)) : name

@@ -99,6 +99,7 @@ struct RunAnswer {
         var failure = Self.failure(.badGateway, code, message, hint: error["hint"]?.string ?? "")
         switch code {
         case "model_context_length": (failure.status, failure.code) = (.badRequest, "context_length_exceeded")
+        case "budget_exceeded": failure.status = .tooManyRequests
         case "model_provider_override_failed": failure.status = .badRequest
         case "model_rate_limited", "overloaded":
             failure.status = .tooManyRequests

@@ -1,10 +1,11 @@
 internal import HTTPTypes
 internal import HummingbirdCore
 internal import MeshAPI
+internal import MeshAgents
 internal import MeshModels
 internal import NIOCore
 
-/// Passes a request to a served model, and its response back. Only errors are parsed.
+/// Passes a request to a served model, and its response back. Only errors are parsed, and the usage of a caller with a budget.
 struct ServedCall: Sendable {
     /// Keeps `ServedModels.post` open after the route's handler has returned, since the body is written later.
     ///
@@ -52,28 +53,41 @@ struct ServedCall: Sendable {
 
     let models: any ServedModels
     let model: String
+    let service: AgentService
 
     func response(to body: [UInt8], at path: String) async throws -> Response {
+        try await self.service.checkBudget()
+        let meter = self.service.caller.tokensPerDay == nil ? nil : TokenMeter(request: body)
         let loan = Loan(self, path: path, body: body)
         let response = try await loan.response()
         let isSuccess = (200..<300).contains(response.status)
         if isSuccess, response.contentType.hasPrefix(EventStream.contentType) {
             return .eventStream { stream in
-                do { try await loan.reading { try await self.forward(response, to: &stream) } } catch {
-                    try await stream.send(failure: error)
+                var (meter, failure) = (meter, (any Error)?.none)
+                do { try await loan.reading { try await self.forward(response, to: &stream, &meter) } } catch {
+                    failure = error
                 }
+                // Also for a caller that has hung up.
+                if let meter { await self.service.charge(tokens: meter.tokens) }
+                if let failure { try await stream.send(failure: failure) }
             }
         }
         var bytes: [UInt8] = []
         try await loan.reading { while let next = try await response.next() { try self.append(next, to: &bytes) } }
         guard isSuccess else { throw self.failure(status: response.status, body: bytes) }
+        if var meter {
+            meter.add(response: bytes)
+            await self.service.charge(tokens: meter.tokens)
+        }
         return Response(
             status: .ok, headers: [.contentType: "application/json"],
             body: ResponseBody(byteBuffer: ByteBuffer(bytes: bytes)))
     }
 
     /// Writes whole events only, because a keep-alive comment or an error may follow any write.
-    private func forward(_ response: ServedResponse, to stream: inout EventStream) async throws {
+    private func forward(_ response: ServedResponse, to stream: inout EventStream, _ meter: inout TokenMeter?)
+        async throws
+    {
         let (lineFeed, carriageReturn) = (UInt8(ascii: "\n"), UInt8(ascii: "\r"))
         var pending: [UInt8] = []
         while let bytes = try await response.next() {
@@ -83,6 +97,7 @@ struct ServedCall: Sendable {
                 pending[index] == lineFeed && pending[..<index].suffix(2).last { $0 != carriageReturn } == lineFeed
             }
             guard let end else { continue }
+            meter?.add(events: pending[...end])
             try await stream.write(String(decoding: pending[...end], as: UTF8.self))
             pending.removeFirst(end + 1)
         }

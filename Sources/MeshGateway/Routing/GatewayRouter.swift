@@ -1,5 +1,6 @@
 internal import HTTPTypes
 internal import Hummingbird
+internal import MeshAgents
 internal import MeshCore
 internal import NIOCore
 
@@ -7,21 +8,29 @@ internal import NIOCore
 struct GatewayRouter: Sendable {
     private let responder: RouterResponder<GatewayContext>
 
-    init(_ groups: [any RouteGroup], token: BearerToken?, limits: HTTPGateway.Limits, metrics: PrometheusRegistry) {
+    init(
+        _ groups: [any RouteGroup], authenticator: Authenticator, limits: HTTPGateway.Limits,
+        metrics: PrometheusRegistry
+    ) {
         var routes = Routes()
         let openAPI = OpenAPIRoutes()
         openAPI.register(in: &routes)
+        ResourceMetadataRoutes(issuer: authenticator.policy.jwt?.issuer).register(in: &routes)
         for group in groups { group.register(in: &routes) }
+        routes.addList()
+        let origins = Origins(authenticator: authenticator)
         let router = Router(context: GatewayContext.self)
         router.add(middleware: RequestMetrics(registry: metrics))
+        router.add(middleware: CORSHeaders(origins: origins))
         router.add(middleware: ErrorResponses())
         router.add(middleware: RequestLimits(limits: limits))
-        if let token { router.add(middleware: Authentication(token: token)) }
-        router.add(middleware: UnknownRoutes(routes.all))
+        router.add(middleware: OriginCheck(origins: origins))
+        router.add(middleware: UnknownRoutes(routes.all, authenticator))
         for route in routes.all {
             for method in route.method == .get ? [.get, .head] : [route.method] {
                 router.on(
-                    RouterPath(route.path), method: method, responder: RouteResponder(route: route, limits: limits))
+                    RouterPath(route.path), method: method,
+                    responder: RouteResponder(route: route, authenticator: authenticator, limits: limits))
             }
         }
         openAPI.describe(routes.all)
@@ -35,9 +44,10 @@ struct GatewayRouter: Sendable {
     }
 }
 
-/// Checks a request against its route, reads its body, and calls the handler.
+/// Checks a request and its caller against the route, reads its body, and calls the handler.
 private struct RouteResponder: HTTPResponder {
     let route: Route
+    let authenticator: Authenticator
     let limits: HTTPGateway.Limits
 
     /// Other values are ignored, because some clients put the character set into `Content-Encoding`.
@@ -50,12 +60,22 @@ private struct RouteResponder: HTTPResponder {
     @concurrent
     func respond(to request: Request, context: GatewayContext) async throws -> Response {
         let exchange = context.exchange
+        let credential = try await self.authenticator.credential(of: request, for: self.route.access)
+        // A health check reveals nothing, and a channel's request is signed.
+        if credential.caller.id == nil, credential.caller.role != .admin || self.authenticator.token == nil,
+            !exchange.isHealthCheck, !ChannelRoutes.covers(exchange.path)
+        {
+            try Origins(authenticator: self.authenticator).checkHost(of: request)
+        }
         let parameters = try context.pathParameters(of: self.route.path)
         exchange.label = self.route.label
+        try self.authenticator.admit(credential, to: self.route)
+        exchange.connection?.close(unless: credential.isValid)
         var routed = try RoutedRequest(
             parameters: parameters, headers: request.headers, query: request.uri.query, accepted: self.route.query)
         routed.connection = exchange.connection
-        routed.authority = request.head.authority
+        (routed.credential, routed.rates) = (credential, self.authenticator.policy.rates)
+        routed.makeBaseURL = { self.authenticator.baseURL(of: request) }
         if !self.route.options.isDisjoint(with: [.body, .largeBody]) {
             if let coding = request.headers[.contentEncoding], Self.isCompression(coding) {
                 throw HTTPFailure(
@@ -75,11 +95,14 @@ private struct RouteResponder: HTTPResponder {
 }
 
 /// Answers 405 for a known path with another method, and 404 otherwise. Hummingbird reports both as 404.
+/// A caller without credentials gets 401 instead.
 private struct UnknownRoutes: RouterMiddleware {
     /// Has a `GET` route for each path, which throws that path's 405.
     private let paths: RouterResponder<GatewayContext>
+    private let authenticator: Authenticator
 
-    init(_ routes: [Route]) {
+    init(_ routes: [Route], _ authenticator: Authenticator) {
+        self.authenticator = authenticator
         let router = Router(context: GatewayContext.self)
         for (path, routes) in Dictionary(grouping: routes, by: \.path) {
             let allowed = routes.map(\.method.rawValue).joined(separator: ", ")
@@ -97,6 +120,9 @@ private struct UnknownRoutes: RouterMiddleware {
     @concurrent
     func handle(_ request: Request, context: GatewayContext, next: Next) async throws -> Response {
         do { return try await next(request, context) } catch is HTTPError {
+            if !context.exchange.isHealthCheck, !ChannelRoutes.covers(context.exchange.path) {
+                _ = try await self.authenticator.credential(of: request, for: .read)
+            }
             var head = request.head
             head.method = .get
             _ = try await self.paths.respond(to: Request(head: head, body: request.body), context: context)

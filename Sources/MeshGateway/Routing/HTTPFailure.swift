@@ -1,6 +1,7 @@
 internal import FoundationEssentials
 internal import HTTPTypes
 internal import HummingbirdCore
+internal import MeshAgents
 internal import MeshCore
 internal import NIOCore
 
@@ -41,6 +42,11 @@ struct HTTPFailure: Error, Sendable {
         switch error {
         case let failure as HTTPFailure: self = failure
         case let error as MeshError: self.init(error)
+        case let error as AccessError:
+            self.init(
+                error.code == .forbidden ? .forbidden : .tooManyRequests, error.code.rawValue, error.message,
+                hint: error.hint)
+            self.headers[.retryAfter] = error.retryAfter.map { String(wholeSeconds($0)) }
         case let error as ActorPathError: self.init(MeshError(.invalidArgument, error.description))
         case is CancellationError:
             self.init(

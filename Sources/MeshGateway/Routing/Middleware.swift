@@ -72,17 +72,3 @@ struct RequestLimits: RouterMiddleware {
         return try await next(request, context)
     }
 }
-
-/// Requires the listener's token for any request but a health check, or a channel's signed one.
-struct Authentication: RouterMiddleware {
-    let token: BearerToken
-
-    @concurrent
-    func handle(_ request: Request, context: GatewayContext, next: Next) async throws -> Response {
-        let isDashboard = (context.exchange.path + "/").hasPrefix("/ui/")
-        if !isDashboard, !context.exchange.isHealthCheck, !ChannelRoutes.covers(context.exchange.path) {
-            try self.token.check(request.headers)
-        }
-        return try await next(request, context)
-    }
-}

@@ -61,9 +61,11 @@ struct Route: Sendable {
         case anyone
         /// Reading: every role.
         case read
+        /// Reading the state of the mesh: observers and admins.
+        case observe
         /// Starting, answering and canceling runs: invokers, workers and admins.
         case invoke
-        /// Serving agents and actors: workers and admins.
+        /// Serving agents, and using actors and shared state: workers and admins.
         case work
         case admin
     }

@@ -29,11 +29,12 @@ struct RoutedRequest: Sendable {
     var headers: HTTPFields
     var query: [String: Substring]
     var body: [UInt8] = []
-    var caller = Caller.admin
+    var credential = Credential.admin
+    /// For a WebSocket whose messages count as requests.
+    var rates: RateLimiter?
+    var makeBaseURL: @Sendable () -> String = { "http://localhost" }
     /// Nil for a request that did not come over a connection.
     var connection: Connection?
-    /// The `Host` header.
-    var authority: String?
     /// Returns the next piece of the body, or nil at its end. See `Route.Options.upload`.
     var upload: @Sendable () async throws -> [UInt8]? = { nil }
 
@@ -57,6 +58,10 @@ struct RoutedRequest: Sendable {
         }
     }
 
+    var caller: Caller { self.credential.caller }
+    /// The node's URL, without a path, as this request's client reaches it.
+    var origin: String { self.makeBaseURL() }
+
     /// The decoded path segment that `{name}` matched. `**` gives the rest of the path, still percent-encoded.
     subscript(name: String) -> String {
         guard let value = self.parameters[name] else { preconditionFailure("the route has no parameter \(name)") }
@@ -70,9 +75,9 @@ struct RoutedRequest: Sendable {
         return service
     }
 
-    /// The scheme and host by which the caller has reached this node, also through a proxy.
-    var origin: String {
-        (self.headers[.forwardedProto] == "https" ? "https://" : "http://") + (self.authority ?? "localhost")
+    /// Like `agents`, with the sessions and the memory of the caller that the parameter `owner` names.
+    func sessions(_ service: AgentService, admitsWorkers: Bool = false) throws(AccessError) -> AgentService {
+        try self.agents(service).viewing(self.query["owner"].map(String.init), admitsWorkers: admitsWorkers)
     }
 
     func prefix() throws(MeshError) -> String {

@@ -40,7 +40,7 @@ final class BodyReader: @unchecked Sendable {
     @concurrent
     private func read(upTo limit: Int, enough: Int, within timeout: Duration) async throws -> [UInt8] {
         guard !self.isFinished else { return [] }
-        let alarm = self.channel.map { Alarm(on: $0, after: timeout) { $0.close(mode: .input, promise: nil) } }
+        let alarm = self.channel.map { Alarm(on: $0, after: timeout) { $0.closeInput() } }
         defer { alarm?.cancel() }
         var bytes: [UInt8] = []
         do {

@@ -20,7 +20,7 @@ struct BoundServer: Sendable {
         var quiet = logger
         quiet.logLevel = .critical
         self.server = Server(
-            childChannelSetup: GatewayChannel(service: service, connections: self.connections),
+            childChannelSetup: GatewayChannel(service: service, connections: self.connections, tls: listener.tls),
             configuration: ServerConfiguration(
                 address: listener.address.bindAddress, backlog: 4096,
                 availableConnectionsDelegate: MaximumAvailableConnections(

@@ -8,6 +8,7 @@ final class Connection: Sendable {
         var isClosed = false
         var cancelsOnHangUp = false
         var takeover: (@Sendable () async -> Void)?
+        var watch: RepeatedTask?
     }
 
     let channel: any Channel
@@ -34,6 +35,16 @@ final class Connection: Sendable {
     var takeover: (@Sendable () async -> Void)? {
         get { self.state.withLock { $0.takeover } }
         set { self.state.withLock { $0.takeover = newValue } }
+    }
+
+    /// Closes the connection within a second after `isValid` becomes false. Nil ends the watch.
+    func close(unless isValid: (@Sendable () -> Bool)?) {
+        let watch = isValid.map { [channel] isValid in
+            channel.eventLoop.scheduleRepeatedTask(initialDelay: .seconds(1), delay: .seconds(1)) { _ in
+                if !isValid() { channel.close(promise: nil) }
+            }
+        }
+        self.state.withLock { exchange(&$0.watch, with: watch) }?.cancel()
     }
 
     /// Takes a slot unless the connection has one. Returns false if the listener is at its limit.

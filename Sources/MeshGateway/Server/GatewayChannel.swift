@@ -6,6 +6,7 @@ internal import NIOCore
 struct GatewayChannel: ServerChildChannel {
     let service: RequestService
     let connections: Connections
+    let tls: TLSCertificate?
 
     func setup(channel: any Channel, logger: Logger) -> EventLoopFuture<HTTP1Channel.Value> {
         let limits = self.service.limits
@@ -21,6 +22,7 @@ struct GatewayChannel: ServerChildChannel {
         return HTTP1Channel(responder: { _, _, _ in }, configuration: configuration)
             .setup(channel: channel, logger: logger).flatMapThrowing { value in
                 try ClosingRequests.add(to: channel)
+                try self.tls?.secure(channel)
                 return value
             }
     }

@@ -17,7 +17,10 @@ struct RequestService: Sendable {
     /// Throwing ends the connection.
     @concurrent
     func respond(to request: Request, _ writer: consuming ResponseWriter, on connection: Connection) async throws {
-        defer { connection.cancelsOnHangUp = false }
+        defer {
+            connection.cancelsOnHangUp = false
+            connection.close(unless: nil)
+        }
         let exchange = Exchange(request, on: connection, logger: self.logger)
         if request.headers[.expect]?.lowercased() == "100-continue", self.mayRead(request) {
             try await writer.writeInformationalHead(HTTPResponse(status: .continue))

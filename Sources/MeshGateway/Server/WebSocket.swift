@@ -6,6 +6,7 @@ internal import MeshCore
 internal import MeshWorkers
 internal import NIOCore
 internal import NIOHTTP1
+internal import NIOSSL
 internal import NIOWebSocket
 
 extension Response {
@@ -56,7 +57,7 @@ struct WebSocket: WorkerSocket {
                     minNonFinalFragmentSize: 0, maxAccumulatedFrameCount: 1 << 16,
                     maxAccumulatedFrameSize: Self.messageBytesMax), handler,
             ]
-            for handler in handlers.reversed() { try pipeline.addHandler(handler, position: .first) }
+            for handler in handlers.reversed() { try pipeline.addHandler(handler, position: channel.plainTextPosition) }
             try pipeline.context(handler: encoder).writeAndFlush(NIOAny(ByteBuffer(string: greeting)), promise: nil)
             channel.read()
             return NIOLoopBound(handler, eventLoop: channel.eventLoop)
@@ -137,7 +138,7 @@ private final class WebSocketHandler: ChannelDuplexHandler {
     }
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) {
-        guard !(error is IOError) else { return self.close() }
+        guard !(error is IOError), !(error is NIOSSLError) else { return self.close() }
         self.inbox.finish(
             throwing: MeshError(.invalidArgument, "a WebSocket message is invalid or too large: \(error)"))
     }

@@ -11,12 +11,15 @@ public struct FileRoutes: RouteGroup {
 
     public func register(in routes: inout Routes) {
         let root = "/v1/agents/{name}/files"
-        routes.add(.get, root, label: "files", query: ["session"], on: self.service) {
-            .json(["files": try await self.service.files(of: $0["name"], session: $0.query["session"].map(String.init))]
+        routes.add(.get, root, label: "files", access: .read, query: ["session", "owner"], on: self.service) {
+            .json([
+                "files": try await $0.sessions(self.service, admitsWorkers: true).files(
+                    of: $0["name"], session: $0.query["session"].map(String.init))
+            ]
             )
         }
-        routes.add(.get, root + "/**", label: "files", query: ["session"], on: self.service) {
-            let bytes = try await self.service.file(
+        routes.add(.get, root + "/**", label: "files", access: .read, query: ["session", "owner"], on: self.service) {
+            let bytes = try await $0.sessions(self.service, admitsWorkers: true).file(
                 $0.name(), of: $0["name"], session: $0.query["session"].map(String.init))
             return Response(
                 status: .ok, headers: [.contentType: "application/octet-stream"],

@@ -17,15 +17,16 @@ public struct StoreRoutes: RouteGroup {
         for space in Store.Space.allCases {
             let (label, root) = (space.rawValue, "/v1/\(space.rawValue)")
             let query = ["prefix", "match", "from", "limit"] + (space == .kv ? ["watch"] : [])
-            routes.add(.get, root, label: label, query: query) {
+            routes.add(.get, root, label: label, access: .work, query: query) {
                 try await self.store.checkAvailable()
                 return try await self.list($0, in: space)
             }
-            routes.add(.get, root + "/**", label: label) {
+            routes.add(.get, root + "/**", label: label, access: .work) {
                 try await self.store.checkAvailable()
                 return self.value(of: try await self.store.get($0.name(), in: space))
             }
-            routes.add(.put, root + "/**", label: label, query: ["revision"], options: .upload) { request in
+            routes.add(.put, root + "/**", label: label, access: .work, query: ["revision"], options: .upload) {
+                request in
                 try await self.store.checkAvailable()
                 let revision = try await self.store.put(
                     request.name(), in: space, request.writeOptions(),
@@ -33,7 +34,7 @@ public struct StoreRoutes: RouteGroup {
                 ) { try await request.upload() }
                 return .json(["revision": revision])
             }
-            routes.add(.delete, root + "/**", label: label, query: ["revision"]) {
+            routes.add(.delete, root + "/**", label: label, access: .work, query: ["revision"]) {
                 try await self.store.checkAvailable()
                 try await self.store.delete($0.name(), in: space, $0.writeOptions())
                 return Response(status: .noContent)

@@ -11,7 +11,8 @@ public struct SubjectRoutes: RouteGroup {
     public init(_ subjects: Subjects) { self.subjects = subjects }
 
     public func register(in routes: inout Routes) {
-        routes.add(.post, "/v1/subjects/**", label: "publish", options: [.body, .uninterrupted]) { request in
+        routes.add(.post, "/v1/subjects/**", label: "publish", access: .work, options: [.body, .uninterrupted]) {
+            request in
             let json = request.headers[.messageHeaders] ?? "{}"
             guard let headers = try? JSON.decode([String: String].self, from: json.utf8) else {
                 throw MeshError(.invalidArgument, "Meshnode-Headers must be a JSON object of strings")
@@ -19,7 +20,7 @@ public struct SubjectRoutes: RouteGroup {
             try await self.subjects.publish(request.name(), request.body, headers: headers)
             return Response(status: .noContent)
         }
-        routes.add(.get, "/v1/subjects/**", label: "subscribe", query: ["group"]) { request in
+        routes.add(.get, "/v1/subjects/**", label: "subscribe", access: .work, query: ["group"]) { request in
             let (pattern, group) = (try NamePattern(request.name()), request.query["group"].map(String.init))
             return .eventStream { stream in
                 try await self.subjects.subscribe(to: pattern, group: group?.isEmpty == true ? nil : group) {

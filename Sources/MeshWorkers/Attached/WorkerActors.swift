@@ -112,6 +112,11 @@ private final class WorkerActivation: ActorHandler {
             throw .crashed("its worker sent an invalid answer")
         }
         let answer = try ExecLine.answer(in: Array(frame[line]), to: envelope.message.id.description)
+        if members["restricted"] != nil, let sending = answer.turn.sendings.first(where: \.path.isReserved) {
+            self.state.withLock { $0.known = nil }
+            throw .refused(
+                MeshError(.handlerFailed, "only an admin's worker may send to \(sending.path)", accepted: .yes))
+        }
         for (key, value) in changes { (state[key], values[key]) = (value, value) }
         self.state.withLock { $0.known = values }
         return answer.turn

@@ -50,7 +50,7 @@ final class WorkerSlot: Sendable {
 
     let id: Int
     let incoming = MessageQueue(bytesMax: 4 << 20)
-    private let target: WorkerTarget
+    let target: WorkerTarget
     private let connection: WorkerConnection
     private let state = Mutex(State())
 

@@ -23,11 +23,16 @@ public struct WorkerHello: Decodable, Sendable {
 extension WorkerHub {
     /// Serves one worker until its connection ends (docs/reference/worker-protocol.md).
     ///
-    /// - Parameter register: checks and stores the contracts.
-    public func serve(_ socket: any WorkerSocket, register: @escaping @Sendable (WorkerHello) async throws -> Void)
+    /// - Parameters:
+    ///   - isRestricted: the worker's actors may send no message to a path below `/meshnode/`.
+    ///   - register: checks and stores the contracts.
+    public func serve(
+        _ socket: any WorkerSocket, isRestricted: Bool = false,
+        register: @escaping @Sendable (WorkerHello) async throws -> Void
+    )
         async
     {
-        await WorkerConnection(hub: self, socket: socket).run(register)
+        await WorkerConnection(hub: self, socket: socket, isRestricted: isRestricted).run(register)
     }
 }
 
@@ -50,11 +55,13 @@ final class WorkerConnection: Sendable {
     let outgoing = MessageQueue(bytesMax: 8 << 20)
     private let hub: WorkerHub
     private let socket: any WorkerSocket
+    private let isRestricted: Bool
     private let number: Int
     private let state = Mutex(State())
     private let closing = MessageQueue()
 
-    init(hub: WorkerHub, socket: any WorkerSocket) {
+    init(hub: WorkerHub, socket: any WorkerSocket, isRestricted: Bool) {
+        self.isRestricted = isRestricted
         self.hub = hub
         self.socket = socket
         self.number = hub.nextNumber()
@@ -177,6 +184,11 @@ final class WorkerConnection: Sendable {
         case (_, let id?):
             // Frames may still arrive for an execution that has ended.
             guard let slot = self.state.withLock({ $0.slots[id] }) else { return }
+            var frame = frame
+            // The activation may be on another node, so the frame itself says how far its sender is trusted.
+            if self.isRestricted, case .actor = slot.target, let brace = frame.firstIndex(of: UInt8(ascii: "{")) {
+                frame.insert(contentsOf: #""restricted":true,"#.utf8, at: brace + 1)
+            }
             try? await slot.incoming.send(frame)
             if type == "finish" || type == "stopped" { slot.end() }
         default: throw Self.violation("the frame '\(type)' is unknown, or lacks a numeric 'id'")

@@ -6,11 +6,13 @@ internal import MeshGateway
 
 /// The node that a command talks to, and what it shows to be let in.
 struct NodeAddress: Sendable {
-    /// Where requests go: an http URL without a path, or `http+unix://` and the socket.
+    /// Where requests go: an http or https URL without a path, or `http+unix://` and the socket.
     let base: String
     /// For messages.
     let description: String
     let token: String?
+    /// Replaces the system's certificate authorities.
+    private(set) var caFile: String?
 
     /// All that were named, with commas between them, each with its token: one for all, or as many, in the same order.
     static func all(
@@ -48,6 +50,7 @@ struct NodeAddress: Sendable {
         if let node = node ?? environment["MESHNODE_NODE"], !node.isEmpty {
             self.base = try Self.url(node)
             self.description = self.base
+            self.caFile = environment["MESHNODE_CA_FILE"].flatMap { $0.isEmpty ? nil : $0 }
             self.token = try Self.token(tokenFile, of: self.base, folder: folder, environment: environment)
             return
         }
@@ -67,14 +70,16 @@ struct NodeAddress: Sendable {
 
     private static func url(_ text: String) throws -> String {
         let trimmed = text.hasSuffix("/") ? String(text.dropLast()) : text
-        let rest = trimmed.hasPrefix("http://") ? String(trimmed.dropFirst(7)) : trimmed
+        let scheme = trimmed.hasPrefix("https://") ? "https://" : "http://"
+        let rest = trimmed.hasPrefix(scheme) ? String(trimmed.dropFirst(scheme.count)) : trimmed
         guard !rest.contains("/"), !rest.contains("@"), !rest.contains("?"), !rest.contains("#") else {
             throw CommandFailure(
                 "'\(text)' is not the URL of a node", hint: "write it as http://HOST:PORT", status: .usage)
         }
         do {
-            let address = try HostPort(parsing: rest, defaultPort: NodeConfiguration.httpPortDefault)
-            return "http://\(address)"
+            let address = try HostPort(
+                parsing: rest, defaultPort: scheme == "https://" ? 443 : NodeConfiguration.httpPortDefault)
+            return scheme + address.description
         } catch {
             throw CommandFailure("--node: \(error)", hint: "write it as http://HOST:PORT", status: .usage)
         }
@@ -87,7 +92,9 @@ struct NodeAddress: Sendable {
     ) throws -> String? {
         var text: String?
         if let file {
-            text = try readText(file, limit: 4_096)
+            text = try readText(file, limit: 16_384)
+        } else if let key = environment["MESHNODE_API_KEY"], !key.isEmpty {
+            text = key
         } else if let given = environment["MESHNODE_ADMIN_TOKEN"] {
             text = given
         } else if self.isNode(of: folder, at: url),
@@ -109,8 +116,8 @@ extension NodeAddress {
         struct Bound: Decodable { var http: String? }
         guard let bytes = try? FileIO.read(folder + "/addresses.json", limit: 64 << 10),
             let http = (try? JSONDecoder().decode(Bound.self, from: Data(bytes)))?.http,
-            let bound = try? HostPort(parsing: http.replacing("http://", with: "")),
-            let asked = try? HostPort(parsing: String(url.dropFirst(7)))
+            let bound = try? HostPort(parsing: String(http.split(separator: "/").last ?? "")),
+            let asked = try? HostPort(parsing: String(url.split(separator: "/").last ?? ""))
         else { return false }
         let isLocal = ["127.0.0.1", "::1", "localhost"].contains(asked.host)
         let isEvery = ["0.0.0.0", "::"].contains(bound.host)

@@ -3,9 +3,11 @@ internal import FoundationEssentials
 internal import Glibc
 internal import MeshAPI
 internal import MeshCore
+internal import MeshGateway
 internal import NIOCore
 internal import NIOHTTP1
 internal import NIOPosix
+internal import NIOSSL
 
 /// Asks a node over HTTP. Every failure becomes a `CommandFailure` with its exit status.
 struct NodeClient: Sendable {
@@ -39,6 +41,14 @@ struct NodeClient: Sendable {
         configuration.redirectConfiguration = .disallow
         configuration.httpVersion = .http1Only
         configuration.connectionPool.concurrentHTTP1ConnectionsPerHostSoftLimit = connectionsMax
+        if address.base.hasPrefix("https://"), let file = address.caFile {
+            guard let roots = try? NIOSSLCertificate.fromPEMBytes(readInput(file, limit: 4 << 20)), !roots.isEmpty
+            else {
+                throw CommandFailure("the CA file \(file) cannot be read, or has no PEM certificate", status: .usage)
+            }
+            configuration.tlsConfiguration = .makeClientConfiguration()
+            configuration.tlsConfiguration?.trustRoots = .certificates(roots)
+        }
         // Somebody waits for the answer, and "nobody there" is one.
         configuration.connectionPool.retryConnectionEstablishment = false
         return try await HTTPClient.withHTTPClient(configuration: configuration) { client in
@@ -173,12 +183,14 @@ struct NodeClient: Sendable {
             failure.isLost = isLost
             return failure
         }
-        if status == .unauthorized {
+        // The node says why it refuses an API key or a JWT.
+        let isAdminToken = self.address.token.map { !$0.hasPrefix(APIKeys.prefix) && !$0.contains(".") } ?? true
+        if status == .unauthorized, isAdminToken {
             return CommandFailure(
                 "\(self.address.description) requires its admin token"
                     + (self.address.token == nil ? "" : ", and the given token is wrong"),
                 hint: "the token is the file admin.token in that node's data directory; pass it with "
-                    + "--token-file FILE or MESHNODE_ADMIN_TOKEN")
+                    + "--token-file FILE or MESHNODE_ADMIN_TOKEN, or set MESHNODE_API_KEY")
         }
         var message = printable(error.message)
         switch error.accepted {
@@ -205,6 +217,15 @@ struct NodeClient: Sendable {
                 hint: mend, status: .timedOut)
             failure.isLost = mayHaveActed
             return failure
+        case NIOSSLError.handshakeFailed, is NIOSSLExtraError:
+            let isUntrusted = error is NIOSSLExtraError || "\(error)".contains("CERTIFICATE_VERIFY_FAILED")
+            return CommandFailure(
+                isUntrusted
+                    ? "the certificate of \(self.address.description) is not trusted, has expired or names another host"
+                    : "the TLS handshake with \(self.address.description) failed",
+                hint: isUntrusted
+                    ? "give its CA with --ca-file or MESHNODE_CA_FILE" : "a node without --tls-cert has an http:// URL",
+                status: .unreachable)
         case is NIOTooManyBytesError:
             return CommandFailure("the answer has more than \(Self.answerBytesMax) bytes")
         case _ where isRefusal(error, wasConnected: wasConnected):
@@ -223,7 +244,9 @@ struct NodeClient: Sendable {
             return failure
         default:
             return CommandFailure(
-                "the connection to \(self.address.description) broke before the answer", hint: "try again",
+                "the connection to \(self.address.description) broke before the answer",
+                hint: self.address.base.hasPrefix("http://")
+                    ? "try again; a node with --tls-cert has an https:// URL" : "try again",
                 status: .unreachable)
         }
     }

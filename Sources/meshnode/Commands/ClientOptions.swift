@@ -19,9 +19,13 @@ struct ClientOptions: ParsableArguments {
 
     @Option(
         help: ArgumentHelp(
-            "File with the node's admin token, for --node; default MESHNODE_ADMIN_TOKEN or DIR/admin.token.",
+            "File with an API key or the node's admin token, for --node; default MESHNODE_API_KEY, "
+                + "MESHNODE_ADMIN_TOKEN or DIR/admin.token.",
             valueName: "FILE"))
     var tokenFile: String?
+
+    @Option(help: ArgumentHelp("PEM certificates to trust for an https node (or MESHNODE_CA_FILE).", valueName: "FILE"))
+    var caFile: String?
 
     @OptionGroup var output: OutputOptions
 }
@@ -62,8 +66,10 @@ extension ClientCommand {
     }
 
     func addresses() throws -> [NodeAddress] {
-        try NodeAddress.all(
+        var environment = ProcessInfo.processInfo.environment
+        if let file = self.client.caFile { environment["MESHNODE_CA_FILE"] = file }
+        return try NodeAddress.all(
             node: self.client.node, data: self.namedFolder, tokenFile: self.client.tokenFile,
-            environment: ProcessInfo.processInfo.environment)
+            environment: environment)
     }
 }

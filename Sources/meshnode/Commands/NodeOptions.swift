@@ -11,6 +11,13 @@ struct NodeOptions: ParsableArguments {
     @Option(help: .of("bind")) var bind: String?
     @Option(help: .of("advertise")) var advertise: String?
     @Option(help: .of("http")) var http: String?
+    @Option(help: .of("tls-cert")) var tlsCert: String?
+    @Option(help: .of("tls-key")) var tlsKey: String?
+    @Option(name: .customLong("public-url"), help: .of("public-url")) var publicURL: String?
+    @Option(help: .of("cors-origin")) var corsOrigin: [String] = []
+    @Option(help: .of("jwt-issuer")) var jwtIssuer: String?
+    @Option(help: .of("jwt-jwks")) var jwtJwks: String?
+    @Option(help: .of("jwt-audience")) var jwtAudience: [String] = []
     @Option(help: .of("max-connections")) var maxConnections: String?
     @Option(help: .of("max-runs")) var maxRuns: String?
     @Option(help: .of("run-retention")) var runRetention: String?
@@ -44,7 +51,16 @@ struct NodeOptions: ParsableArguments {
             "token": self.token.map { [$0] }, "max-connections": self.maxConnections.map { [$0] },
             "definitions": self.definitions.map { [$0] }, "max-runs": self.maxRuns.map { [$0] },
             "run-retention": self.runRetention.map { [$0] },
-        ].compactMapValues { $0 }
+        ].compactMapValues { $0 }.merging(self.givenForAccess) { $1 }
+    }
+
+    private var givenForAccess: [String: [String]] {
+        let single = [
+            "tls-cert": self.tlsCert, "tls-key": self.tlsKey, "public-url": self.publicURL,
+            "jwt-issuer": self.jwtIssuer, "jwt-jwks": self.jwtJwks,
+        ]
+        let lists = ["cors-origin": self.corsOrigin, "jwt-audience": self.jwtAudience]
+        return lists.merging(single.compactMapValues { $0.map { [$0] } }) { $1 }
     }
 
     /// All layers together; a mistake in any of them is one of usage.

@@ -10,6 +10,7 @@ public struct Builtin: Sendable {
         let environment: ToolEnvironment
         var agent = ""
         var session: String?
+        var owner: String?
         var idempotencyKey = randomID()
         /// The agent's `knowledge.pipeline`.
         var pipeline: String?

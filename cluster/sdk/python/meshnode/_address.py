@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import os
 import socket
+import ssl
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -18,13 +19,17 @@ class Address:
     url: str = "http://node"
     socket: str | None = None
     token: str | None = field(default=None, repr=False)
+    ca_file: str | None = None
 
     def __str__(self) -> str:
         return self.socket or self.url
 
 
 def find_nodes(
-    nodes: str | Sequence[str] | None = None, data: str | os.PathLike[str] | None = None, token: str | None = None
+    nodes: str | Sequence[str] | None = None,
+    data: str | os.PathLike[str] | None = None,
+    token: str | None = None,
+    ca_file: str | os.PathLike[str] | None = None,
 ) -> list[Address]:
     """Arguments beat the environment, and URLs beat a data directory. A dev mesh is used only if nothing is named."""
     if nodes is None and data is None:
@@ -37,29 +42,44 @@ def find_nodes(
     names = [name.strip() for name in (nodes.split(",") if isinstance(nodes, str) else nodes) if name.strip()]
     if not names:
         raise ValueError(f"{nodes!r} names no node; write it as http://HOST:PORT")
-    tokens = [each.strip() for each in (token or os.environ.get("MESHNODE_ADMIN_TOKEN", "")).split(",")]
+    token = token or os.environ.get("MESHNODE_API_KEY") or os.environ.get("MESHNODE_ADMIN_TOKEN", "")
+    tokens = [each.strip() for each in token.split(",")]
     if len(tokens) not in (1, len(names)):
         raise ValueError(f"there are {len(tokens)} tokens for {len(names)} nodes; give one for all, or one for each")
-    return [_address(name, tokens[place % len(tokens)], directory) for place, name in enumerate(names)]
+    trusted = os.fspath(ca_file or os.environ.get("MESHNODE_CA_FILE", "")) or None
+    return [_address(name, tokens[place % len(tokens)], directory, trusted) for place, name in enumerate(names)]
 
 
-def _address(name: str, token: str, directory: Path) -> Address:
+def _address(name: str, token: str, directory: Path, ca_file: str | None) -> Address:
     if name.startswith("unix:"):
         return Address(socket=name.removeprefix("unix:"))
     host, port = _host_and_port(name)
-    url = f"http://[{host}]:{port}" if ":" in host else f"http://{host}:{port}"
-    return Address(url, token=token or _own_token(directory, host, port))
+    scheme = "https" if name.lower().startswith("https://") else "http"
+    url = f"{scheme}://[{host}]:{port}" if ":" in host else f"{scheme}://{host}:{port}"
+    if scheme == "http":
+        ca_file = None
+    elif ca_file:
+        tls_context(ca_file)
+    return Address(url, token=token or _own_token(directory, host, port), ca_file=ca_file)
+
+
+def tls_context(ca_file: str) -> ssl.SSLContext:
+    """Trusts only the certificates in the file."""
+    try:
+        return ssl.create_default_context(cafile=ca_file)
+    except OSError as error:
+        raise ValueError(f"the CA file {ca_file} cannot be read, or has no PEM certificate: {error}") from None
 
 
 def _host_and_port(name: str) -> tuple[str, int]:
     try:
         parts = urlsplit(name if "://" in name else f"http://{name}")
         is_bare = parts.path in ("", "/") and not (parts.query or parts.fragment or "@" in parts.netloc)
-        if parts.scheme == "http" and parts.hostname and is_bare:
-            return parts.hostname, parts.port or 7950
+        if parts.scheme in ("http", "https") and parts.hostname and is_bare:
+            return parts.hostname, parts.port or (443 if parts.scheme == "https" else 7950)
     except ValueError:
         pass
-    raise ValueError(f"'{name}' is not the URL of a node; write it as http://HOST:PORT or unix:PATH")
+    raise ValueError(f"'{name}' is not the URL of a node; write it as http://HOST:PORT, https://HOST:PORT or unix:PATH")
 
 
 def _own_token(directory: Path, host: str, port: int) -> str | None:

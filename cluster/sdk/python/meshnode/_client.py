@@ -31,10 +31,11 @@ class Client:
         *,
         data: str | os.PathLike[str] | None = None,
         token: str | None = None,
+        ca_file: str | os.PathLike[str] | None = None,
     ) -> None:
         if url is not None:
-            find_nodes(url, data, token)  # Reports a malformed URL where it was written.
-        self._transport = Transport(lambda: find_nodes(url, data, token))
+            find_nodes(url, data, token, ca_file)  # Reports a malformed URL where it was written.
+        self._transport = Transport(lambda: find_nodes(url, data, token, ca_file))
         self._contracts: dict[str, tuple[float, AgentContract]] = {}
 
     async def call(

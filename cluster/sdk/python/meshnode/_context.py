@@ -62,6 +62,8 @@ class Context:
         self.run_id: str = frame.get("run") or ""
         self.attempt: int = frame.get("attempt", 1)
         self.session: str | None = frame.get("session")
+        self.owner: str | None = frame.get("owner")
+        """The API key or JWT subject that started the run. Two owners may have sessions of the same name."""
         self.parent: str | None = frame.get("parent")
         """The id of the run that called this one."""
         self.context: dict[str, Any] = frame.get("context") or {}

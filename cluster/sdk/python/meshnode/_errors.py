@@ -126,7 +126,7 @@ class ConnectionFailed(CodedError, code="connection_failed"):
 
 
 class ConnectionDenied(CodedError, code="connection_denied"):
-    """The token is missing or wrong."""
+    """The token is missing or wrong, or its role does not allow the request."""
 
 
 class Conflict(CodedError, code="conflict"):
@@ -138,7 +138,7 @@ class RunCanceled(CodedError, code="canceled"):
 
 
 class BudgetExceeded(CodedError, code="budget_exceeded"):
-    """The run and its children used more than their budget."""
+    """The run and its children used more than their budget, or the API key has used today's tokens."""
 
 
 class QuestionExpired(CodedError, code="question_expired"):
@@ -156,6 +156,7 @@ class InputRequired(CodedError, code="input_required"):
 _HTTP_CODES = {
     "invalid_argument": "invalid_input",
     "unauthenticated": "connection_denied",
+    "forbidden": "connection_denied",
     "deadline_exceeded": "timeout",
     "handler_failed": "handler_error",
 }

@@ -182,11 +182,14 @@ class Files:
     def _fetch(self, path: str) -> Response:
         """Blocks, like a real file call. The caller may be on the event loop, so a thread makes the request."""
         route = f"/v1/agents/{segment(self._run['agent'])}/files" + (f"/{segment(path)}" if path else "")
+        # An empty owner is the admin token. An older node names no owner.
+        owner = self._run["owner"] or "" if "owner" in self._run else None
+        query = {"session": self._run.get("session"), "owner": owner}
         transport = self._transport.fork()
 
         async def get() -> Response:
             try:
-                return await transport.request("GET", route, query={"session": self._run.get("session")}, timeout=120)
+                return await transport.request("GET", route, query=query, timeout=120)
             finally:
                 await transport.close()
 

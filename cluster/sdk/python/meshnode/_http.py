@@ -15,7 +15,7 @@ import aiohttp
 from yarl import URL
 
 from . import _json
-from ._address import Address
+from ._address import Address, tls_context
 from ._errors import ConnectionFailed, MeshError, MeshTimeout, from_wire
 
 MESSAGE_BYTES_MAX = 40 << 20
@@ -215,7 +215,8 @@ class Transport:
         except (ValueError, KeyError, TypeError):
             problem = {"code": "mesh_error", "message": f"{node} answered {response.status}: {content[:200]!r}"}
         accepted = problem.get("accepted")
-        if response.status in (503, 504) or (response.status == 429 and accepted != "yes"):
+        is_busy = response.status == 429 and accepted != "yes" and problem.get("code") != "budget_exceeded"
+        if response.status in (503, 504) or is_busy:
             raise _Retry(from_wire(problem), was_refused=accepted == "no")
         raise from_wire(problem)
 
@@ -241,7 +242,11 @@ class Transport:
 
     def _session(self, node: Address) -> aiohttp.ClientSession:
         if (session := self._sessions.get(node)) is None:
-            connector = aiohttp.UnixConnector(node.socket, limit=0) if node.socket else aiohttp.TCPConnector(limit=0)
+            connector: aiohttp.BaseConnector
+            if node.socket:
+                connector = aiohttp.UnixConnector(node.socket, limit=0)
+            else:
+                connector = aiohttp.TCPConnector(limit=0, ssl=tls_context(node.ca_file) if node.ca_file else True)
             session = self._sessions[node] = aiohttp.ClientSession(
                 connector=connector,
                 headers={"Authorization": f"Bearer {node.token}"} if node.token else None,
@@ -256,6 +261,9 @@ def backoff(failures: int) -> float:
 
 
 def unreachable(node: Address, error: BaseException) -> ConnectionFailed:
+    if isinstance(error, aiohttp.ClientConnectorCertificateError):
+        message = f"the certificate of {node} is not trusted: {error.certificate_error}"
+        return ConnectionFailed(message, hint="give its CA as ca_file, or set MESHNODE_CA_FILE")
     cause = getattr(error, "strerror", None) or str(error) or type(error).__name__
     return ConnectionFailed(f"cannot reach the node at {node}: {cause}", hint=_UNREACHABLE_HINT)
 

@@ -47,8 +47,9 @@ class AgentMesh(SharedState):
 
         mesh.run()  # or: async with mesh
 
-    `url` names one or more nodes, as `http://HOST:PORT` or `unix:PATH`. Without it and `data`, the node is found as the
-    command line finds it. `slots` is how many runs this process executes at once.
+    `url` names one or more nodes, as `http://HOST:PORT`, `https://HOST:PORT` or `unix:PATH`. Without it and `data`, the
+    node is found as the command line finds it. `token` is an API key, a JWT or the admin token, and `ca_file` has the
+    certificates to trust. `slots` is how many runs this process executes at once.
     """
 
     local = LocalNode()
@@ -59,10 +60,11 @@ class AgentMesh(SharedState):
         *,
         data: str | os.PathLike[str] | None = None,
         token: str | None = None,
+        ca_file: str | os.PathLike[str] | None = None,
         slots: int = 64,
         drain_timeout: float = 30,
     ) -> None:
-        super().__init__(url, data=data, token=token)
+        super().__init__(url, data=data, token=token, ca_file=ca_file)
         if slots < 1:
             raise ValueError(f"slots must be at least 1, not {slots}")
         self.slots, self.drain_timeout = slots, drain_timeout

@@ -40,6 +40,7 @@ class RunInfo(BaseModel):
     agent: str
     status: Literal["pending", "running", "input_required", "completed", "failed", "canceled"]
     session: str | None = None
+    owner: str | None = None
     parent: str | None = None
     input: Any = None
     output: Any = None

@@ -96,10 +96,11 @@ class Worker:
         try:
             connection = Connection(await self._transport.websocket(node, "/v1/workers/connect"))
         except aiohttp.WSServerHandshakeError as error:
-            if error.status != 401:
+            if error.status not in (401, 403):
                 hint = "its version may be too old for workers" if error.status == 404 else None
                 return ConnectionFailed(f"the node at {node} answered {error.status} to a worker", hint=hint)
-            denied = ConnectionDenied(f"the node at {node} refused the token", hint="set MESHNODE_ADMIN_TOKEN")
+            hint = "set MESHNODE_API_KEY to a key with the role worker, or set MESHNODE_ADMIN_TOKEN"
+            denied = ConnectionDenied(f"the node at {node} refused the token", hint=hint)
             if self.attached.is_set():
                 return denied
             raise denied from None

@@ -1,0 +1,114 @@
+internal import MeshAPI
+public import MeshAgents
+internal import MeshCore
+
+/// The body of `POST /v1/apikeys`.
+public struct APIKeyRequest: Codable, Sendable {
+    private static let patternsMax = 32
+    private static let secondsMax = 100 * 366 * 86_400
+
+    public var name: String
+    public var role: Caller.Role
+    public var agents: [String]?
+    public var requestsPerMinute: Int?
+    public var tokensPerDay: Int?
+    public var expiresInSeconds: Int?
+    /// Gives an active key of this name a new secret and new settings.
+    public var replace: Bool?
+
+    public init(name: String, role: Caller.Role) { (self.name, self.role) = (name, role) }
+
+    private enum CodingKeys: String, CodingKey, CaseIterable {
+        case name, role, agents, replace
+        case requestsPerMinute = "requests_per_minute"
+        case tokensPerDay = "tokens_per_day"
+        case expiresInSeconds = "expires_in_seconds"
+    }
+
+    /// An unknown field is refused, since a limit that is spelled wrong would be no limit.
+    init(checking body: [UInt8]) throws(MeshError) {
+        func check(_ condition: Bool, _ message: String, hint: String = "") throws(MeshError) {
+            if !condition { throw MeshError(.invalidArgument, message, hint: hint) }
+        }
+        guard let fields = (try? JSON.decode(JSONValue.self, from: body))?.object,
+            let request = try? JSON.decode(Self.self, from: body)
+        else {
+            throw MeshError(
+                .invalidArgument, "the body needs a 'name' and a 'role' of observer, invoker, worker or admin",
+                hint:
+                    #"send JSON such as {"name": "shop", "role": "invoker", "agents": ["a.*"], "tokens_per_day": 9000}"#
+            )
+        }
+        let known = CodingKeys.allCases.map(\.rawValue)
+        for field in fields.keys.sorted() {
+            try check(
+                known.contains(field), "the body has an unknown field '\(field.prefix(64))'",
+                hint: "the fields are \(known.joined(separator: ", "))")
+        }
+        try check(
+            ActorDefinition.isDottedName(request.name), "'\(request.name.prefix(64))' is not a valid name for a key",
+            hint: "use up to 63 letters, digits and '_.-', beginning with a letter or a digit")
+        try check(1...Self.patternsMax ~= request.agents?.count ?? 1, "a key has 1 to \(Self.patternsMax) patterns")
+        for pattern in request.agents ?? [] {
+            try check(
+                ActorDefinition.isDottedName(pattern.replacing("*", with: "x")),
+                "'\(pattern.prefix(64))' is not a pattern for agents", hint: "write a name, with * for any text")
+        }
+        try check(
+            request.role != .admin || request.agents == nil, "an admin cannot be limited to agents",
+            hint: "it applies definitions, which can call any agent; use the role invoker")
+        try check(request.requestsPerMinute ?? 1 >= 1, "requests_per_minute must be at least 1")
+        try check(request.tokensPerDay ?? 1 >= 1, "tokens_per_day must be at least 1")
+        try check(1...Self.secondsMax ~= request.expiresInSeconds ?? 1, "a key expires after 1 second to 100 years")
+        self = request
+    }
+}
+
+/// An API key, as the API shows it.
+public struct APIKeyView: Codable, Sendable {
+    public enum Status: String, Codable, Sendable { case active, expired, revoked }
+
+    public var name: String
+    public var role: Caller.Role
+    public var status: Status
+    @Nullable public var agents: [String]?
+    @Nullable public var requestsPerMinute: Int?
+    @Nullable public var tokensPerDay: Int?
+    /// RFC 3339.
+    public var created: String
+    @Nullable public var expires: String?
+    /// The secret. Only the answer that creates the key has it.
+    public var key: String?
+
+    private enum CodingKeys: String, CodingKey {
+        case name, role, status, agents, created, expires, key
+        case requestsPerMinute = "requests_per_minute"
+        case tokensPerDay = "tokens_per_day"
+    }
+}
+
+/// An API key, as the mesh stores it. Add only optional fields.
+struct APIKey: Codable, Sendable {
+    var name: String
+    var role: Caller.Role
+    var agents: [String]?
+    var requestsPerMinute: Int?
+    var tokensPerDay: Int?
+    /// Milliseconds since 1970.
+    var created: UInt64
+    var expires: UInt64?
+    var revoked: UInt64?
+    /// The SHA-256 of the secret, in hexadecimal. The secret has 256 random bits, so it needs no salt or slow hash.
+    var hash: String
+
+    var status: APIKeyView.Status {
+        self.revoked != nil ? .revoked : systemWallClock() < self.expires ?? .max ? .active : .expired
+    }
+
+    var view: APIKeyView {
+        APIKeyView(
+            name: self.name, role: self.role, status: self.status, agents: self.agents,
+            requestsPerMinute: self.requestsPerMinute, tokensPerDay: self.tokensPerDay, created: wallTime(self.created),
+            expires: self.expires.map(wallTime))
+    }
+}

@@ -1,0 +1,103 @@
+internal import CSodium
+public import MeshAPI
+internal import MeshAgents
+public import MeshCore
+
+/// The mesh's API keys. Each is a definition of its own kind, so every node has all of them in memory.
+public struct APIKeys: Sendable {
+    public typealias Apply = @Sendable ([ActorDefinition]) async throws -> Void
+
+    public static let kind = "APIKey"
+    /// A secret is this, the key's name, `_` and 64 hexadecimal digits.
+    public static let prefix = "mnk_"
+    /// With revoked ones. The rest of the table of definitions is left to agents and actors.
+    private static let countMax = 1_024
+
+    private let mesh: any MeshClient
+    private let apply: Apply
+
+    public init(mesh: any MeshClient, apply: @escaping Apply) { (self.mesh, self.apply) = (mesh, apply) }
+
+    /// Sorted by name.
+    var all: [APIKey] { self.mesh.definitions(ofKind: Self.kind).compactMap { Self.key(in: $0.handler) } }
+
+    func create(_ request: APIKeyRequest) async throws -> APIKeyView {
+        let existing = Self.key(in: self.handler(of: request.name))
+        guard existing?.status != .active || request.replace == true else {
+            throw MeshError(
+                .conflict, "the API key '\(request.name)' exists",
+                hint: "choose another name, or give it a new secret with --replace")
+        }
+        guard existing != nil || self.all.count < Self.countMax else {
+            throw MeshError(
+                .conflict, "the mesh has \(Self.countMax) API keys",
+                hint: "use the name of a revoked key again, or use JWTs")
+        }
+        // The system's generator is cryptographically secure.
+        let secret = Self.prefix + request.name + "_" + Self.text((0..<32).map { _ in .random(in: 0 ... .max) })
+        let now = systemWallClock()
+        let key = APIKey(
+            name: request.name, role: request.role, agents: request.agents,
+            requestsPerMinute: request.requestsPerMinute, tokensPerDay: request.tokensPerDay, created: now,
+            expires: request.expiresInSeconds.map { now + UInt64($0) * 1_000 }, hash: Self.hash(secret))
+        try await self.store(key)
+        var view = key.view
+        view.key = secret
+        return view
+    }
+
+    func revoke(_ name: String) async throws -> APIKeyView {
+        guard var key = Self.key(in: self.handler(of: name)) else {
+            throw MeshError(
+                .notFound, "there is no API key '\(name.prefix(64))'", hint: "'meshnode apikey list' lists them")
+        }
+        key.revoked = key.revoked ?? systemWallClock()
+        try await self.store(key)
+        return key.view
+    }
+
+    /// Answers from memory.
+    func credential(for secret: String) throws(MeshError) -> Credential {
+        let name = String(secret.dropFirst(Self.prefix.count).dropLast(65))
+        guard let handler = self.handler(of: name), let key = Self.key(in: handler),
+            BearerToken(key.hash).matches(Self.hash(secret))
+        else { throw MeshError(.unauthenticated, "the API key is not valid", hint: "ask an admin for a new one") }
+        guard key.status == .active else {
+            throw MeshError(
+                .unauthenticated, "the API key '\(name)' \(key.status == .revoked ? "was revoked" : "has expired")",
+                hint: "ask an admin for a new one")
+        }
+        return Credential(
+            caller: Caller(id: name, role: key.role, agents: key.agents, tokensPerDay: key.tokensPerDay),
+            requestsPerMinute: key.requestsPerMinute, expires: key.expires
+        ) { key.status == .active && self.handler(of: name) == handler }
+    }
+
+    private func handler(of name: String) -> ActorDefinition.Handler? {
+        self.mesh.definition(named: "apikey/" + name)?.handler
+    }
+
+    private func store(_ key: APIKey) async throws {
+        let definition = ActorDefinition(
+            name: "apikey/" + key.name, path: try PathPattern("/meshnode/apikey/" + key.name),
+            handler: .named(kind: Self.kind, spec: JSON.encode(key)), source: "")
+        try await self.apply([definition])
+    }
+
+    private static func key(in handler: ActorDefinition.Handler?) -> APIKey? {
+        guard case .named(Self.kind, let spec)? = handler else { return nil }
+        return try? JSON.decode(APIKey.self, from: spec)
+    }
+
+    private static func hash(_ secret: String) -> String {
+        var digest = [UInt8](repeating: 0, count: 32)
+        let bytes = Array(secret.utf8)
+        // Both arrays outlive the call, and the digest has the length that it writes.
+        _ = unsafe crypto_hash_sha256(&digest, bytes, UInt64(bytes.count))
+        return self.text(digest)
+    }
+
+    private static func text(_ bytes: [UInt8]) -> String {
+        bytes.map { ($0 < 16 ? "0" : "") + String($0, radix: 16) }.joined()
+    }
+}

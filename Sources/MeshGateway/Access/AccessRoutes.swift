@@ -1,0 +1,54 @@
+internal import HTTPTypes
+internal import HummingbirdCore
+internal import MeshAPI
+public import MeshAgents
+internal import MeshCore
+
+/// API keys, and what a caller may know about itself.
+public struct AccessRoutes: RouteGroup {
+    private let service: AgentService
+    private let keys: APIKeys
+
+    public init(_ service: AgentService, _ keys: APIKeys) { (self.service, self.keys) = (service, keys) }
+
+    public func register(in routes: inout Routes) {
+        routes.add(.get, "/v1/whoami", label: "whoami", access: .read) { try await self.whoami($0) }
+        routes.add(.get, "/v1/apikeys", label: "apikeys") { _ in .json(["keys": self.keys.all.map(\.view)]) }
+        routes.add(.post, "/v1/apikeys", label: "apikeys", options: [.body, .uninterrupted], on: self.service) {
+            .json(
+                try await self.keys.create(APIKeyRequest(checking: $0.body)), status: .created,
+                headers: [.cacheControl: "no-store"])
+        }
+        routes.add(.delete, "/v1/apikeys/{name}", label: "apikeys", options: .uninterrupted) {
+            .json(try await self.keys.revoke($0["name"]))
+        }
+    }
+
+    private func whoami(_ request: RoutedRequest) async throws -> Response {
+        let (caller, credential) = (request.caller, request.credential)
+        let fields: [String: JSONValue?] = [
+            "id": caller.id.map(JSONValue.string), "role": .string(caller.role.rawValue),
+            "agents": caller.agents.map { .array($0.map(JSONValue.string)) },
+            "expires": credential.expires.map { .string(wallTime($0)) },
+            "requests_per_minute": credential.requestsPerMinute.map(JSONValue.integer),
+            "tokens_per_day": caller.tokensPerDay.map(JSONValue.integer),
+            "tokens_used_today": try await request.agents(self.service).tokensUsedToday().map(JSONValue.integer),
+        ]
+        return .json(fields.mapValues { $0 ?? .null })
+    }
+}
+
+extension Routes {
+    /// Adds the route that lists all routes with their roles.
+    mutating func addList() {
+        func entry(_ method: HTTPRequest.Method, _ path: String, _ access: Route.Access) -> JSONValue {
+            let roles = access.roles.map { JSONValue.string($0.rawValue) }
+            return [
+                "method": .string(method.rawValue), "path": .string(path),
+                "roles": access == .anyone ? .null : .array(roles),
+            ]
+        }
+        let list = self.all.map { entry($0.method, $0.path, $0.access) } + [entry(.get, "/v1/routes", .admin)]
+        self.add(.get, "/v1/routes", label: "routes") { _ in .json(["routes": list]) }
+    }
+}

@@ -1,0 +1,72 @@
+internal import HTTPTypes
+internal import HummingbirdCore
+internal import MeshAgents
+internal import MeshCore
+
+/// Finds out who sends a request to one listener, and whether that caller may use the route.
+struct Authenticator: Sendable {
+    let policy: AccessPolicy
+    /// Nil trusts every request.
+    let token: BearerToken?
+    let hasTLS: Bool
+
+    /// On a route for anyone, credentials that are missing or wrong make an anonymous caller.
+    func credential(of request: Request, for access: Route.Access) async throws -> Credential {
+        do { return try await self.credential(of: request) } catch {
+            if access == .anyone { return Credential(caller: .anonymous) }
+            var failure = HTTPFailure(unexpected: error)
+            if self.policy.jwt != nil, failure.status == .unauthorized || failure.status == .forbidden {
+                failure.headers[.wwwAuthenticate] = self.challenge(to: request, failure.status)
+            }
+            throw failure
+        }
+    }
+
+    func admit(_ credential: Credential, to route: Route) throws {
+        guard route.access != .anyone else { return }
+        try self.policy.rates.admit(credential)
+        let (roles, role) = (route.access.roles, credential.caller.role)
+        guard !roles.contains(role) else { return }
+        throw AccessError(
+            .forbidden, "the role \(role.rawValue) may not use \(route.method.rawValue) \(route.path)",
+            hint: "it needs the role \(roles.map(\.rawValue).joined(separator: " or "))")
+    }
+
+    /// The node's URL, without a path, as this request's client reaches it.
+    func baseURL(of request: Request) -> String {
+        let isPlain = { (character: Character) in
+            character.isASCII && (character.isLetter || character.isNumber || "-._:[]".contains(character))
+        }
+        let host = request.head.authority.flatMap { !$0.isEmpty && $0.allSatisfy(isPlain) ? $0 : nil }
+        let isSecure = self.hasTLS || request.headers[.forwardedProto] == "https"
+        return self.policy.publicURL ?? (isSecure ? "https://" : "http://") + (host ?? "localhost")
+    }
+
+    private func credential(of request: Request) async throws -> Credential {
+        guard let token = self.token else { return .admin }
+        guard let header = request.headers[.authorization] else {
+            throw MeshError(
+                .unauthenticated, "this listener requires a token",
+                hint: "send 'Authorization: Bearer' with an API key, or with the content of DATA/admin.token")
+        }
+        if let offered = BearerToken.offered(in: header) {
+            if token.matches(offered) { return .admin }
+            if let keys = self.policy.keys, offered.hasPrefix(APIKeys.prefix) {
+                return try keys.credential(for: offered)
+            }
+            if let jwt = self.policy.jwt, offered.contains(".") { return try await jwt.credential(for: offered) }
+        }
+        throw MeshError(
+            .unauthenticated, "the token is not valid for this node",
+            hint: "use an API key, or the content of DATA/admin.token on the node's machine")
+    }
+
+    /// Tells an OAuth client where to get a token (RFC 6750, RFC 9728).
+    private func challenge(to request: Request, _ status: HTTPResponse.Status) -> String {
+        let metadata =
+            self.baseURL(of: request) + ResourceMetadataRoutes.path + (request.uri.path == "/mcp" ? "/mcp" : "")
+        let error = status == .forbidden ? "insufficient_scope" : "invalid_token"
+        return #"Bearer realm="meshnode", resource_metadata="\#(metadata)", scope="\#(JWTVerifier.defaultScope)""#
+            + (request.headers[.authorization] == nil ? "" : #", error="\#(error)""#)
+    }
+}

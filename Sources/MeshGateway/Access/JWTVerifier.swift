@@ -1,0 +1,94 @@
+internal import FoundationEssentials
+internal import JWTKit
+public import Logging
+internal import MeshAPI
+internal import MeshAgents
+internal import MeshCore
+
+/// Checks the JWTs of one issuer, and reads the caller from their claims.
+public struct JWTVerifier: Sendable {
+    private struct Claims: JWTPayload {
+        var json: JSONValue
+
+        init(from decoder: any Decoder) throws { self.json = try JSONValue(from: decoder) }
+        func encode(to encoder: any Encoder) throws { try self.json.encode(to: encoder) }
+        /// `credential(for:)` checks the claims, with errors that name the cause.
+        func verify(using algorithm: some JWTAlgorithm) {}
+    }
+
+    static let defaultScope = "meshnode:invoker"
+    /// For clocks that differ, in seconds.
+    private static let leeway = 5.0
+
+    let issuer: String
+    private let audiences: [String]
+    private let keys: JWKSource
+
+    /// - Parameter jwks: a URL, or the path of a file.
+    public init(issuer: String, audiences: [String], jwks: String, logger: Logger) {
+        self.issuer = issuer
+        self.audiences = audiences
+        self.keys = JWKSource(location: jwks, logger: logger)
+    }
+
+    /// Follows the issuer's keys until the task is cancelled.
+    public func run() async { await self.keys.run() }
+
+    func credential(for token: String) async throws -> Credential {
+        let claims = try await self.verified(token)
+        guard claims["iss"]?.string == self.issuer else { throw Self.refusal("is not from \(self.issuer)") }
+        guard Self.list(claims["aud"]).contains(where: self.audiences.contains) else {
+            throw Self.refusal("is not for the audience \(self.audiences.joined(separator: " or "))")
+        }
+        let now = Double(systemWallClock()) / 1_000
+        guard let expires = claims["exp"]?.double, expires < 1e11 else { throw Self.refusal("has no valid 'exp'") }
+        guard now < expires + Self.leeway else { throw Self.refusal("has expired") }
+        guard claims["nbf"]?.double ?? 0 <= now + Self.leeway else { throw Self.refusal("is not valid yet") }
+        guard let subject = claims["sub"]?.string, 1...255 ~= subject.utf8.count, printable(subject) == subject else {
+            throw Self.refusal("needs a 'sub' of 1 to 255 printable bytes")
+        }
+        let scopes = Self.list(claims["scope"]) + Self.list(claims["scp"])
+        guard let role = Caller.Role.allCases.last(where: { scopes.contains("meshnode:" + $0.rawValue) }) else {
+            throw AccessError(
+                .forbidden, "the JWT grants no role", hint: "ask for a scope such as \(Self.defaultScope)")
+        }
+        func limit(_ name: String) throws(MeshError) -> Int? {
+            guard let value = claims[name] else { return nil }
+            guard let number = value.integer, number >= 1 else {
+                throw Self.refusal("needs a number above 0 in '\(name)'")
+            }
+            return number
+        }
+        let caller = Caller(
+            id: "jwt:" + subject, role: role, agents: role == .admin ? nil : claims["meshnode_agents"].map(Self.list),
+            tokensPerDay: try limit("meshnode_tokens_per_day"))
+        return Credential(
+            caller: caller, requestsPerMinute: try limit("meshnode_requests_per_minute"),
+            expires: UInt64(expires * 1_000)
+        ) { Double(systemWallClock()) / 1_000 < expires + Self.leeway }
+    }
+
+    /// The claims of a token whose signature is right.
+    private func verified(_ token: String) async throws -> JSONValue {
+        let parts = token.split(separator: ".", omittingEmptySubsequences: false)
+        let text = parts[0].replacing("-", with: "+").replacing("_", with: "/")
+        guard parts.count == 3,
+            let bytes = Data(base64Encoded: String(text) + String(repeating: "=", count: -text.utf8.count & 3)),
+            let header = try? JSON.decode(JSONValue.self, from: bytes), let algorithm = header["alg"]?.string,
+            header["crit"] == nil
+        else { throw Self.refusal("is malformed") }
+        for key in try await self.keys.keys(id: header["kid"]?.string, algorithm: algorithm) {
+            if let claims = try? await key.verify(token, as: Claims.self) { return claims.json }
+        }
+        throw Self.refusal("is not signed with a key of its issuer")
+    }
+
+    /// A list of strings, or one string of words.
+    private static func list(_ claim: JSONValue?) -> [String] {
+        claim?.array?.compactMap(\.string) ?? claim?.string?.split(separator: " ").map(String.init) ?? []
+    }
+
+    private static func refusal(_ reason: String) -> MeshError {
+        MeshError(.unauthenticated, "the JWT \(reason)", hint: "get a new token")
+    }
+}

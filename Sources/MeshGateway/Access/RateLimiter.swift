@@ -1,0 +1,28 @@
+internal import MeshAgents
+internal import MeshCore
+internal import Synchronization
+
+/// Limits the requests of each caller on this node. A caller may use a minute's allowance at once.
+final class RateLimiter: Sendable {
+    private static let minute = Duration.seconds(60)
+    private static let callersMax = 100_000
+
+    /// When each caller has its whole allowance again (the generic cell rate algorithm).
+    private let restored = Mutex<[String: ContinuousClock.Instant]>([:])
+
+    func admit(_ credential: Credential, at now: ContinuousClock.Instant = .now) throws(MeshError) {
+        guard let id = credential.caller.id, let limit = credential.requestsPerMinute else { return }
+        let wait = self.restored.withLock { restored in
+            if restored.count >= Self.callersMax {
+                restored = restored.filter { $0.value > now }
+                if restored.count >= Self.callersMax / 2 { restored = [:] }
+            }
+            let next = max(restored[id] ?? now, now) + Self.minute / limit
+            if next - now <= Self.minute { restored[id] = next }
+            return next - now - Self.minute
+        }
+        guard wait > .zero else { return }
+        throw MeshError(
+            .overloaded, "\(id) is limited to \(limit) requests per minute", hint: "retry later", retryAfter: wait)
+    }
+}

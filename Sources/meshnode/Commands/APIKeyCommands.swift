@@ -1,0 +1,98 @@
+internal import ArgumentParser
+internal import MeshAPI
+internal import MeshAgents
+internal import MeshDocuments
+internal import MeshGateway
+
+struct APIKeyCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "apikey", abstract: "Create, list or revoke the API keys of clients.",
+        subcommands: [APIKeyCreateCommand.self, APIKeyListCommand.self, APIKeyRevokeCommand.self])
+}
+
+struct APIKeyCreateCommand: FolderCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "create", abstract: "Create a key, and print its secret once.",
+        discussion: """
+            An observer reads the mesh and all runs. An invoker calls agents, and sees its own runs. A worker also \
+            serves agents, and uses actors and shared state. An admin may do everything.
+            """)
+
+    @Argument(help: "The key's name, which owns its runs and sessions.") var name: String
+    @Option(help: "observer, invoker, worker or admin.") var role = "invoker"
+    @Option(
+        help: ArgumentHelp("Only these agents and models, with * for any text; may be repeated.", valueName: "PATTERN"))
+    var agents: [String] = []
+    @Option(help: ArgumentHelp("On each node.", valueName: "COUNT")) var requestsPerMinute: Int?
+    @Option(help: ArgumentHelp("Model tokens, in the whole mesh.", valueName: "COUNT")) var tokensPerDay: Int?
+    @Option(help: ArgumentHelp("The key's lifetime, such as 90d.", valueName: "DURATION")) var expires: String?
+    @Flag(help: "Replace the secret and all settings of an existing key.") var replace = false
+    @OptionGroup var client: ClientOptions
+    @OptionGroup var folder: FolderOptions
+
+    func run() async throws {
+        guard let role = Caller.Role(rawValue: self.role) else {
+            throw CommandFailure("--role: '\(self.role)' is not observer, invoker, worker or admin", status: .usage)
+        }
+        var request = APIKeyRequest(name: self.name, role: role)
+        request.agents = self.agents.isEmpty ? nil : self.agents.flatMap { $0.split(separator: ",").map(String.init) }
+        (request.requestsPerMinute, request.tokensPerDay) = (self.requestsPerMinute, self.tokensPerDay)
+        request.replace = self.replace
+        do {
+            request.expiresInSeconds = try self.expires.map { Int(try Duration(parsing: $0).components.seconds) }
+        } catch { throw CommandFailure("--expires: \(error)", status: .usage) }
+        let (key, bytes) = try await self.withNode {
+            try await $0.decoded(APIKeyView.self, "/v1/apikeys", method: "POST", body: JSON.encode(request))
+        }
+        try self.output.show(bytes) {
+            printLine(printable(key.key ?? ""))
+            warn(raw: "Created the \(role.rawValue) key \(printable(key.name)). Its secret cannot be shown again.")
+        }
+    }
+}
+
+struct APIKeyListCommand: FolderCommand {
+    static let configuration = CommandConfiguration(commandName: "list", abstract: "List the keys, without secrets.")
+
+    private struct List: Decodable, Sendable { var keys: [APIKeyView] }
+
+    @OptionGroup var client: ClientOptions
+    @OptionGroup var folder: FolderOptions
+
+    func run() async throws {
+        let (list, bytes) = try await self.withNode { try await $0.decoded(List.self, "/v1/apikeys") }
+        try self.output.show(bytes) {
+            guard !list.keys.isEmpty else {
+                return warn(raw: "There are no API keys; 'meshnode apikey create NAME' adds one.")
+            }
+            var table = Table([
+                .left("NAME"), .left("ROLE"), .left("STATUS"), .flexible("AGENTS", min: 8), .right("REQUESTS/MIN"),
+                .right("TOKENS/DAY"), .left("EXPIRES"),
+            ])
+            for key in list.keys {
+                let limits = [key.requestsPerMinute, key.tokensPerDay].map { $0.map { String($0) } ?? "-" }
+                table.add([
+                    key.name, key.role.rawValue, key.status.rawValue, key.agents?.joined(separator: ",") ?? "*",
+                    limits[0], limits[1], key.expires.map { "\($0.prefix(16))Z" } ?? "never",
+                ])
+            }
+            printLine(table.text(width: Terminal.width, color: Terminal.hasColor))
+        }
+    }
+}
+
+struct APIKeyRevokeCommand: FolderCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "revoke", abstract: "Revoke a key, and close its open connections.")
+
+    @Argument(help: "The key's name.") var name: String
+    @OptionGroup var client: ClientOptions
+    @OptionGroup var folder: FolderOptions
+
+    func run() async throws {
+        let (key, bytes) = try await self.withNode {
+            try await $0.decoded(APIKeyView.self, "/v1/apikeys/" + percentEncoded(self.name), method: "DELETE")
+        }
+        try self.output.show(bytes) { printLine("revoked \(printable(key.name))") }
+    }
+}

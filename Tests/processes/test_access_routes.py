@@ -1,0 +1,210 @@
+"""Every route with every role, and with another key's run. A new route fails these tests until the table has it."""
+
+import re
+
+from access_support import AccessCase
+from agent_support import webhook_tool
+from scripted import Call, echo
+
+ROLES = ("observer", "invoker", "worker", "admin")
+ANYONE = None
+READ, OBSERVE, INVOKE, WORK, ADMIN = ROLES, ("observer", "admin"), ROLES[1:], ROLES[2:], ROLES[3:]
+
+TABLE = {
+    ANYONE: """
+        GET /healthz
+        GET /readyz
+        GET /ui
+        GET /ui/%
+        GET /ui/{file}
+        GET /a2a/{name}/.well-known/agent-card.json
+        GET /.well-known/oauth-protected-resource
+        GET /.well-known/oauth-protected-resource/mcp
+        GET,POST /v1/channels/whatsapp/webhook
+        GET,POST /v1/agents/{name}/channels/{type}/webhook
+    """,
+    READ: """
+        GET /v1/whoami
+        GET /openapi.json
+        GET /v1/usage
+        GET /v1/agents
+        GET /v1/agents/{name}
+        GET /v1/agents/{name}/chain
+        GET /v1/agents/{name}/graph
+        GET /v1/agents/{name}/files
+        GET /v1/agents/{name}/files/**
+        GET /v1/agents/{name}/sessions/{session}
+        GET /v1/runs
+        GET /v1/runs/{id}
+        GET /v1/runs/{id}/events
+        GET /v1/memory/{name}/history/{session}
+        GET /v1/memory/{name}/semantic
+        GET /v1/memory/{name}/episodic
+        GET /v1/models
+        GET /v1/models/{name}
+        GET /v1/tools
+        GET /v1/tools/builtin
+        GET /v1/workflows
+        GET /v1/workflows/%
+        GET /v1/workflows/approvals
+        GET /v1/workflows/runs/{id}
+        GET /v1/workflows/{name}
+        GET /a2a/{name}/tasks
+        GET /a2a/{name}/tasks/{id}
+        GET,POST /a2a/{name}/tasks/{id}:subscribe
+        GET /a2a/{name}/extendedAgentCard
+    """,
+    OBSERVE: """
+        GET /metrics
+        GET /v1/status
+        GET /v1/members
+        GET /v1/members/{node}/why
+        GET /v1/members/{node}/drain
+        GET /v1/capabilities
+        GET /v1/settings
+        GET /v1/partitions
+        GET /v1/events
+        GET /v1/serving
+        GET /v1/serving/{name}
+        GET /v1/workers
+        GET /v1/rag/pipelines
+    """,
+    INVOKE: """
+        POST /v1/agents/{name}/run
+        DELETE /v1/agents/{name}/sessions/{session}
+        DELETE /v1/runs/{id}
+        POST /v1/runs/{id}/cancel
+        POST /v1/runs/{id}/resume
+        GET /v1/ws/agent/{name}
+        DELETE /v1/memory/{name}/history/{session}
+        DELETE /v1/memory/{name}/episodic
+        POST /v1/chat/completions
+        POST /v1/embeddings
+        POST /v1/workflows/{name}/run
+        POST /v1/workflows/runs/{id}/resume
+        POST /v1/workflows/runs/{id}/approve
+        POST /v1/workflows/runs/{id}/reject
+        GET,POST /mcp
+        POST /a2a/{name}
+        POST /a2a/{name}/message:send
+        POST /a2a/{name}/message:stream
+        POST /a2a/{name}/tasks/{id}:cancel
+        GET,POST /a2a/{name}/tasks/{id}/pushNotificationConfigs
+        GET,DELETE /a2a/{name}/tasks/{id}/pushNotificationConfigs/{config}
+    """,
+    WORK: """
+        GET /v1/workers/connect
+        POST /v1/send/**
+        POST /v1/call/**
+        GET /v1/kv
+        GET,PUT,DELETE /v1/kv/**
+        GET /v1/artifacts
+        GET,PUT,DELETE /v1/artifacts/**
+        GET,POST /v1/subjects/**
+        POST /v1/rag/query
+    """,
+    ADMIN: """
+        GET /v1/routes
+        GET,POST /v1/apikeys
+        DELETE /v1/apikeys/{name}
+        GET,POST /v1/definitions
+        GET,DELETE /v1/definitions/{name}
+        POST /v1/definitions/{name}/restart
+        POST /v1/workflows/register
+        POST /v1/tools/execute
+        POST /v1/rag/ingest
+        GET /v1/rag/pipelines/{name}
+        DELETE /v1/rag/pipelines/{name}/documents
+        DELETE /v1/memory/{name}/semantic
+        DELETE /v1/agents/{name}/files
+        GET /v1/actors
+        GET /v1/explain/**
+        GET /v1/state
+        GET,DELETE /v1/state/**
+        GET /v1/deadletters
+        GET /v1/deadletters/{id}
+        POST /v1/deadletters/replay
+        POST /v1/deadletters/purge
+        GET /v1/logs
+        POST /v1/events
+        GET /v1/doctor
+        GET /v1/partitions/verify
+        GET,POST /v1/keys
+        POST /v1/keys/{key}/use
+        DELETE /v1/keys/{key}
+        POST,DELETE /v1/members/{node}/drain
+        POST /v1/members/{node}/evict
+        POST /v1/settings
+        POST /v1/init
+        POST /v1/leave
+        POST /v1/recover
+        POST /v1/backup
+    """,
+}
+ROUTES = {
+    (method, line.split()[1]): roles
+    for roles, text in TABLE.items()
+    for line in text.strip().splitlines()
+    for method in line.split()[0].split(",")
+}
+# A body with which a route gets as far as looking for its run.
+BODIES = {"/v1/runs/{id}/resume": {"input": True}}
+
+
+def filled(path, **values):
+    return re.sub(r"\{(\w+)\}", lambda match: values.get(match[1], "x"), path).replace("**", "x").removesuffix("%")
+
+
+class RouteTable(AccessCase):
+    def test_the_table_has_exactly_the_routes_of_the_gateway(self):
+        served = {(each["method"], each["path"]): each["roles"] for each in self.get("/v1/routes")["routes"]}
+        self.assertEqual(served, {route: roles and list(roles) for route, roles in ROUTES.items()})
+
+    def test_every_route_with_every_role(self):
+        keys = {"no key": None, "a wrong key": "mnk_nobody_" + "0" * 64, **{role: self.key(role) for role in ROLES}}
+        for (method, path), roles in ROUTES.items():
+            for caller, key in keys.items():
+                # A request that is admitted fails at the unknown parameter, so an admin's does not stop the node.
+                target = filled(path) + ("" if roles is ANYONE else "?unknown=1")
+                with self.subTest(f"{method} {path} with {caller}"):
+                    response = self.fetch(key, method, target, status=None)
+                    if roles is ANYONE:
+                        # A channel refuses a request that lacks its own verify token.
+                        self.assertIn(response.status, (403, 404) if "channels" in path else (200, 404), response.body)
+                    elif caller in roles:
+                        self.assertEqual(response.status, 400, response.body)
+                        self.assertIn(b"unknown query parameter", response.body)
+                    else:
+                        self.assertEqual(response.status, 403 if caller in ROLES else 401, response.body)
+
+    def test_every_route_with_the_run_and_the_session_of_another_key(self):
+        model = self.model(echo, [Call("lookup", {"order": 1})], ["Done."])
+        tool = webhook_tool(self.webhook(["shipped"]), requires_approval=True)
+        agent, owner = self.agent(model, tools=[tool], memory={"episodic": {}}), self.key()
+        self.run_as(owner, agent, "private words", session="ann")
+        run = self.run_as(owner, agent, "private words", session="ann")
+        self.assertEqual(run["status"], "input_required")
+        listed = f"/v1/runs?agent={agent}"
+        self.node.wait_until("both are listed", lambda: len(self.fetch(owner, "GET", listed).json["runs"]) == 2)
+
+        for role in ("invoker", "worker"):
+            key = self.key(role)
+            for (method, path), roles in ROUTES.items():
+                if roles not in (READ, INVOKE):
+                    continue
+                with self.subTest(f"{method} {path} as another {role}"):
+                    body = BODIES.get(path, {"approver": "eve"}) if method == "POST" else None
+                    target = filled(path, id=run["id"], name=agent, session="ann")
+                    response = self.fetch(key, method, target, body, status=None)
+                    self.assertNotIn(b"private words", response.body)
+                    if "{id}" in path or "/sessions/" in path:
+                        self.assertEqual(response.status, 404, response.body)
+                    else:
+                        self.assertNotIn(run["id"].encode(), response.body)
+
+        # None of that has changed anything.
+        session = self.fetch(owner, "GET", f"/v1/agents/{agent}/sessions/ann").json
+        self.assertEqual((len(session["messages"]), session["running"]), (2, run["id"]))
+        self.assertEqual(len(self.fetch(owner, "GET", f"/v1/memory/{agent}/episodic").json["episodes"]), 1)
+        self.fetch(owner, "POST", f"/v1/runs/{run['id']}/resume", {"input": True})
+        self.assertEqual(self.wait_run(run["id"])["output"], "Done.")
