@@ -23,6 +23,7 @@ tags:
   - {name: Definitions, description: 'Agents, flows, actors, models and other kinds, as YAML or JSON.'}
   - {name: Inspection, description: The state of the mesh and of this node.}
   - {name: Administration, description: Changes to the mesh itself.}
+  - {name: Access, description: 'API keys, the caller itself, and where to get a JWT.'}
   - {name: Dashboard, description: The files of the web interface.}
   - {name: A2A, description: 'The Agent2Agent protocol. A task is a run, and its context a session.'}
   - {name: MCP, description: 'The agents as tools of an MCP server, over streamable HTTP.'}
@@ -91,12 +92,13 @@ paths:
       operationId: getSession
       tags: [Runs]
       summary: Read a conversation.
-      parameters: [{name: after, in: query, schema: {type: string}}]
+      parameters: [{$ref: '#/components/parameters/Owner'}, {name: after, in: query, schema: {type: string}}]
       responses: {'200': {description: OK, content: {application/json: {schema: {$ref: '#/components/schemas/Session'}}}}, default: *error}
     delete:
       operationId: deleteSession
       tags: [Runs]
       summary: Delete a conversation and its files.
+      parameters: [{$ref: '#/components/parameters/Owner'}]
       responses: {'204': {description: Done}, default: *error}
   /v1/runs:
     get:
@@ -104,6 +106,7 @@ paths:
       tags: [Runs]
       summary: 'List runs, the newest first.'
       parameters:
+        - {$ref: '#/components/parameters/Owner'}
         - {name: agent, in: query, schema: {type: string}}
         - {name: session, in: query, schema: {type: string}}
         - {name: status, in: query, schema: {$ref: '#/components/schemas/RunStatus'}}
@@ -455,7 +458,7 @@ paths:
       operationId: getHistory
       tags: [Memory]
       summary: Read the last messages of a session.
-      parameters: [{name: limit, in: query, schema: {type: integer, minimum: 1, maximum: 10000}}]
+      parameters: [{$ref: '#/components/parameters/Owner'}, {name: limit, in: query, schema: {type: integer, minimum: 1, maximum: 10000}}]
       responses:
         '200':
           description: OK
@@ -476,6 +479,7 @@ paths:
       operationId: clearHistory
       tags: [Memory]
       summary: Delete a session.
+      parameters: [{$ref: '#/components/parameters/Owner'}]
       responses:
         '200':
           description: OK
@@ -493,6 +497,7 @@ paths:
       tags: [Memory]
       summary: Search semantic memory.
       parameters:
+        - {$ref: '#/components/parameters/Owner'}
         - {name: query, in: query, schema: {type: string}}
         - {name: top_k, in: query, schema: {type: integer, minimum: 1, maximum: 100}}
         - {name: session, in: query, schema: {type: string}}
@@ -510,6 +515,7 @@ paths:
       tags: [Memory]
       summary: 'List episodes, the newest first.'
       parameters:
+        - {$ref: '#/components/parameters/Owner'}
         - {name: session, in: query, schema: {type: string}}
         - {name: type, in: query, schema: {type: string}}
         - {name: since, in: query, schema: {type: string}}
@@ -539,7 +545,7 @@ paths:
       operationId: clearEpisodes
       tags: [Memory]
       summary: Delete episodes.
-      parameters: [{name: session, in: query, schema: {type: string}}]
+      parameters: [{$ref: '#/components/parameters/Owner'}, {name: session, in: query, schema: {type: string}}]
       responses: {'204': {description: Done}, default: *error}
   /v1/rag/ingest:
     post:
@@ -800,7 +806,7 @@ paths:
       operationId: listFiles
       tags: [Store]
       summary: List the files below /state.
-      parameters: [{name: session, in: query, schema: {type: string}}]
+      parameters: [{$ref: '#/components/parameters/Owner'}, {name: session, in: query, schema: {type: string}}]
       responses:
         '200':
           description: OK
@@ -828,7 +834,7 @@ paths:
       operationId: getFile
       tags: [Store]
       summary: Read a file.
-      parameters: [{name: session, in: query, schema: {type: string}}]
+      parameters: [{$ref: '#/components/parameters/Owner'}, {name: session, in: query, schema: {type: string}}]
       responses: {'200': {description: OK, content: {application/octet-stream: {}}}, default: *error}
   /v1/send/{path}:
     parameters: [{$ref: '#/components/parameters/Rest'}]
@@ -1495,6 +1501,97 @@ paths:
       summary: Remove a key.
       parameters: [{name: force, in: query, schema: {type: boolean}}]
       responses: {'200': {description: OK, content: {application/json: {schema: {$ref: '#/components/schemas/Keys'}}}}, default: *error}
+  /v1/whoami:
+    get:
+      operationId: whoami
+      tags: [Access]
+      summary: Read the caller's identity and limits.
+      responses:
+        '200':
+          description: OK
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [id, role, agents, expires, requests_per_minute, tokens_per_day, tokens_used_today]
+                properties:
+                  {id: {type: [string, 'null']}, role: {$ref: '#/components/schemas/Role'}, agents: {type: [array, 'null'], items: {type: string}},
+                   expires: {type: [string, 'null'], format: date-time}, requests_per_minute: {type: [integer, 'null']},
+                   tokens_per_day: {type: [integer, 'null']}, tokens_used_today: {type: [integer, 'null']}}
+        default: *error
+  /v1/apikeys:
+    get:
+      operationId: listAPIKeys
+      tags: [Access]
+      summary: List the API keys, without their secrets.
+      responses:
+        '200':
+          description: OK
+          content:
+            application/json:
+              schema: {type: object, required: [keys], properties: {keys: {type: array, items: {$ref: '#/components/schemas/APIKey'}}}}
+        default: *error
+    post:
+      operationId: createAPIKey
+      tags: [Access]
+      summary: Create an API key. Only this response has its secret.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [name, role]
+              additionalProperties: false
+              properties:
+                name: {type: string, pattern: '^[A-Za-z0-9][A-Za-z0-9_.-]{0,62}$'}
+                role: {$ref: '#/components/schemas/Role'}
+                agents: {type: [array, 'null'], minItems: 1, maxItems: 32, items: {type: string, pattern: '^[A-Za-z0-9*][A-Za-z0-9_.*-]{0,62}$'}}
+                requests_per_minute: {type: [integer, 'null'], minimum: 1}
+                tokens_per_day: {type: [integer, 'null'], minimum: 1}
+                expires_in_seconds: {type: [integer, 'null'], minimum: 1, maximum: 3162240000}
+                replace: {type: [boolean, 'null'], description: Replaces an active key of this name.}
+      responses: {'201': {description: Created, content: {application/json: {schema: {$ref: '#/components/schemas/APIKey'}}}}, default: *error}
+  /v1/apikeys/{name}:
+    parameters: [{name: name, in: path, required: true, schema: {type: string}}]
+    delete:
+      operationId: revokeAPIKey
+      tags: [Access]
+      summary: Revoke an API key.
+      responses: {'200': {description: OK, content: {application/json: {schema: {$ref: '#/components/schemas/APIKey'}}}}, default: *error}
+  /v1/routes:
+    get:
+      operationId: listRoutes
+      tags: [Access]
+      summary: List the routes with the roles that may use them.
+      responses:
+        '200':
+          description: OK
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [routes]
+                properties:
+                  routes:
+                    type: array
+                    items:
+                      type: object
+                      required: [method, path, roles]
+                      properties: {method: {type: string}, path: {type: string}, roles: {type: [array, 'null'], items: {$ref: '#/components/schemas/Role'}}}
+        default: *error
+  /.well-known/oauth-protected-resource:
+    get:
+      operationId: getResourceMetadata
+      tags: [Access]
+      summary: Name the issuer of JWTs for this node (RFC 9728).
+      responses: {'200': {description: OK, content: {application/json: {schema: {$ref: '#/components/schemas/ResourceMetadata'}}}}, default: *error}
+  /.well-known/oauth-protected-resource/mcp:
+    get:
+      operationId: getMCPResourceMetadata
+      tags: [Access]
+      summary: Name the issuer of JWTs for the MCP server (RFC 9728).
+      responses: {'200': {description: OK, content: {application/json: {schema: {$ref: '#/components/schemas/ResourceMetadata'}}}}, default: *error}
   /v1/agents/{name}/graph:
     parameters: [{$ref: '#/components/parameters/Name'}]
     get:
@@ -1731,6 +1828,11 @@ components:
       content: {application/a2a+json: {schema: {$ref: '#/components/schemas/A2AError'}}}
     RPCError: {description: A JSON-RPC error., content: {application/json: {schema: {$ref: '#/components/schemas/RPCResponse'}}}}
   parameters:
+    Owner:
+      name: owner
+      in: query
+      schema: {type: string}
+      description: For admins and observers, the caller whose runs, sessions or memory are meant.
     IdempotencyKey:
       name: Idempotency-Key
       in: header
@@ -1838,6 +1940,20 @@ components:
          steps: {type: array, items: {$ref: '#/components/schemas/Step'}}, created: {type: string, format: date-time},
          ended: {type: [string, 'null'], format: date-time}, waiting_for: {type: [string, 'null']},
          owner: {type: [string, 'null'], description: The API key or token subject that started it.}, trace_id: {type: string}}
+    Role: {enum: [observer, invoker, worker, admin]}
+    APIKey:
+      type: object
+      required: [name, role, status, agents, requests_per_minute, tokens_per_day, created, expires]
+      properties:
+        {name: {type: string}, role: {$ref: '#/components/schemas/Role'}, status: {enum: [active, expired, revoked]},
+         agents: {type: [array, 'null'], items: {type: string}}, requests_per_minute: {type: [integer, 'null']},
+         tokens_per_day: {type: [integer, 'null']}, created: {type: string, format: date-time},
+         expires: {type: [string, 'null'], format: date-time}, key: {type: string, description: The secret.}}
+    ResourceMetadata:
+      type: object
+      required: [resource, authorization_servers, scopes_supported]
+      properties:
+        {resource: {type: string}, authorization_servers: {type: array, items: {type: string}}, scopes_supported: {type: array, items: {type: string}}}
     Budget:
       type: [object, 'null']
       additionalProperties: false

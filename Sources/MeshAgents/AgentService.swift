@@ -112,7 +112,8 @@ public struct AgentService: Sendable {
         var request = try self.request(for: start)
         request.watchers = [self.actors.mesh.localNode.description]
         request.traceparent = self.trace.isEmpty ? nil : self.trace
-        let id = start.id ?? start.idempotencyKey.map { scoped(digest(start.agent, $0), to: request.owner) } ?? randomID()
+        let id =
+            start.id ?? start.idempotencyKey.map { scoped(digest(start.agent, $0), to: request.owner) } ?? randomID()
         do { try await self.checkBudget() } catch let error as AccessError {
             // A repeated request still finds its run.
             guard start.id ?? start.idempotencyKey != nil, try await self.record(of: id) != nil else { throw error }

@@ -88,6 +88,8 @@ class Keys(AccessCase):
         self.assertEqual(self.runs(f"owner={self.name_of(bob)}", 1), [second["id"]])
         self.assertEqual(self.fetch(bob, "GET", "/v1/runs" + owner).json["runs"], [])
         self.fetch(bob, "GET", f"/v1/agents/{agent}/files", status=403)
+        rows = self.node.wait_until("usage is summed", lambda: self.fetch(bob, "GET", "/v1/usage").json["rows"])
+        self.assertEqual({row["key"] for row in rows}, {self.name_of(bob)})
 
     def test_patterns_hide_agents_but_do_not_limit_children(self):
         hidden = self.agent(self.model(echo), "secret.helper")

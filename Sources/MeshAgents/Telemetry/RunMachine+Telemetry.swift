@@ -9,7 +9,7 @@ extension RunMachine {
     /// Counts one of the run's own steps. A child reports its usage itself.
     mutating func addUnreported(_ usage: Usage, model: String?) {
         var rows = self.record.open?.unreported ?? []
-        let row = UsageRow(agent: self.record.agent, model: model, usage: usage)
+        let row = UsageRow(agent: self.record.agent, model: model, key: self.record.owner, usage: usage)
         if let index = rows.firstIndex(where: { $0.model == model }) {
             rows[index].add(row)
         } else {

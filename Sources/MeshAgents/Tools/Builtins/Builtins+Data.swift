@@ -37,7 +37,8 @@ extension Builtin.Kind {
     ) { config in
         let ttl = try config?.duration("ttl", in: .milliseconds(1) ... .seconds(365 * 86_400)) ?? .seconds(86_400)
         return { arguments, context in
-            let name = scoped(digest(context.agent, context.session ?? "", arguments.string(at: "key")), to: context.owner)
+            let name = scoped(
+                digest(context.agent, context.session ?? "", arguments.string(at: "key")), to: context.owner)
             let command: ToolStateActor.Command =
                 switch arguments.string(at: "action") {
                 case "set": .write(arguments["value"] ?? .null, milliseconds: ttl.wholeMilliseconds)
