@@ -75,6 +75,23 @@ class Pages(BrowserCase):
         page.reload()
         expect(self.button("Sign in")).to_be_visible()
 
+    def test_an_observer_is_told_what_it_may_not_do_and_a_revoked_key_is_signed_out(self):
+        agent = self.agent(self.model(["hi"]))
+        self.sign_in(self.request("POST", "/v1/apikeys", {"name": "wall", "role": "observer"}, status=201)["key"])
+        expect(self.page.locator(".caller")).to_have_text("wallobserver")
+        self.visit(f"agents/{agent}")
+        self.say("hello")
+        expect(self.page.get_by_role("alert")).to_contain_text("Your key does not allow this")
+        self.request("DELETE", "/v1/apikeys/wall")
+        expect(self.button("Sign in")).to_be_visible()
+        expect(self.page.get_by_role("alert")).to_contain_text("revoked")
+
+    def test_an_invoker_starts_at_the_agents(self):
+        self.sign_in(self.request("POST", "/v1/apikeys", {"name": "app", "role": "invoker"}, status=201)["key"])
+        expect(self.page.locator("h1")).to_have_text("Agents")
+        expect(self.page.locator("nav a")).to_have_text(["Agents", "Runs", "Inbox"])
+        expect(self.visit("deadletters").get_by_role("alert")).to_contain_text("Your key does not allow this")
+
     def test_chat_streams_obeys_reset_and_keeps_its_conversation(self):
         first, second = self.gate(), self.gate()
         model = self.model(["Withdrawn ", first, CUT], ["Kept ", second, "text"], echo)
@@ -147,6 +164,31 @@ class Pages(BrowserCase):
         self.wait_run(run, "canceled")
         steps.first.press("Enter")
         page.locator(".details a").click()
+        self.expect_status("Completed")
+
+    def test_a_loop_counts_its_rounds_and_a_branch_that_was_not_taken_stays_plain(self):
+        used, unused, last = self.flow({"map": "input + 1"}), self.flow([]), self.flow({"map": "input + 1"})
+        body = [
+            used,
+            {"branch_on": "input < 3", "then": {"map": "{continue: input}"}, "otherwise": {"map": "{done: 0}"}},
+        ]
+        schema = {"type": "object", "properties": {"start": {"type": "integer"}}}
+        flow = [{"map": "start"}, {"loop": body}, {"branch_on": "input", "then": unused, "otherwise": last}]
+        page = self.visit(f"agents/{self.flow(flow, input_schema=schema)}")
+        page.get_by_role("spinbutton", name="Start").fill("0")
+        page.keyboard.press("Enter")
+        expect(page.locator(".bubble.assistant")).to_have_text("1")
+        page.get_by_role("link", name="View run", exact=True).click()
+        self.expect_graph(f"{used}: Completed", unused, f"{last}: Completed")
+        expect(page.locator(".times")).to_have_text(["\N{MULTIPLICATION SIGN}3"])
+
+    def test_a_workflow_shows_the_step_that_waits(self):
+        steps = [{"name": "draft", "agent": self.flow([])}, {"name": "check", "approval": {}}]
+        document = {"apiVersion": "astromesh/v1", "kind": "Workflow", "metadata": {"name": "review"}}
+        agent_client.apply(self.nodes, "review", json.dumps({**document, "spec": {"steps": steps}}))
+        self.visit(f"runs/{self.start('review')}")
+        self.expect_graph("draft (agent): Completed", "check (approval): Needs input")
+        self.button("Approve").click()
         self.expect_status("Completed")
 
     def test_the_inbox_makes_a_form_from_a_schema(self):
