@@ -1,0 +1,47 @@
+"""What A2A and MCP show to, and take from, different callers."""
+
+import unittest
+
+from access_support import AccessCase
+from agent_support import webhook_tool
+from protocol_support import rpc
+
+# isort: split
+from scripted import Call, echo
+
+META = {
+    "io.modelcontextprotocol/protocolVersion": "2026-07-28",
+    "io.modelcontextprotocol/clientCapabilities": {"elicitation": {}},
+}
+
+
+class Callers(AccessCase):
+    def test_a_card_describes_its_agent_only_to_a_caller_that_may_use_it(self):
+        agent = self.agent(self.model(echo), identity={"description": "Knows salaries."})
+        card = "/a2a/{}/.well-known/agent-card.json".format
+        self.assertEqual(self.fetch(self.key(), "GET", card(agent)).json["description"], "Knows salaries.")
+        self.assertNotIn(b"salaries", self.fetch(self.key(agents=["other"]), "GET", card(agent), status=None).body)
+        public, missing = (self.fetch(None, "GET", card(name)).body for name in (agent, "missing"))
+        self.assertEqual(public.replace(agent.encode(), b"missing"), missing)
+
+    def test_an_mcp_session_and_a_request_state_belong_to_their_caller(self):
+        owner, other = self.key(), self.key("admin")
+        start = self.fetch(owner, "POST", "/mcp", rpc("initialize", {"protocolVersion": "2025-11-25"}))
+        session = {"Mcp-Session-Id": start.headers["Mcp-Session-Id"]}
+        for key, status in (owner, 200), (other, 404):
+            self.fetch(key, "POST", "/mcp", rpc("ping"), status, headers=session)
+
+        tool = webhook_tool(self.webhook(["shipped"]), requires_approval=True)
+        agent = self.agent(self.model([Call("lookup", {"order": 7})], echo), tools=[tool])
+        headers = {"MCP-Protocol-Version": "2026-07-28", "Mcp-Method": "tools/call", "Mcp-Name": agent}
+        params = {"name": agent, "arguments": {"input": "hello"}, "_meta": META}
+        asked = self.fetch(owner, "POST", "/mcp", rpc("tools/call", params), headers=headers).json["result"]
+        answers = {question: {"action": "accept", "content": {"answer": True}} for question in asked["inputRequests"]}
+        again = rpc("tools/call", {**params, "requestState": asked["requestState"], "inputResponses": answers})
+        self.fetch(other, "POST", "/mcp", again, 400, headers=headers)
+        result = self.fetch(owner, "POST", "/mcp", again, headers=headers).json["result"]
+        self.assertEqual(result["content"][0]["text"], "re: shipped")
+
+
+if __name__ == "__main__":
+    unittest.main()
