@@ -4,6 +4,7 @@ import json
 import re
 import unittest
 from typing import ClassVar
+from urllib.request import ProxyHandler, Request, build_opener
 
 from opentelemetry import trace as tracing
 from opentelemetry.proto.collector.trace.v1.trace_service_pb2 import ExportTraceServiceResponse
@@ -13,7 +14,7 @@ from agent_support import AgentCase, agent_tool, webhook_tool
 from otlp_support import Collector
 from scripted import TOKENS_IN, TOKENS_OUT, Call, Status
 from sdk_support import with_mesh
-from support import ROOT, Mesh, wait_until
+from support import PATIENCE, ROOT, Mesh, wait_until
 from test_metrics import expressions, families, named_in, promtool
 
 # isort: split
@@ -37,7 +38,8 @@ class TracedCase(AgentCase):
         cls.addClassCleanup(cls.collector.close)
         cls.mesh = Mesh()
         cls.addClassCleanup(cls.mesh.close)
-        cls.node = cls.mesh.create("alpha", environment={**cls.collector.environment, **cls.environment})
+        environment = {**cls.collector.environment, **cls.environment}
+        cls.node = cls.mesh.create("alpha", "--http", f"{cls.mesh.address}:0", environment=environment)
         cls.nodes = [cls.node]
         cls.mesh.wait_replicas()
 
@@ -170,6 +172,22 @@ class Observability(TracedCase):
         self.assertEqual(self.get("/v1/usage?since=2020-01-01&until=2020-01-02T10:30:00.5%2B02:00")["rows"], [])
         for query in "since=soon", "since=2026-02-31", "since=1d&until=2d", "since=2001-01-01", "by=color":
             self.assertEqual(self.get(f"/v1/usage?{query}", status=400)["error"]["code"], "invalid_argument")
+
+    def test_a_key_pays_for_its_children_and_sees_only_its_own_usage(self):
+        child = self.agent(self.model(["hi"]))
+        agent = self.agent(self.model([Call("delegate", {"query": "hi"})], ["done"]), tools=[agent_tool(child)])
+        key = self.request("POST", "/v1/apikeys", {"name": "shop", "role": "invoker"}, status=201)["key"]
+
+        def as_key(path, body=None):
+            request = Request(self.node.addresses["http"] + path, body, {"Authorization": f"Bearer {key}"})
+            with build_opener(ProxyHandler({})).open(request, timeout=PATIENCE) as response:
+                return json.load(response)
+
+        as_key(f"/v1/agents/{agent}/run", b'{"input": "hi"}')
+        self.ask(child)
+        self.wait_usage(agent, 2)
+        self.assertEqual([row.get("key") for row in self.wait_usage(child, 2)["rows"]], [None, "shop"])
+        self.assertEqual([(row["key"], row["steps"]) for row in as_key("/v1/usage?by=key")["rows"]], [("shop", 3)])
 
     def test_the_metrics_of_runs_are_those_of_the_dashboard_and_the_docs(self):
         agent = self.agent(self.model(["hi"]), primary=PRICED)
