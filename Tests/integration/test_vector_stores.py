@@ -70,11 +70,10 @@ class RealServers(MemoryCase):
         embeddings = {"provider": "llamacpp", "endpoint": f"http://127.0.0.1:{port}"}
 
         name = self.pipeline(embeddings=embeddings, retrieval={"top_k": 1})
-        pages = [str(DOCS / "guides" / page) for page in ["placement.md", "security.md", "memory.md"]]
-        self.assertEqual(self.node.command("rag", "ingest", name, *pages, timeout=900).returncode, 0)
+        self.assertEqual(self.node.command("rag", "ingest", name, str(DOCS), timeout=900).returncode, 0)
         agent = self.agent_with({"name": "docs", "type": "rag", "pipeline": name})
         [passage] = json.loads(self.use(agent, "docs", query="How do I replace the encryption key of a cluster?"))
-        self.assertEqual(passage["source"], pages[1], passage)
+        self.assertEqual(passage["source"], str(DOCS / "guides/security.md"), passage)
         self.assertRegex(passage["content"].lower(), "rotat|keyring|primary key")
 
         model = self.model(["Noted."])

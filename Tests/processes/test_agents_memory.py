@@ -150,6 +150,20 @@ class Memory(MemoryCase):
         self.assertEqual(self.node.command("rag", "remove", name, "--all").returncode, 0)
         self.assertEqual(self.search(name, "whales"), [])
 
+    def test_a_pipeline_is_created_replaced_and_deleted_over_rest(self):
+        path = "/v1/rag/pipelines/manual"
+        document = {"metadata": {"name": "manual"}, "spec": {"embeddings": self.embeddings()}}
+        self.request("PUT", path, document, status=404)
+        self.request("POST", "/v1/rag/pipelines", {**document, "kind": "Agent"}, status=400)
+        self.assertEqual(self.request("POST", "/v1/rag/pipelines", document, status=201)["status"], "created")
+        self.request("POST", "/v1/rag/pipelines", document, status=409)
+        document["spec"]["retrieval"] = {"top_k": 2}
+        self.request("PUT", path, {**document, "metadata": {"name": "other"}}, status=400)
+        self.request("PUT", path, document)
+        self.assertEqual(self.request("GET", path)["spec"]["retrieval"], {"top_k": 2})
+        self.request("DELETE", path)
+        self.request("GET", path, status=404)
+
     def test_vectors_survive_a_crash(self):
         name = self.pipeline()
         self.ingest(name, "a", "old words")

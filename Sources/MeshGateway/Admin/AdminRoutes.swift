@@ -11,6 +11,7 @@ func adminRoutes(
         MessageRoutes(control: control),
         DeadLetterRoutes(control: control),
         DefinitionRoutes(control: control, decode: definitions),
+        PipelineRoutes(control: control, decode: definitions),
         EventRoutes(control: control),
         KeyRoutes(control: control),
     ]

@@ -1,0 +1,61 @@
+internal import HTTPTypes
+internal import HummingbirdCore
+internal import MeshAPI
+internal import MeshAgents
+internal import MeshCore
+
+/// Astromesh's routes that create, replace and delete a RAG pipeline. They change its definition.
+struct PipelineRoutes: RouteGroup {
+    let control: any NodeControl
+    let decode: DefinitionDecoder
+
+    func register(in routes: inout Routes) {
+        let writes: Route.Options = [.body, .uninterrupted]
+        routes.add(.post, "/v1/rag/pipelines", label: "rag", options: writes) {
+            let (name, file) = try Self.document(of: $0)
+            guard await !self.exists(name) else {
+                throw MeshError(
+                    .conflict, "the RAG pipeline '\(name)' exists", hint: "replace it with PUT /v1/rag/pipelines/NAME")
+            }
+            _ = try await self.control.apply(self.decode(DefinitionFiles([file])))
+            return .json(["name": name, "status": "created"], status: .created)
+        }
+        routes.add(.put, "/v1/rag/pipelines/{name}", label: "rag", options: writes) {
+            try await self.require($0["name"])
+            let (name, file) = try Self.document(of: $0)
+            guard name == $0["name"] else {
+                throw MeshError(.invalidArgument, "metadata.name differs from the name in the path")
+            }
+            _ = try await self.control.apply(self.decode(DefinitionFiles([file])))
+            return .json(["name": name, "status": "updated"])
+        }
+        routes.add(.delete, "/v1/rag/pipelines/{name}", label: "rag", options: .uninterrupted) {
+            try await self.require($0["name"])
+            try await self.control.delete(definition: RAGSpec.key(of: $0["name"]))
+            return .json(["name": $0["name"], "status": "deleted"])
+        }
+    }
+
+    private static func document(of request: RoutedRequest) throws -> (name: String, file: DefinitionFiles.File) {
+        guard let body = (try? JSON.decode(JSONValue.self, from: request.body))?.object,
+            let name = body["metadata"]?["name"]?.string, body["kind"]?.string ?? RAGSpec.kind == RAGSpec.kind
+        else {
+            throw MeshError(
+                .invalidArgument, "the body is not a RAG pipeline in JSON",
+                hint: #"send {"kind": "RAGPipeline", "metadata": {"name": "docs"}, "spec": {…}}"#)
+        }
+        let document = body.merging(["apiVersion": "astromesh/v1", "kind": .string(RAGSpec.kind)]) { own, _ in own }
+        return (name, DefinitionFiles.File(name: "", text: JSONValue.object(document).json))
+    }
+
+    private func exists(_ name: String) async -> Bool {
+        await self.control.definitions().contains { $0.name == name && $0.hasKind(RAGSpec.kind) }
+    }
+
+    private func require(_ name: String) async throws {
+        guard await self.exists(name) else {
+            throw MeshError(
+                .notFound, "there is no RAG pipeline '\(name.prefix(64))'", hint: "GET /v1/rag/pipelines lists them")
+        }
+    }
+}
