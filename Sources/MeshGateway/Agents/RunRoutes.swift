@@ -60,7 +60,7 @@ public struct RunRoutes: RouteGroup {
                 throw MeshError(.invalidArgument, "'\(field)' must be a string")
             }
         }
-        let answer = Answer(input, by: body["by"]?.string, comment: body["comment"]?.string)
+        let answer = Answer(input, by: body["by"]?.string ?? request.caller.id, comment: body["comment"]?.string)
         return .json(
             try await request.agents(self.service).resume(request["id"], with: answer, to: body["question"]?.string)
                 .view)
