@@ -86,7 +86,8 @@ let failingSequence = FunctionAgent("failing_sequence") { (ticket: Int, run) in
 let parent = FunctionAgent("parent") { (ticket: Int, run) in try await run.ask(Hanging(), ticket) }
 
 let summing = FunctionAgent("summing") { (count: Int, run) in
-    try await run.stream(Counting(), count) { try await $0.prefix(abs(count)).reduce(0, +) }
+    // A reader that leaves after the last chunk could cancel the child before it completes.
+    try await run.stream(Counting(), count) { try await $0.prefix(count < 0 ? 3 : Int.max).reduce(0, +) }
 }
 
 let mistaken = FunctionAgent("mistaken") { (_: Int, run) -> [String?] in
