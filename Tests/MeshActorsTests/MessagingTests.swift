@@ -93,11 +93,14 @@ import Testing
 
     @Test("an actor that waits for itself gets an error at once") func deadlock() async throws {
         try await withSystem { system in
-            let first = try await system.spawn(mailbox: .bounded(0)) { Probe() }
+            let first = try await system.spawn { Probe() }
+            let narrow = try await system.spawn(mailbox: .bounded(1)) { Probe() }
             let second = try await system.spawn { Probe() }
             await expect(.deadlock) { try await first.ask { _ = try await $0.ref.count() } }
             await expect(.deadlock) { try await second.ask { for try await _ in $0.ref.askStream({ _ in }) {} } }
-            await expect(.deadlock) { try await first.ask { try await $0.ref.tell { _ in } } }
+            await expect(.deadlock) {
+                try await narrow.ask { context in for _ in 0..<2 { try await context.ref.tell { _ in } } }
+            }
             await expect(.deadlock) {
                 try await first.ask { _ in _ = try await second.ask { _ in _ = try await first.count() } }
             }
