@@ -79,6 +79,7 @@ extension RunContext {
         let (host, branch, chunks) = (try self.agentHost, self.branch(), ChunkBuffer<Chunk>())
         // A replay gets nothing from a canceled child, so the chunks up to that point are recorded.
         let early = branch.start("stream", name: agent.name)
+        let failed = branch.start("failed_stream", name: agent.name)
         let what = "a chunk of \(agent.name)"
         if let recorded = try await host.recordedResult(of: early.key) {
             chunks.finish(with: try convert(recorded, code: "invalid_output", as: what))
@@ -91,7 +92,14 @@ extension RunContext {
                 }
                 do {
                     chunks.finish(with: try await host.ask(agent, input, timeout: nil, chunks: receiver, in: branch))
-                } catch { chunks.finish(throwing: error) }
+                } catch {
+                    // A replay gets only the error of a failed child, so its chunks are recorded too.
+                    let seen: [Chunk] = chunks.unfinished ?? []
+                    let recorded = try? await host.step(failed, once: false) { _ in seen }
+                    let replayed: [Chunk] = recorded?.value ?? []
+                    for (position, chunk) in replayed.enumerated() { chunks.add(chunk, at: position) }
+                    chunks.finish(throwing: error)
+                }
             }
             defer { group.cancelAll() }
             let result: Result<Value, any Error>
