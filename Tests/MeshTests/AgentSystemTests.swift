@@ -5,6 +5,8 @@ import Testing
 struct AgentSystemTests {
     struct Greeter: Agent {
         var greeting: String
+        /// Each value has them in another order.
+        let numbers = Set<Int>(0..<50)
 
         func execute(_ name: String, in run: RunContext) -> String { "\(self.greeting) \(name)" }
     }

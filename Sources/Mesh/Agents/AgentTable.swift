@@ -20,8 +20,24 @@ struct AgentTable: Sendable {
                 continue
             }
             // Agents are not Equatable. Their descriptions differ if their types or stored properties do.
-            guard String(reflecting: known) == String(reflecting: agent) else { throw Self.duplicate(agent.name) }
+            if String(reflecting: known) == String(reflecting: agent) { continue }
+            guard Self.describe(known) == Self.describe(agent) else { throw Self.duplicate(agent.name) }
         }
+    }
+
+    /// A description with sorted dictionaries and sets, whose order differs even between equal values.
+    private static func describe(_ value: Any, depth: Int = 0) -> String {
+        let mirror = Mirror(reflecting: value)
+        let style: Mirror.DisplayStyle? = mirror.displayStyle
+        let isOpaque = style == Mirror.DisplayStyle.class || mirror.children.isEmpty || value is any AnyFlow
+        guard depth < 64, !isOpaque else { return String(reflecting: value) }
+        var parts: [String] = []
+        for child in mirror.children {
+            let label: String = child.label ?? ""
+            parts.append(label + ": " + Self.describe(child.value, depth: depth + 1))
+        }
+        if style == Mirror.DisplayStyle.dictionary || style == Mirror.DisplayStyle.set { parts.sort() }
+        return String(reflecting: mirror.subjectType) + "(" + parts.joined(separator: ", ") + ")"
     }
 
     static func check(name: String) throws(AgentError) {
