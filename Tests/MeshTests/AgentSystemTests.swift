@@ -26,6 +26,18 @@ struct AgentSystemTests {
         #expect(try await system.run(Doubler(), 2, id: "one").output == 4)
     }
 
+    @Test("a run can abort itself")
+    func abortsItself() async throws {
+        let system = AgentSystem()
+        let quitter = FunctionAgent<Int, Bool>("quitter") { _, run in
+            await system.abort(run.id)
+            try Task.checkCancellation()
+            return true
+        }
+        let run = try system.run(quitter, 0)
+        #expect(await code { try await run.output } == "canceled")
+    }
+
     @Test("a shutdown aborts runs, and refuses new ones")
     func shutdown() async throws {
         let system = AgentSystem()

@@ -80,7 +80,10 @@ public final class AgentSystem: Service {
             state.isShutDown = true
             return Array(state.runs.values)
         }
+        let wasCanceled = Task.isCancelled
         for handle in handles { handle.task.cancel() }
+        // The caller belongs to one of the runs, and would wait for itself.
+        if !wasCanceled, Task.isCancelled { return }
         for handle in handles { await handle.abort() }
     }
 
@@ -109,7 +112,10 @@ private struct LocalHandle: RunHandle {
     }
 
     func abort() async {
+        let wasCanceled = Task.isCancelled
         self.task.cancel()
+        // The caller belongs to this run, and would wait for itself.
+        if !wasCanceled, Task.isCancelled { return }
         _ = await self.task.value
     }
 }
