@@ -96,7 +96,7 @@ let mistaken = FunctionAgent("mistaken") { (_: Int, run) -> [String?] in
         await code { try await run.race([Failing()(0)]) },
         await code { try await run.ask(AgentReference<Int, Int>("nobody"), 0) },
         await code { try await run.ask(AgentReference<Int, String>("Doubler"), 0) },
-        await code { try await run.ask(Hanging(), Hanging.ticket(), timeout: .milliseconds(50)) },
+        await code { try await run.ask(Hanging(), 0, timeout: .milliseconds(50)) },
         await code { try await run.step("throw") { _ -> Int in throw Failing.Refusal() } },
     ]
 }
