@@ -164,7 +164,10 @@ spec:
   volumeClaimTemplates:
     - apiVersion: v1
       kind: PersistentVolumeClaim
-      metadata: {name: data}
+      metadata:
+        name: data
+        # A claim inherits the label by which Argo CD may track resources, and would be pruned with its StatefulSet.
+        annotations: {argocd.argoproj.io/sync-options: "Prune=false,Delete=false"}
       spec:
         accessModes: [ReadWriteOnce]
         {{- with $pool.storage.className }}
