@@ -16,11 +16,13 @@ from deployment_support import run
 from meshlocal import PATIENCE, Failure, Node, wait_until
 
 FETCH = """
-import sys, urllib.request
+import ssl, sys, urllib.request
 url, token, body = sys.argv[1:]
 headers = {"Authorization": "Bearer " + token, "Content-Type": "application/json"} if token else {}
 request = urllib.request.Request(url, body.encode() or None, headers)
-print(urllib.request.build_opener(urllib.request.ProxyHandler({})).open(request, timeout=60).read().decode())
+# Like the kubelet, it uses no proxy and accepts any certificate.
+handlers = urllib.request.ProxyHandler({}), urllib.request.HTTPSHandler(context=ssl._create_unverified_context())
+print(urllib.request.build_opener(*handlers).open(request, timeout=60).read().decode())
 """
 
 
@@ -182,7 +184,8 @@ class Pod:
         probe = self.container[name]
         if "exec" in probe:
             return self.execute(*probe["exec"]["command"], check=False).returncode == 0
-        return self.fetch(probe["httpGet"]["port"], probe["httpGet"]["path"], check=False).returncode == 0
+        get = probe["httpGet"]
+        return self.fetch(get["port"], get["path"], scheme=get["scheme"].lower(), check=False).returncode == 0
 
     def wait_ready(self):
         for name in ("startupProbe", "readinessProbe", "livenessProbe"):

@@ -40,6 +40,7 @@ EVERYTHING = {
     "definitionsConfigMap": "mine",
     "service": {"type": "LoadBalancer", "port": 80, "annotations": {"a": "b"}},
     "serviceMonitor": {"enabled": True, "labels": {"release": "prometheus"}},
+    "tls": {"secretName": "certificate"},
     "extraArgs": ["--memory", "256MiB"],
     "extraEnv": [{"name": "MESHNODE_LOG_FORMAT", "value": "json"}],
     "extraEnvFrom": [{"secretRef": {"name": "model-keys"}}],
@@ -123,13 +124,13 @@ class Pods(unittest.TestCase):
         self.addCleanup(self.wire.close)
         self.token = secrets.token_hex(32)
         join_token = run(os.environ["MESHNODE"], "token", "--new", "--nodes", "3").stdout
-        self.cluster = Cluster(
-            Path(self.enterContext(tempfile.TemporaryDirectory(prefix="meshnode-"))),
-            render({"definitions": {"greet.yaml": GREETER}}),
-            {"meshnode": {"join-token": join_token, "admin-token": self.token}},
-        )
-        self.addCleanup(self.cluster.close)
+        self.secrets = {"meshnode": {"join-token": join_token, "admin-token": self.token}}
+        self.directory = Path(self.enterContext(tempfile.TemporaryDirectory(prefix="meshnode-")))
         self.writers = []
+
+    def install(self, values):
+        self.cluster = Cluster(self.directory, render(values), self.secrets)
+        self.addCleanup(self.cluster.close)
         self.addCleanup(self.stop_load)
 
     def stop_load(self):
@@ -155,7 +156,21 @@ class Pods(unittest.TestCase):
         self.assertIn("meshnode_", pod.fetch("http", "/metrics", self.token).stdout)
         self.assertIn("401", pod.fetch("http", "/v1/agents", check=False).stderr)
 
+    def test_a_pod_serves_https_with_the_certificate_of_a_secret(self):
+        certificate, key = self.directory / "tls.crt", self.directory / "tls.key"
+        subject = ["-subj", "/CN=shop-meshnode.agents.svc", "-out", certificate, "-keyout", key]
+        run("openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes", *subject)
+        self.secrets["certificate"] = {file.name: file.read_text() for file in (certificate, key)}
+        self.install({"tls": {"secretName": "certificate"}})
+        pod = self.cluster.create(0, self.wire.hosts[0])
+        wait_until("the pod is alive", lambda: pod.passes("livenessProbe"), poll=0.5)
+        self.assertIn("meshnode_", pod.fetch("http", "/metrics", self.token, scheme="https").stdout)
+        self.assertNotEqual(pod.fetch("http", "/healthz", check=False).returncode, 0)
+        # It has not met the others.
+        self.assertFalse(pod.passes("readinessProbe"))
+
     def test_three_pods_are_replaced_one_at_a_time_under_load(self):
+        self.install({"definitions": {"greet.yaml": GREETER}})
         addresses = iter(self.wire.hosts)
         pods = [self.cluster.create(ordinal, next(addresses)) for ordinal in range(3)]
         for pod in pods:

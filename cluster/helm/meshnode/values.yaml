@@ -57,11 +57,17 @@ service:
   port: 7950
   annotations: {}
 
+tls:
+  # An existing Secret with `tls.crt` and `tls.key`. The API then serves HTTPS only.
+  secretName: ""
+
 # Needs the Prometheus Operator.
 serviceMonitor:
   enabled: false
   interval: 15s
   labels: {}
+  # With TLS. By default it trusts `ca.crt` of that Secret, and expects the name SERVICE.NAMESPACE.svc.
+  tlsConfig: {}
 
 # For both pools.
 extraArgs: []

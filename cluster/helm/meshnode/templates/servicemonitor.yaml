@@ -22,4 +22,14 @@ spec:
       interval: {{ .Values.serviceMonitor.interval | quote }}
       authorization:
         credentials: {name: {{ .Values.secretName | quote }}, key: admin-token}
+      {{- if .Values.tls.secretName }}
+      scheme: https
+      tlsConfig:
+        {{- with .Values.serviceMonitor.tlsConfig }}
+        {{- toYaml . | nindent 8 }}
+        {{- else }}
+        serverName: {{ include "meshnode.name" . }}.{{ .Release.Namespace }}.svc
+        ca: {secret: {name: {{ .Values.tls.secretName | quote }}, key: ca.crt}}
+        {{- end }}
+      {{- end }}
 {{- end }}

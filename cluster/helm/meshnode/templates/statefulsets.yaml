@@ -1,5 +1,6 @@
 {{- $name := include "meshnode.name" . }}
 {{- $image := printf "%s:%s" .Values.image.repository (.Values.image.tag | default .Chart.AppVersion) }}
+{{- $tls := .Values.tls.secretName }}
 {{- $main := pick .Values "replicas" "resources" "storage" "nodeSelector" "tolerations" }}
 {{- $pools := dict "main" $main }}
 {{- if .Values.gpu.replicas }}{{ $_ := set $pools "gpu" .Values.gpu }}{{ end }}
@@ -100,6 +101,10 @@ spec:
             - {name: MESHNODE_TOKEN_FILE, value: /etc/meshnode/secret/join-token}
             - {name: MESHNODE_DEFINITIONS, value: /etc/meshnode/definitions}
             - {name: MESHNODE_TAG, value: pool={{ $poolName }}}
+            {{- if $tls }}
+            - {name: MESHNODE_TLS_CERT, value: /etc/meshnode/tls/tls.crt}
+            - {name: MESHNODE_TLS_KEY, value: /etc/meshnode/tls/tls.key}
+            {{- end }}
             {{- with $.Values.extraEnv }}
             {{- toYaml . | nindent 12 }}
             {{- end }}
@@ -122,11 +127,11 @@ spec:
             periodSeconds: 2
             failureThreshold: 10
           readinessProbe:
-            httpGet: {path: /readyz, port: http}
+            httpGet: {path: /readyz, port: http, scheme: {{ if $tls }}HTTPS{{ else }}HTTP{{ end }}}
             periodSeconds: 5
             timeoutSeconds: 5
           livenessProbe:
-            httpGet: {path: /healthz, port: http}
+            httpGet: {path: /healthz, port: http, scheme: {{ if $tls }}HTTPS{{ else }}HTTP{{ end }}}
             periodSeconds: 10
             timeoutSeconds: 10
             failureThreshold: 6
@@ -137,6 +142,9 @@ spec:
             - {name: secret, mountPath: /etc/meshnode/secret, readOnly: true}
             - {name: definitions, mountPath: /etc/meshnode/definitions, readOnly: true}
             - {name: tmp, mountPath: /tmp}
+            {{- if $tls }}
+            - {name: tls, mountPath: /etc/meshnode/tls, readOnly: true}
+            {{- end }}
             {{- if eq $poolName "gpu" }}
             - {name: shm, mountPath: /dev/shm}
             {{- end }}
@@ -154,6 +162,15 @@ spec:
         - name: definitions
           configMap: {name: {{ $.Values.definitionsConfigMap | default (printf "%s-definitions" $name) | quote }}}
         - {name: tmp, emptyDir: {}}
+        {{- if $tls }}
+        - name: tls
+          secret:
+            secretName: {{ quote $tls }}
+            defaultMode: 288
+            items:
+              - {key: tls.crt, path: tls.crt}
+              - {key: tls.key, path: tls.key}
+        {{- end }}
         {{- if eq $poolName "gpu" }}
         # Engines that use several GPUs exchange data through shared memory.
         - {name: shm, emptyDir: {medium: Memory}}
