@@ -600,8 +600,43 @@ paths:
                 required: [pipelines]
                 properties: {pipelines: {type: array, items: {type: object, required: [name], properties: {name: {type: string}}}}}
         default: *error
+    post:
+      operationId: createPipeline
+      tags: [Memory]
+      summary: Create a pipeline from its definition.
+      requestBody: &pipeline
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [metadata, spec]
+              properties:
+                metadata: {type: object, required: [name], properties: {name: {type: string}}}
+                spec: {type: object}
+      responses:
+        '201': &pipelineChanged
+          description: Done
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [name, status]
+                properties: {name: {type: string}, status: {enum: [created, updated, deleted]}}
+        default: *error
   /v1/rag/pipelines/{name}:
     parameters: [{$ref: '#/components/parameters/Name'}]
+    put:
+      operationId: replacePipeline
+      tags: [Memory]
+      summary: Replace a pipeline's definition.
+      requestBody: *pipeline
+      responses: {'200': *pipelineChanged, default: *error}
+    delete:
+      operationId: deletePipeline
+      tags: [Memory]
+      summary: Delete a pipeline's definition. Its documents stay.
+      responses: {'200': *pipelineChanged, default: *error}
     get:
       operationId: getPipeline
       tags: [Memory]

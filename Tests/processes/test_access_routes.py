@@ -113,7 +113,10 @@ TABLE = {
         POST /v1/workflows/register
         POST /v1/tools/execute
         POST /v1/rag/ingest
+        POST /v1/rag/pipelines
         GET /v1/rag/pipelines/{name}
+        PUT /v1/rag/pipelines/{name}
+        DELETE /v1/rag/pipelines/{name}
         DELETE /v1/rag/pipelines/{name}/documents
         DELETE /v1/memory/{name}/semantic
         DELETE /v1/agents/{name}/files
