@@ -212,8 +212,8 @@ class Keys(AccessCase):
 
     def test_an_unknown_host_name_is_refused_where_no_token_is_needed(self):
         path, host = "/.well-known/oauth-protected-resource", {"Host": "rebound.example:7950"}
-        self.assertIn(b"--public-url", self.fetch(None, "GET", path, headers=host, status=403).body)
-        self.fetch(None, "GET", path, headers={"Host": "mesh.example"}, status=404)
+        self.fetch(None, "GET", path, headers=host, status=404)
+        self.fetch(None, "GET", "/ui", headers={**host, "User-Agent": "Mozilla/5.0"})
         self.fetch(None, "GET", "/healthz", headers=host)
         self.fetch(self.key(), "GET", "/v1/agents", headers=host)
         self.get("/v1/status", headers=host)

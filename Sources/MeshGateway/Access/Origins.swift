@@ -24,13 +24,12 @@ struct Origins: Sendable {
             hint: "start the node with --cors-origin and that origin")
     }
 
-    /// Guards a request that needs no token against DNS rebinding, in which a page's own name is pointed at this node.
+    /// Guards a listener without a token against DNS rebinding, in which a page's own name is pointed at this node.
     func checkHost(of request: Request) throws(AccessError) {
-        // A browser refuses the certificate for such a name.
-        guard !self.authenticator.hasTLS, let authority = request.head.authority else { return }
+        guard let authority = request.head.authority else { return }
         // Programs send any host name to a Unix socket.
         let isBrowser = request.headers[.origin] != nil || request.headers[.userAgent]?.hasPrefix("Mozilla/") == true
-        guard isBrowser || self.authenticator.token != nil else { return }
+        guard isBrowser else { return }
         let host = Self.host(of: authority.lowercased())
         let known = (self.policy.origins + [self.policy.publicURL ?? ""]).compactMap {
             $0.split(separator: "/").last.map { Self.host(of: String($0)) }

@@ -61,10 +61,8 @@ private struct RouteResponder: HTTPResponder {
     func respond(to request: Request, context: GatewayContext) async throws -> Response {
         let exchange = context.exchange
         let credential = try await self.authenticator.credential(of: request, for: self.route.access)
-        // A health check reveals nothing, and a channel's request is signed.
-        if credential.caller.id == nil, credential.caller.role != .admin || self.authenticator.token == nil,
-            !exchange.isHealthCheck, !ChannelRoutes.covers(exchange.path)
-        {
+        // Where a token is required, a page that lacks it reaches only routes that reveal no data.
+        if self.authenticator.token == nil, self.route.access != .anyone {
             try Origins(authenticator: self.authenticator).checkHost(of: request)
         }
         let parameters = try context.pathParameters(of: self.route.path)
