@@ -265,7 +265,10 @@ def unreachable(node: Address, error: BaseException) -> ConnectionFailed:
         message = f"the certificate of {node} is not trusted: {error.certificate_error}"
         return ConnectionFailed(message, hint="give its CA as ca_file, or set MESHNODE_CA_FILE")
     cause = getattr(error, "strerror", None) or str(error) or type(error).__name__
-    return ConnectionFailed(f"cannot reach the node at {node}: {cause}", hint=_UNREACHABLE_HINT)
+    hint = _UNREACHABLE_HINT
+    if isinstance(error, aiohttp.ServerDisconnectedError) and str(node).startswith("http://"):
+        hint = "try again; a node with --tls-cert has an https:// URL"
+    return ConnectionFailed(f"cannot reach the node at {node}: {cause}", hint=hint)
 
 
 _jitter = random.Random()
