@@ -178,6 +178,10 @@ public final class RunContext: Sendable {
         cancelsOthers: (Result<Value, any Error>) -> Bool
     ) async -> [(index: Int, result: Result<Value, any Error>)] {
         await withTaskGroup(of: (index: Int, result: Result<Value, any Error>).self) { group in
+            // The new branches replace this one.
+            var added = max(0, elements.count - 1)
+            self.host.addBranches(added)
+            defer { self.host.addBranches(-added) }
             for (index, (element, context)) in zip(elements, contexts).enumerated() {
                 group.addTask {
                     do { return (index, .success(try await body(element, context))) } catch {
@@ -189,6 +193,10 @@ public final class RunContext: Sendable {
             for await ended in group {
                 results.append(ended)
                 if cancelsOthers(ended.result) { group.cancelAll() }
+                // A branch that has canceled the others counts until they have ended, or the run could park on them.
+                guard !group.isCancelled, added > 0 else { continue }
+                added -= 1
+                self.host.addBranches(-1)
             }
             return results
         }

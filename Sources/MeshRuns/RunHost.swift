@@ -20,6 +20,12 @@ package protocol RunHost: AnyObject, Sendable {
     func ask(_ prompt: String, schema: JSONValue, timeout: Duration?, as step: StepIdentity) async throws -> Answer
     /// Starts a run without a parent, and returns its id. A repeat with the same `id` starts no second run.
     func detach(_ flow: FlowNode, _ input: JSONValue, variables: [String: JSONValue], id: String) async throws -> String
+    /// The number of branches in progress has changed by `count`. A function begins as one branch.
+    func addBranches(_ count: Int)
+}
+
+extension RunHost {
+    package func addBranches(_ count: Int) {}
 }
 
 /// Takes the chunks and the progress of steps.

@@ -209,6 +209,21 @@ struct RunFaultTests {
         }
     }
 
+    @Test("a run does not park on one branch while another is computing")
+    func computingBranch() async throws {
+        let agent = Agent("a") { run in
+            try await run.race([0, 1]) { index, branch in
+                if index == 0 { try await branch.sleep(for: .seconds(3_600)) }
+                try await Task.sleep(for: TestMesh.settings.parkAfter * 10)
+                return JSONValue.integer(index)
+            }
+        }
+        try await TestMesh.with([agent]) { service, _ async throws in
+            let run = try await service.finish("a")
+            #expect(run.output == 1 && run.attempts == 1)
+        }
+    }
+
     @Test("a replay sees the recorded winner of a race, and the recorded time and chance")
     func replayedValues() async throws {
         let seen = Recorder<JSONValue>()

@@ -16,6 +16,8 @@ extension Attempt: RunHost {
             })
     }
 
+    func addBranches(_ count: Int) { self.change { $0.branches += count } }
+
     func call(_ child: ChildCall, as step: StepIdentity) async throws -> JSONValue {
         var start = StepStart(step)
         if self.state.withLock({ $0.hidesChildren }) { start.isHidden = true }

@@ -33,6 +33,8 @@ final class Attempt: Sendable {
         var busy = 0
         /// The keys of the waits at which branches are suspended.
         var awaited: Set<String> = []
+        /// Branches in progress. The run parks only if each of them is suspended at a wait.
+        var branches = 1
         /// When `busy` or `awaited` last changed.
         var changed = ContinuousClock.now
         /// The node is being drained, and a branch has stopped before its next step.
@@ -169,7 +171,8 @@ final class Attempt: Sendable {
         }
         guard state.busy == 0, open.stop == nil else { return .wait }
         if state.isYielding { return .leave }
-        let isWaiting = !state.awaited.isEmpty && state.awaited.allSatisfy { state.history.steps[$0]?.end == nil }
+        let isWaiting =
+            state.awaited.count >= state.branches && state.awaited.allSatisfy { state.history.steps[$0]?.end == nil }
         let isStreaming = state.streams > 0 && open.questions == nil
         let isDue =
             .now - state.changed >= max(self.service.settings.parkAfter, isStreaming ? Self.streamSilenceMax : .zero)
