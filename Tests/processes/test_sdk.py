@@ -287,6 +287,18 @@ class Agents(AgentCase):
                     await mesh.call(manager, 20, budget=budget)
 
     @with_mesh
+    async def test_text_arrives_before_the_question_that_follows_it(self, mesh):
+        @mesh.agent
+        async def checker(ctx: Context) -> AsyncIterator[str]:
+            yield "Checking. "
+            yield str(await ctx.ask_human("Go on?", bool))
+
+        async with mesh:
+            for _ in range(5):
+                shown = await asyncio.to_thread(self.node.command, "run", "checker", "null")
+                self.assertIn("Checking.", shown.stdout, shown.stderr)
+
+    @with_mesh
     async def test_questions(self, mesh):
         @mesh.agent
         async def clerk(ctx: Context) -> list:

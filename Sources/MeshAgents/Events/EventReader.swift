@@ -161,6 +161,13 @@ struct EventReader {
     private func isReady(_ entry: JournalEntry, in run: Run, _ history: RunHistory) -> Bool {
         let children = Self.children(endedBy: entry, in: history)
         guard children.allSatisfy({ self.runs[$0].map { $0.isDone || $0.isMissing } ?? false }) else { return false }
+        // A worker's body is begun by its first item, which comes before a question.
+        if case .asked = entry, history.openSteps.contains(WorkerFrame.body),
+            let body = history.steps[WorkerFrame.body],
+            body.start.kind == "body"
+        {
+            return run.drainedSteps.contains(body.index) || self.cursor[history.id].steps[body.index] != nil
+        }
         guard case .ended(let end) = entry, let step = history.steps[end.key], let text = end.text,
             !run.drainedSteps.contains(step.index)
         else { return true }

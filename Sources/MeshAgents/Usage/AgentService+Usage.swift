@@ -69,7 +69,7 @@ extension AgentService {
         guard query.since < query.until, query.until - query.since <= UInt64(Self.usageDaysMax) * 86_400_000 else {
             throw MeshError(
                 .invalidArgument, "'since' must be before 'until', by at most \(Self.usageDaysMax) days",
-                hint: "usage is kept for \(UsageActor.retentionDays) days")
+                hint: "a date means the start of that day; usage is kept for \(UsageActor.retentionDays) days")
         }
         let first = UsageHour(milliseconds: query.since).number
         let end = UsageHour(milliseconds: query.until - 1).number + 1

@@ -130,8 +130,20 @@ final class WorkerExecution: Sendable {
         case "step": self.beginStep(frame, key: key)
         default:
             let request = try self.request(for: frame, key: key)
-            self.spawn(key, frames: nil) { try await request() }
+            self.spawn(key, frames: nil) {
+                if frame.type == "ask" { try await self.untilBodyHasBegun() }
+                return try await request()
+            }
         }
+    }
+
+    /// Readers stop at a question, so the journal must name the text that was streamed before it.
+    private func untilBodyHasBegun() async throws {
+        var backoff = PollBackoff(for: .seconds(2))
+        while self.state.withLock({ $0.open[WorkerFrame.body] != nil && $0.body == nil }),
+            let claim = try? await self.attempt.service.record(of: self.run.id)?.open?.claim,
+            !claim.steps.contains(WorkerFrame.body), try await backoff.wait()
+        {}
     }
 
     private func beginStep(_ frame: WorkerFrame, key: String) {

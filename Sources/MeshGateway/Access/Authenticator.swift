@@ -29,7 +29,7 @@ struct Authenticator: Sendable {
         guard !roles.contains(role) else { return }
         throw AccessError(
             .forbidden, "the role \(role.rawValue) may not use \(route.method.rawValue) \(route.path)",
-            hint: "it needs the role \(roles.map(\.rawValue).joined(separator: " or "))")
+            hint: "it needs one of these roles: \(roles.map(\.rawValue).joined(separator: ", "))")
     }
 
     /// The node's URL, without a path, as this request's client reaches it.

@@ -54,9 +54,14 @@ struct NodeAddress: Sendable {
             self.token = try Self.token(tokenFile, of: self.base, folder: folder, environment: environment)
             return
         }
+        if tokenFile != nil || environment["MESHNODE_API_KEY"]?.isEmpty == false {
+            warn("the token or API key is not used: without --node, commands use the Unix socket as an admin")
+        }
         let isNamed = data != nil || environment["MESHNODE_DATA"] != nil
         let devNode = isNamed ? nil : DevRegistry(environment: environment).fallbackNode
-        let socket = (devNode?.directory ?? folder) + "/api.sock"
+        // `dev --data` keeps each node in a directory of its own.
+        let sockets = [devNode?.directory ?? folder, folder + "/" + DevNode.names[0]].map { $0 + "/api.sock" }
+        let socket = sockets.first { FileManager.default.fileExists(atPath: $0) } ?? sockets[0]
         guard socket.utf8.count <= HTTPGateway.Address.pathBytesMax else {
             throw CommandFailure("the path \(socket) is too long for a socket", hint: "use --node URL", status: .usage)
         }

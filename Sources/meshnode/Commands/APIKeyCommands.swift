@@ -46,7 +46,14 @@ struct APIKeyCreateCommand: FolderCommand {
         }
         try self.output.show(bytes) {
             printLine(printable(key.key ?? ""))
-            warn(raw: "Created the \(role.rawValue) key \(printable(key.name)). Its secret cannot be shown again.")
+            let terms = [
+                key.agents?.joined(separator: ", ") ?? "all agents",
+                key.requestsPerMinute.map { "\($0) requests per minute" } ?? "no rate limit",
+                key.tokensPerDay.map { "\($0) tokens per day" } ?? "no budget",
+                key.expires.map { "expires \($0)" } ?? "no expiry",
+            ]
+            warn(raw: printable("Created the \(role.rawValue) key \(key.name): \(terms.joined(separator: "; "))."))
+            warn(raw: "Its secret cannot be shown again.")
         }
     }
 }
