@@ -65,5 +65,8 @@ struct FlowTests {
             #expect(await code { try await MeshWorker(agents: [flow], nodes: Nodes([])).run() } == "invalid_flow")
         }
         #expect(await code { try Flow<Int, Int>(definition: "kind: [") } == "invalid_flow")
+        #expect(await code { try Flow(Doubler()).divert(to: Flow(Doubler())).yaml } == "invalid_flow")
+        #expect(
+            await code { try await MeshWorker(agents: [Flow(Doubler())], nodes: Nodes([])).run() } == "invalid_flow")
     }
 }

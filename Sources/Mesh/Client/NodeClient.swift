@@ -55,6 +55,7 @@ public final class NodeClient: Sendable {
     public func run<Root: Agent>(
         _ agent: Root, _ input: Root.Input, session: String? = nil, key: String? = nil, budget: Budget? = nil
     ) async throws -> Run<Root.Output> {
+        try requireName(of: agent)
         var body = ["input": try JSONValue(input, as: "the input of \(agent.name)")]
         body["session"] = session.map(JSONValue.string)
         body["budget"] = budget.map { JSONValue(encoding: $0) }

@@ -41,6 +41,7 @@ extension Flow {
         -> Flow
     {
         self.appending { builder in
+            try requireName(of: side)
             builder.callees.append(side)
             return .divert(.subflow(side.name), when: try condition.map { try builder.predicate($0) })
         }

@@ -126,6 +126,12 @@ protocol AnyFlow {
     func inlined() throws(AgentError) -> FlowNode?
 }
 
+/// For an agent that will be found by its name, which all unnamed flows share.
+func requireName(of agent: some Agent) throws(AgentError) {
+    guard try (agent as? any AnyFlow)?.inlined() != nil else { return }
+    throw AgentError("invalid_flow", "this flow needs a name", hint: "give it one with `named`")
+}
+
 /// Turns the parts of a flow into nodes, and collects the agents among them.
 struct FlowBuilder {
     var callees: [any Agent] = []

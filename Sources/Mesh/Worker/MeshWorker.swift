@@ -69,6 +69,7 @@ public struct MeshWorker: Service {
     }
 
     private func setup() throws -> WorkerSetup {
+        for agent in self.agents { try requireName(of: agent) }
         let agents = try AgentTable(self.agents).agents
         for case let flow as any AnyFlow in agents.values { try flow.validate() }
         guard self.slots > 0, !agents.isEmpty || !self.actors.isEmpty else {

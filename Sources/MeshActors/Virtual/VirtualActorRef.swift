@@ -24,6 +24,7 @@ public struct VirtualActorRef<Actor: VirtualActor>: Sendable {
         }
     }
 
-    /// Lets the actor handle its waiting messages, and then removes it from memory. Its state and timers stay.
+    /// Lets the actor handle its waiting messages, for at most `stopTimeout`, and then removes it from memory. Its
+    /// state and timers stay.
     public func deactivate() async { await self.registry.activeCell(at: self.path)?.stop(draining: true) }
 }
