@@ -46,7 +46,7 @@ class Keys(AccessCase):
         self.fetch(key, "GET", "/v1/whoami", status=401)
         client = {"MESHNODE_NODE": self.url, "MESHNODE_API_KEY": new}
         self.succeed(self.mesh.command("agents", environment=client))
-        self.refuse(self.mesh.command("apikey", "list", environment=client), 1, "needs the role admin")
+        self.refuse(self.mesh.command("apikey", "list", environment=client), 1, "these roles: admin")
         self.succeed(self.node.command("apikey", "revoke", "shop_1"))
         self.refuse(self.mesh.command("agents", environment=client), 1, "was revoked")
         self.refuse(self.node.command("apikey", "revoke", "nobody"), 4, "no API key")
