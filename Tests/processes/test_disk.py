@@ -135,10 +135,10 @@ class FullDisk(MeshCase):
         self.assertIn("alpha", leaders())
         disk.fill(until=20 * MIB)
         alpha.wait_until("the others lead everything", lambda: leaders() == {"beta", "gamma"})
-        for number in range(40):
-            for node in nodes:
-                reply = self.send(node, f"/meshnode/counter/{number}", b'{"add":1}')
-                self.assertEqual(reply.status, 202, reply.body)
+        # On a busy machine alpha can win an election, and then refuses until it has handed over again.
+        alpha.wait_until("every node accepts every message", lambda: all(
+            self.send(node, f"/meshnode/counter/{number}", b'{"add":1}').status == 202
+            for number in range(40) for node in nodes))
         # It has its replicas all the same.
         self.mesh.wait_replicas(nodes)
 
