@@ -3,6 +3,7 @@
 import contextlib
 import http.client
 import json
+import time
 
 import openai
 
@@ -127,7 +128,12 @@ class Keys(AccessCase):
         self.assertEqual(caught.exception.code, "rate_limit_exceeded")
         self.fetch(self.key(), "GET", "/v1/agents")
 
+    def avoid_midnight(self):
+        """Budgets begin again with each UTC day."""
+        self.node.wait_until("the day has time left", lambda: time.time() % 86_400 < 86_400 - 20)
+
     def test_a_budget_counts_all_runs_and_stops_the_one_that_exceeds_it(self):
+        self.avoid_midnight()
         agent, key = self.agent(self.model(echo)), self.key(tokens_per_day=2 * STEP + 1)
         repeated = {"Idempotency-Key": "1"}
         first = self.run_as(key, agent, headers=repeated)
@@ -141,6 +147,7 @@ class Keys(AccessCase):
         self.assertEqual(caught.exception.code, "insufficient_quota")
 
     def test_a_budget_and_patterns_hold_for_a_served_model(self):
+        self.avoid_midnight()
         model = {"apiVersion": "meshnode/v1", "kind": "Model", "metadata": {"name": "tiny"}}
         self.request("POST", "/v1/definitions", {**model, "spec": {"command": ENGINE}})
         self.assertRaises(openai.NotFoundError, self.chat, self.key(agents=["other"]), "tiny")
