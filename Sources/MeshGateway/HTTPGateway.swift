@@ -27,7 +27,7 @@ public struct HTTPGateway: Sendable {
 
     public struct Listener: Sendable {
         public var address: Address
-        /// The admin token; nil trusts whoever can open the socket.
+        /// The admin token; nil trusts every process that can open the socket.
         public var token: String?
         public var tls: TLSCertificate?
 
