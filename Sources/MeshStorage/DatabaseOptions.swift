@@ -67,6 +67,11 @@ internal import MeshCore
         // Index and filter blocks are charged to the cache, so that memory does not grow with the data.
         unsafe rocksdb_block_based_options_set_cache_index_and_filter_blocks(table, 1)
         unsafe rocksdb_block_based_options_set_pin_l0_filter_and_index_blocks_in_cache(table, 1)
+        // The whole index of a large file does not fit into one shard of the cache, and every seek would read it again.
+        // In parts of 4 KiB it does, and only the parts in use take memory.
+        unsafe rocksdb_block_based_options_set_index_type(
+            table, Int32(rocksdb_block_based_table_index_type_two_level_index_search))
+        unsafe rocksdb_block_based_options_set_partition_filters(table, 1)
         unsafe rocksdb_block_based_options_set_format_version(table, 5)
         return unsafe table
     }
