@@ -208,6 +208,10 @@ class Keys(AccessCase):
             refusal = self.fetch(key, "GET", "/v1/agents", headers={"Origin": origin}, status=403)
             self.assertNotIn("Access-Control-Allow-Origin", refusal.headers)
         self.fetch(key, "GET", "/v1/ws/agent/a", headers={**WEBSOCKET, "Origin": "https://other.example"}, status=403)
+        admin, foreign = (self.node.data / "admin.token").read_text().strip(), {"Origin": "https://other.example"}
+        self.assertNotIn("Access-Control-Allow-Origin", self.fetch(admin, "GET", "/v1/status", headers=foreign).headers)
+        self.fetch(admin, "GET", "/mcp", headers=foreign, status=403)
+        self.fetch(None, "OPTIONS", "/v1/status", headers=foreign, status=403)
         for origin in (self.url, "https://mesh.example"):
             self.fetch(key, "GET", "/v1/agents", headers={"Origin": origin})
         asked = {**allowed, "Access-Control-Request-Method": "POST", "Access-Control-Request-Headers": "authorization"}

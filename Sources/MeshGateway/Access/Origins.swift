@@ -15,13 +15,22 @@ struct Origins: Sendable {
     }
 
     func checkOrigin(of request: Request) throws(AccessError) {
-        guard let origin = request.headers[.origin]?.lowercased() else { return }
+        guard let origin = request.headers[.origin]?.lowercased(), !self.isExempt(request) else { return }
         // Either scheme, since a proxy may end TLS.
         let own = ["http://", "https://"].map { $0 + (request.head.authority?.lowercased() ?? "") }
         guard !own.contains(origin), origin != self.policy.publicURL, !self.shares(with: origin) else { return }
         throw AccessError(
             .forbidden, "pages of the origin '\(origin.prefix(200))' may not use this node",
             hint: "start the node with --cors-origin and that origin")
+    }
+
+    /// The first release ignored `Origin`, and its only credential was the admin token. A page cannot send that token to
+    /// another origin without a preflight request, which is checked. MCP requires the check of every request.
+    private func isExempt(_ request: Request) -> Bool {
+        guard let token = self.authenticator.token, request.uri.path.split(separator: "/").first != "mcp",
+            let header = request.headers[.authorization], let offered = BearerToken.offered(in: header)
+        else { return false }
+        return token.matches(offered)
     }
 
     /// Guards a listener without a token against DNS rebinding, in which a page's own name is pointed at this node.
