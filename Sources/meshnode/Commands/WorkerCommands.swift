@@ -35,7 +35,7 @@ enum PythonWorker {
         import importlib.util, runpy, sys
         found = importlib.util.find_spec("meshnode")
         if not found or not found.origin:
-            sys.exit(f"error: {sys.executable} lacks the meshnode SDK; install it: pip install REPOSITORY/cluster/sdk/python")
+            sys.exit(f"error: {sys.executable} lacks the meshnode SDK; pip install meshnode's wheel, or cluster/sdk/python of its source")
         runpy.run_module("meshnode", run_name="__main__", alter_sys=True)
         """
     /// The worker drains when its input closes, and is ended if that takes long.
