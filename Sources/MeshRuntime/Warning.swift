@@ -5,7 +5,7 @@ public struct Warning: Hashable, Sendable, CustomStringConvertible {
     /// Messages wait for it, or are lost.
     public var isGrave: Bool
 
-    init(_ text: String, mend: String, isGrave: Bool = false) {
+    public init(_ text: String, mend: String, isGrave: Bool = false) {
         self.text = text
         self.mend = mend
         self.isGrave = isGrave

@@ -89,6 +89,11 @@ class Backup(AgentCase, MachineCase):
             bad.write_bytes(content)
             self.refuse(self.mesh.command("restore", bad, "--data", data), 1, complaint)
         self.refuse(self.refused_start(data=data), 1, "restore into it did not finish")
+        doctor = self.mesh.command("doctor", "--data", data, "--bind", f"{self.mesh.address}:0", "--http", "none")
+        self.assertEqual(doctor.returncode, 1)
+        self.assertIn("cannot be used", doctor.stdout)
+        self.succeed(self.mesh.command("restore", file, "--data", data))
+        self.assertEqual(self.mesh.node(data.name).start().request("GET", "/readyz").status, 200)
 
 
 if __name__ == "__main__":

@@ -29,6 +29,8 @@ class Replacing(MachineCase):
         self.mesh.restart([beta])
         self.assertNotIn("rotated", self.wait_warning(beta, "second mesh"))
         self.wait_warning(alpha, "second mesh")
+        for node in alpha, beta:
+            self.assertIn("second mesh", node.command("doctor", "-o", "json").stdout)
         self.assertEqual(self.read(beta), [1] * len(KEYS))
 
         alpha.kill()
@@ -42,6 +44,18 @@ class Replacing(MachineCase):
                     node.status()["mesh"]["health"] == "healthy" and not node.status()["node"]["warnings"]
                 ),
             )
+        self.assertNotIn("is dead", beta.command("doctor").stdout)
+
+        # Two members were called alpha, and neither is in a second mesh now.
+        alpha.kill()
+        gamma.wait_until(
+            "both are dead",
+            lambda: [each["state"] for each in gamma.status()["members"] if each["name"] == "alpha"] == ["dead"] * 2,
+        )
+        for node in beta, gamma:
+            self.assertNotIn("second mesh", " ".join(node.status()["node"]["warnings"]))
+        self.assertRegex(self.succeed(gamma.command("evict", "alpha")).stdout, r"evicted alpha \(\w+\), alpha \(\w+\)")
+        self.assertNotIn("alpha", [each["name"] for each in gamma.status()["members"]])
 
     def test_a_copy_is_refused_and_the_survivor_of_two_evicts_the_other(self):
         alpha, beta = self.mesh.create("alpha"), self.mesh.join("beta")
@@ -74,6 +88,9 @@ class Replacing(MachineCase):
         beta.start()
         self.wait_shut_out(beta, "evicted")
         self.assertIn("--join", self.wait_warning(beta, "shut this node out"))
+        findings = beta.command("doctor", "-o", "json").stdout
+        self.assertIn("shut this node out", findings)
+        self.assertNotIn("meshnode recover", findings)
         self.assertEqual(self.add(alpha, 5), [5] * len(KEYS))
 
 

@@ -22,9 +22,9 @@ extension Daemon {
         else { return }
         self.state.isWithdrawn = true
         self.logger.error(
-            "a member refuses this node: it was evicted, or its data directory is an outdated copy",
+            "a member refuses this node: it was evicted, or an outdated copy of its data directory was started",
             metadata: [
-                "member": "\(member.key.short)", "hint": "empty the directory, and join with --join and a token",
+                "member": "\(member.key.short)", "hint": "move the directory away, and join with --join and a token",
             ])
         await self.network.leave()
     }

@@ -1,3 +1,4 @@
+internal import FoundationEssentials
 internal import Glibc
 internal import MeshAPI
 internal import MeshCore
@@ -10,10 +11,14 @@ extension DataFolder {
     /// Holds the reason why no daemon may start here.
     private var unusable: String { self.path + "/unusable" }
 
-    func requireUsable() throws {
-        guard let reason = try FileIO.read(self.unusable, limit: 4096) else { return }
-        throw self.refusal(String(decoding: reason, as: UTF8.self))
+    private static let unfinishedRestore = "a restore into it did not finish"
+
+    /// Why no daemon may start here; nil if one may.
+    func refusal() throws -> MeshError? {
+        try FileIO.read(self.unusable, limit: 4096).map { self.refusal(String(decoding: $0, as: UTF8.self)) }
     }
+
+    func requireUsable() throws { if let refusal = try self.refusal() { throw refusal } }
 
     /// Returns the error that every later start gets too.
     @discardableResult
@@ -35,7 +40,10 @@ extension DataFolder {
     package func restore(from file: String) async throws -> String {
         let lock = try self.lock()
         defer { withExtendedLifetime(lock) {} }
-        guard try self.nodeKey() == nil, try self.meshToken() == nil, !self.hasDatabase else {
+        // No daemon has run on what an unfinished restore left.
+        let isRetry = try FileIO.read(self.unusable, limit: 4096) == Array(Self.unfinishedRestore.utf8)
+        let isEmpty = try self.nodeKey() == nil && self.meshToken() == nil && !self.hasDatabase
+        guard isEmpty || isRetry else {
             throw MeshError(
                 .conflict, "\(self.path) already holds a node",
                 hint: "restore into an empty directory, given with --data")
@@ -45,7 +53,11 @@ extension DataFolder {
         defer { close(descriptor) }
         let backup = try BackupFile(name: file) { try Self.read($0, from: descriptor, path: file) }
 
-        try self.markUnusable(because: "a restore into it did not finish")
+        try self.markUnusable(because: Self.unfinishedRestore)
+        for leftover in [self.database, self.database + ".watermark"]
+        where isRetry && FileManager.default.fileExists(atPath: leftover) {
+            try FileManager.default.removeItem(atPath: leftover)
+        }
         let identity = NodeIdentity.generate()
         try self.save(nodeKey: identity.secret)
         let storage = try RocksStorage(directory: self.database, node: identity.id)

@@ -28,7 +28,7 @@ extension NodeService: RecoveryControl {
 
 // What a node says when other nodes refuse it.
 extension NodeService {
-    private static let rejoin = "stop it, empty its data directory, and start it with --join and a token"
+    private static let rejoin = "stop it, move its data directory away, and start it with --join and a token"
 
     func checkReadiness(replicated: Bool) async throws {
         if let shutOut = self.shutOut { throw shutOut }
@@ -40,13 +40,19 @@ extension NodeService {
         await self.network.members().filter { !self.runtime.evictions.contains($0.description.id) }
     }
 
+    /// Members that are suspect or dead. Nothing waits for a dead member whose name a new node has taken.
+    static func absent(among members: [Member]) -> [Member] {
+        let present = Set(members.filter { $0.state == .alive }.map(\.description.name))
+        return members.filter { $0.state == .suspect || $0.state == .dead && !present.contains($0.description.name) }
+    }
+
     /// Why this node is outside its mesh; nil if it is not. It names no member, because `/readyz` needs no token.
     var shutOut: MeshError? {
         func refusal(_ reason: String, _ hint: String) -> MeshError {
             MeshError(.unavailable, "the other members have shut this node out: \(reason)", hint: hint)
         }
         if self.state.isWithdrawn {
-            return refusal("it was evicted, or its data directory is an outdated copy", Self.rejoin)
+            return refusal("it was evicted, or an outdated copy of its data directory was started", Self.rejoin)
         }
         let refusedBy = self.network.refusedBy.filter { !self.runtime.evictions.contains($0.key) }
         guard !refusedBy.isEmpty, self.network.placeable.count <= 1 else { return nil }
@@ -59,7 +65,10 @@ extension NodeService {
             ? nil : refusal("they know none of its keys", "'meshnode status' shows the fix")
     }
 
-    func refusalWarnings(of members: [Member]) -> [String] {
+    /// The partitions of a node that is shut out say nothing about the mesh, and their advice would do harm.
+    var partitionWarnings: [Warning] { self.shutOut == nil ? self.runtime.warnings : [] }
+
+    func refusalWarnings(of members: [Member]) -> [Warning] {
         let met = members.map(\.description)
         let unmet = self.state.unmet(besides: met.map(\.id)).filter { !self.runtime.evictions.contains($0.id) }
         let live = members.filter { $0.state == .alive || $0.state == .suspect }.map(\.description)
@@ -73,19 +82,23 @@ extension NodeService {
             let names = Set(strangers.map { "\($0.name) at \($0.endpoint)" }).sorted().joined(separator: ", ")
             return [
                 self.areForeign(strangers.map(\.id))
-                    ? "the node in the place of \(names) is in a second mesh, probably since it was started with an "
-                        + "empty data directory and without --join: \(Self.rejoin)"
-                    : "\(names): none of this node's keys is known there, because they were rotated out while this "
-                        + "node was offline; run 'meshnode token' there, put the token into \(self.facts.tokenPlace) "
-                        + "and send SIGHUP"
+                    ? Warning(
+                        "the node in the place of \(names) is in a second mesh, probably since it was started with an "
+                            + "empty data directory and without --join", mend: Self.rejoin)
+                    : Warning(
+                        "\(names): none of this node's keys is known there, because they were rotated out while this "
+                            + "node was offline",
+                        mend: "run 'meshnode token' there, put the token into \(self.facts.tokenPlace) and send SIGHUP",
+                        isGrave: true)
             ]
         }
-        if let shutOut = self.shutOut { return [shutOut.description] }
+        if let shutOut = self.shutOut { return [Warning(shutOut.message, mend: shutOut.hint, isGrave: true)] }
         // Only members send datagrams; a node that tries to join with the wrong token does not.
         guard met.count == 1, unmet.isEmpty, self.network.refused["datagram.unknownKey"] != nil else { return [] }
         return [
-            "members of another mesh are calling this address; if this node belongs with them, it has created a "
-                + "second mesh by mistake: \(Self.rejoin)"
+            Warning(
+                "members of another mesh are calling this address; if this node belongs with them, it has created a "
+                    + "second mesh by mistake", mend: Self.rejoin)
         ]
     }
 

@@ -42,12 +42,9 @@ struct NodeService: NodeControl {
         let load = self.runtime.load
         var counts = MeshView.Counts()
         for member in members { counts.add(member.state) }
-        // Nothing waits for a dead member whose name a new node has taken.
-        let present = Set(members.filter { $0.state == .alive }.map(\.description.name))
         let isDegraded =
-            counts.suspect > 0 || members.contains { $0.state == .dead && !present.contains($0.description.name) }
-            || self.runtime.isWithoutQuorum || self.runtime.awaitsMembers || self.runtime.hasStoppedReplicas
-            || self.shutOut != nil
+            !Self.absent(among: members).isEmpty || self.runtime.isWithoutQuorum || self.runtime.awaitsMembers
+            || self.runtime.hasStoppedReplicas || self.shutOut != nil
         let views = self.views(of: members, at: now)
         return StatusView(
             mesh: MeshView(
@@ -117,11 +114,9 @@ struct NodeService: NodeControl {
             + blocked.map {
                 "UDP to \($0.name) at \($0.endpoint) is blocked while its stream works; open UDP port "
                     + "\($0.endpoint.port) there and \(self.facts.address.port) here"
-            } + self.refusalWarnings(of: members) + Self.nameWarnings(of: members)
-        // The partitions of a node that is shut out say nothing about the mesh, and their advice would do harm.
-        guard self.shutOut == nil else { return others }
+            } + self.refusalWarnings(of: members).map(\.description) + Self.nameWarnings(of: members)
         // Last: of a mesh that is still small there is always something to be said.
-        return others + self.runtime.warnings.map(\.description)
+        return others + self.partitionWarnings.map(\.description)
     }
 
     /// Names are for people, and two of one name are taken for one.

@@ -16,7 +16,13 @@ package enum Doctor {
         let machine = await self.machine(MachineChecks(folder: configuration.data))
         return DoctorView(
             node: configuration.name, running: false,
-            findings: machine + (await PortChecks(configuration: configuration).findings()))
+            findings: self.usability(of: configuration.data) + machine
+                + (await PortChecks(configuration: configuration).findings()))
+    }
+
+    private static func usability(of path: String) -> [Finding] {
+        guard let refusal = try? DataFolder(existing: path).refusal() else { return [] }
+        return [Finding(.problem, "folder", path, refusal.message, mend: refusal.hint)]
     }
 
     /// Of a running daemon: its machine, and the ways to the other members.
@@ -32,7 +38,7 @@ package enum Doctor {
         return DoctorView(
             node: node.facts.name, running: true,
             findings: machine + self.members(members, of: node) + (await peers)
-                + (await self.neighbours(of: node)) + self.partitions(of: node)
+                + (await self.neighbours(of: node)) + self.warnings(of: node, members)
                 + KeyChecks.findings(await keys, node: node.facts.name))
     }
 
@@ -73,7 +79,7 @@ package enum Doctor {
     }
 
     private static func members(_ members: [Member], of node: NodeService) -> [Finding] {
-        let absent = members.filter { $0.state == .dead || $0.state == .suspect }.map { member in
+        let absent = NodeService.absent(among: members).map { member in
             Finding(
                 .warning, "members", "\(member.description.name) at \(member.description.endpoint)",
                 "is \(member.state.name)", mend: "meshnode status --why \(member.description.name) shows why")
@@ -87,9 +93,10 @@ package enum Doctor {
         ]
     }
 
-    private static func partitions(of node: NodeService) -> [Finding] {
-        node.runtime.warnings.map {
-            Finding($0.isGrave ? .problem : .warning, "partitions", node.facts.name, $0.text, mend: $0.mend)
+    /// Those that `status` shows too.
+    private static func warnings(of node: NodeService, _ members: [Member]) -> [Finding] {
+        [("members", node.refusalWarnings(of: members)), ("partitions", node.partitionWarnings)].flatMap { check, all in
+            all.map { Finding($0.isGrave ? .problem : .warning, check, node.facts.name, $0.text, mend: $0.mend) }
         }
     }
 

@@ -8,17 +8,17 @@ internal import Synchronization
 extension Runtime {
     private static let recoveryTimeout = Duration.seconds(60)
 
-    /// Evicts a member that is down. Refuses if acknowledged data could be lost.
+    /// Evicts a member that is down, or all such members of one name. Refuses if acknowledged data could be lost.
     ///
     /// - Parameter known: the names of the members that this node has met, in this boot or an earlier one.
     public func evict(_ text: String, known: [NodeID: String]) async throws -> RecoveryView {
         try await self.exclusively { survey, plan in
             let names = Self.names(known, survey)
-            let node = try Self.member(text, among: names, survey)
-            let name = names[node] ?? node.short
+            let nodes = try Self.members(text, among: names, survey)
+            let name = names[nodes[0]] ?? nodes[0].short
             // A group of two voters goes on only if this very node is the one that it lacks.
             let isSafe = plan.outcomes.allSatisfy { group, outcome in
-                outcome == .intact && survey.best(of: group)?.replicas.replica(on: node) != nil
+                outcome == .intact && nodes.contains { survey.best(of: group)?.replicas.replica(on: $0) != nil }
             }
             guard isSafe else {
                 throw MeshError(
@@ -26,7 +26,7 @@ extension Runtime {
                     "\(name) was not evicted: \(counted(plan.outcomes.count, "group")) would stay without a quorum",
                     hint: "start the other members that are down; if they are gone for good, run 'meshnode recover'")
             }
-            return try await self.carryOut(plan, evicting: [node], names, survey)
+            return try await self.carryOut(plan, evicting: nodes, names, survey)
         }
     }
 
@@ -39,7 +39,7 @@ extension Runtime {
             let lost = plan.outcomes.isEmpty ? [] : down.sorted()
             guard acceptingLoss else {
                 var view = plan.view
-                view.evicted = lost.map { names[$0] ?? $0.short }.sorted()
+                view.evicted = Self.labels(of: lost, names)
                 return view
             }
             return try await self.carryOut(plan, evicting: lost, names, survey)
@@ -65,7 +65,7 @@ extension Runtime {
         _ plan: RecoveryPlan, evicting lost: [NodeID], _ names: [NodeID: String], _ first: Survey
     ) async throws -> RecoveryView {
         var view = plan.view
-        view.evicted = lost.map { names[$0] ?? $0.short }.sorted()
+        view.evicted = Self.labels(of: lost, names)
         view.applied = !lost.isEmpty || !plan.outcomes.isEmpty
         if view.applied {
             self.logger.warning(
@@ -97,8 +97,16 @@ extension Runtime {
         known.merging(survey.members.map { ($0.id, $0.name) }) { first, _ in first }
     }
 
-    /// A name that a new node has taken over means its predecessor.
-    private static func member(_ text: String, among names: [NodeID: String], _ survey: Survey) throws -> NodeID {
+    /// Their names, with the id where a name is ambiguous.
+    private static func labels(of nodes: [NodeID], _ names: [NodeID: String]) -> [String] {
+        nodes.map { node in
+            guard let name = names[node] else { return node.short }
+            return nodes.contains { $0 != node && names[$0] == name } ? "\(name) (\(node.short))" : name
+        }.sorted()
+    }
+
+    /// At least one member. A name means all that had it and are down, since each reinstalled node leaves a predecessor.
+    private static func members(_ text: String, among names: [NodeID: String], _ survey: Survey) throws -> [NodeID] {
         let named = names.filter { $0.value == text }.keys.sorted()
         let matches =
             named.isEmpty && text.utf8.count >= 4
@@ -109,17 +117,18 @@ extension Runtime {
             throw MeshError(
                 .notFound, "no member is called '\(text.prefix(64))'", hint: "'meshnode members' lists them")
         }
-        guard open.count <= 1 else {
+        guard open.count <= 1 || !named.isEmpty else {
             throw MeshError(
                 .invalidArgument, "\(open.count) members that are down match '\(text)'",
                 hint: "name one by its id: \(open.map(\.short).joined(separator: ", "))")
         }
+        guard open.isEmpty else { return open }
         // Evicting a node again does nothing, unless the name now belongs to a running node.
-        guard let node = open.first ?? (down.count == matches.count ? down.first : nil) else {
+        guard down.count == matches.count else {
             throw MeshError(
                 .conflict, "\(text) is running",
                 hint: "run 'meshnode leave' there, or stop it and wait until 'meshnode members' shows that")
         }
-        return node
+        return down
     }
 }

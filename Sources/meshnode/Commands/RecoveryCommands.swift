@@ -11,7 +11,8 @@ struct EvictCommand: FolderCommand {
         commandName: "evict", abstract: "Remove a member that is gone for good, and keep it out.",
         discussion: """
             Its replicas are replaced at once. The command refuses a running member, and refuses if acknowledged data \
-            could be lost. In a mesh of two, the survivor continues alone.
+            could be lost. In a mesh of two, the survivor continues alone. A name means every member that had it \
+            and is down.
             """)
 
     @OptionGroup var client: ClientOptions
@@ -89,7 +90,10 @@ struct RestoreCommand: AsyncParsableCommand {
         discussion: "Then start that node, and join the others with its new token. The original nodes cannot join.")
 
     @Argument(help: "A file from 'meshnode backup'.", completion: .file()) var file: String
-    @Option(help: ArgumentHelp("The data directory to fill (or MESHNODE_DATA).", valueName: "DIR")) var data: String?
+    @Option(
+        name: [.long, .customLong("data-dir")],
+        help: ArgumentHelp("The data directory to fill (or MESHNODE_DATA).", valueName: "DIR"))
+    var data: String?
     @OptionGroup var output: OutputOptions
 
     func run() async throws {
