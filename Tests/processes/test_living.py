@@ -118,6 +118,30 @@ class Living(NodeCase):
         self.assertEqual(self.cli("state", "delete", "/data/a"), "1 actor deleted\n")
         self.assertEqual([each["path"] for each in self.records("--prefix", "/data/")], ["/data/other"])
         self.assertIsNone(self.call("/data/a", {"pid": True})[1])
+        mistyped = self.node.command("state", "delete", "/data/b")
+        self.assertEqual(mistyped.stdout, "0 actors deleted\n")
+        self.assertIn("/data/b has no state", mistyped.stderr)
+
+    def test_a_purge_can_follow_a_plain_delete(self):
+        file = self.define("later")
+        self.call("/later/a", {"state": 1})
+        self.cli("delete", "later")
+        self.refuse(self.node.command("delete", "later", "--purge"), 4, "delete -f FILE --purge")
+        self.assertEqual(self.cli("delete", "-f", file, "--purge"), "later deleted, with the data of 1 actor\n")
+        self.assertEqual(self.records("--prefix", "/later/"), [])
+
+    def test_apply_warns_about_a_script_that_it_cannot_find(self):
+        file = self.define("moved")
+        printed = self.cli("get", "moved")
+        self.assertEqual(self.node.command("apply", "-f", "-", input=printed).stderr, "")
+        self.cli("delete", "moved")
+        self.assertIn("'program.py' is neither", self.node.command("apply", "-f", "-", input=printed).stderr)
+        self.assertEqual(self.node.command("apply", "-f", file).stderr, "")
+        self.assertEqual(self.cli("restart", "actor/moved"), "moved restarted\n")
+
+    def test_flags_that_cannot_work_are_named(self):
+        self.refuse(self.node.command("logs", "--actor", "carts"), 2, "--actor takes a path")
+        self.refuse(self.node.command("send", "/a", "--lines", "--data", "1", "--delay", "1h"), 1, "--lines", "--delay")
 
     def test_the_data_of_system_actors_is_refused(self):
         for verb in ("show", "export", "delete"):

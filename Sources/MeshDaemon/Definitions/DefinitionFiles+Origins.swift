@@ -34,6 +34,23 @@ extension ActorDefinition {
         return self.withOrigin(before.origin)
     }
 
+    /// About a relative script that is neither in this daemon's working directory nor beside the definition's file.
+    var commandWarnings: [String] {
+        guard case .exec(let exec) = self.handler, exec.directory == nil, exec.origin == nil,
+            let script = exec.command.prefix(2).first(where: Self.isRelativeScript),
+            !FileManager.default.fileExists(atPath: script)
+        else { return [] }
+        return [
+            "'\(script.prefix(64))' is neither beside the definition's file nor in this node's working directory; "
+                + "put the file beside the script, or set spec.handler.exec.directory"
+        ]
+    }
+
+    private static func isRelativeScript(_ word: String) -> Bool {
+        guard !word.hasPrefix("/"), !word.hasPrefix("-"), !word.contains(where: \.isWhitespace) else { return false }
+        return word.hasPrefix("./") || word.hasSuffix(".py") || word.hasSuffix(".js")
+    }
+
     /// About segments that other routers read as placeholders. They are valid literals, so they are not refused.
     var pathWarnings: [String] {
         self.path.segments.compactMap { segment in

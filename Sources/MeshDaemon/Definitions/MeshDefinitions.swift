@@ -16,11 +16,13 @@ struct MeshDefinitions: Sendable {
     }
 
     func apply(_ definitions: [ActorDefinition]) async throws -> [DefinitionView] {
-        await self.withWarnings(try await self.runtime.apply(self.keepingOrigins(definitions)), for: definitions)
+        let definitions = self.keepingOrigins(definitions)
+        return await self.withWarnings(try await self.runtime.apply(definitions), for: definitions)
     }
 
     func preview(_ definitions: [ActorDefinition]) async throws -> [DefinitionView] {
-        await self.withWarnings(try await self.runtime.preview(self.keepingOrigins(definitions)), for: definitions)
+        let definitions = self.keepingOrigins(definitions)
+        return await self.withWarnings(try await self.runtime.preview(definitions), for: definitions)
     }
 
     private func keepingOrigins(_ definitions: [ActorDefinition]) -> [ActorDefinition] {
@@ -30,7 +32,8 @@ struct MeshDefinitions: Sendable {
     private func withWarnings(_ views: [DefinitionView], for definitions: [ActorDefinition]) async -> [DefinitionView] {
         let unplaceable = await self.serving.warnings(for: definitions)
         let ofAgents = AgentDefinitions.warnings(for: definitions, beside: self.agents)
-        let all = definitions.indices.map { ofAgents[$0] + unplaceable[$0] + definitions[$0].pathWarnings }
+        let ofActors = definitions.map { $0.pathWarnings + $0.commandWarnings }
+        let all = definitions.indices.map { ofAgents[$0] + unplaceable[$0] + ofActors[$0] }
         return zip(views, all).map { view, warnings in
             var view = view
             view.warnings = warnings.isEmpty ? nil : warnings

@@ -9,7 +9,7 @@ struct DeleteCommand: FolderCommand {
         discussion: """
             Name them as NAME, KIND NAME... or KIND/NAME..., or give their files with -f. Without --purge, actors keep \
             their state, and their messages wait until the definition is applied again. An agent's open runs finish, \
-            and its sessions stay.
+            and its sessions stay. With -f, --purge also works for definitions that were deleted before.
             """)
 
     @OptionGroup var client: ClientOptions
@@ -24,6 +24,9 @@ struct DeleteCommand: FolderCommand {
     var files: [String] = []
     @Flag(help: "Also delete the state, timers and waiting messages of an Actor definition's actors.") var purge = false
     @Flag(help: "Skip definitions that do not exist.") var ignoreNotFound = false
+
+    private static let purgeHint =
+        "to purge the data of a deleted definition, use 'delete -f FILE --purge' or 'state delete --prefix PREFIX'"
 
     private struct Deleted: Encodable {
         var change = "deleted"
@@ -45,11 +48,26 @@ struct DeleteCommand: FolderCommand {
     func run() async throws {
         let defined = self.files.isEmpty ? [] : try DefinitionFiles(reading: self.files).read()
         try await self.withNode { node in
-            let views = try self.select(from: await DefinitionCatalog(at: node), orIn: defined)
-            for view in views {
-                let deleted = try await self.delete(view, at: node)
-                if views.count > 1, self.output.format == .yaml { printLine("---") }
-                try self.output.show(deleted) { self.print(deleted, path: view.path) }
+            let catalog = try await DefinitionCatalog(at: node)
+            let gone = defined.filter { definition in
+                self.purge && definition.kind == ActorDefinition.actorKind
+                    && !catalog.definitions.contains { $0.kind == definition.kind && $0.name == definition.name }
+            }
+            let views = try self.select(from: catalog, orIn: defined.filter { !gone.contains($0) })
+            if self.purge, gone.isEmpty, let view = views.first,
+                !views.contains(where: { $0.kind == ActorDefinition.actorKind })
+            {
+                throw CommandFailure(
+                    "--purge applies to actors, and '\(view.name)' has the kind \(view.kind)", status: .usage)
+            }
+            func show(_ deleted: Deleted, path: String) throws {
+                if views.count + gone.count > 1, self.output.format == .yaml { printLine("---") }
+                try self.output.show(deleted) { self.print(deleted, path: path) }
+            }
+            for view in views { try show(try await self.delete(view, at: node), path: view.path) }
+            for definition in gone {
+                let count = try await self.purgeActors(matching: definition.path, besides: [], at: node)
+                try show(Deleted(name: definition.name, actorsPurged: count), path: definition.path.description)
             }
         }
     }
@@ -70,11 +88,13 @@ struct DeleteCommand: FolderCommand {
             do {
                 let view = try catalog.find(reference)
                 if !views.contains(where: { $0.kind == view.kind && $0.name == view.name }) { views.append(view) }
-            } catch let failure as CommandFailure where failure.status == .notFound && self.ignoreNotFound {}
-        }
-        if self.purge, let view = views.first, !views.contains(where: { $0.kind == ActorDefinition.actorKind }) {
-            throw CommandFailure(
-                "--purge applies to actors, and '\(view.name)' has the kind \(view.kind)", status: .usage)
+            } catch var failure as CommandFailure where failure.status == .notFound {
+                if self.purge, self.files.isEmpty {
+                    failure.hint = Self.purgeHint
+                    if self.ignoreNotFound { warn(printable("\(reference.name) is not defined; \(Self.purgeHint)")) }
+                }
+                if !self.ignoreNotFound { throw failure }
+            }
         }
         return views
     }
@@ -95,20 +115,28 @@ struct DeleteCommand: FolderCommand {
             _ = try await node.request("DELETE", route)
             return deleted
         }
-        var paths = Set(
+        let paths = Set(
             try await node.storedActors(prefix: pattern.prefix).filter { $0.definition == view.name }.map(\.path))
         _ = try await node.request("DELETE", route)
+        deleted.actorsPurged = try await self.purgeActors(matching: pattern, besides: paths, at: node)
+        return deleted
+    }
+
+    /// Erases `known`, and the actors that match the pattern and have no definition. Returns their number.
+    private func purgeActors(
+        matching pattern: PathPattern, besides known: Set<String>, at node: NodeClient
+    ) async throws -> Int {
+        var paths = known
         do {
             for actor in try await node.storedActors(prefix: pattern.prefix) where actor.definition.isEmpty {
                 if pattern.matches(try ActorPath(actor.path)) { paths.insert(actor.path) }
             }
             try await node.erase(paths.sorted())
         } catch var failure as CommandFailure {
-            failure.hint = "the definition is deleted; to finish the purge, apply it and delete it with --purge again"
+            failure.hint = Self.purgeHint
             throw failure
         }
-        deleted.actorsPurged = paths.count
-        return deleted
+        return paths.count
     }
 
     private func print(_ deleted: Deleted, path: String) {

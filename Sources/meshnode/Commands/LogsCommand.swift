@@ -41,6 +41,9 @@ struct LogsCommand: FolderCommand {
         guard 0...LogQuery.linesMax ~= self.lines else {
             throw ValidationError("--lines must be from 0 to \(LogQuery.linesMax)")
         }
+        guard self.actor?.hasPrefix("/") ?? true else {
+            throw ValidationError("--actor takes a path, such as /carts or /carts/ann; 'meshnode get' lists the paths")
+        }
         if let level = self.level, Logger.Level(rawValue: level) == nil {
             throw ValidationError(
                 "--level: '\(level)' is not one of \(Logger.Level.allCases.map(\.rawValue).joined(separator: ", "))")

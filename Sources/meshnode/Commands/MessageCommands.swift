@@ -137,6 +137,8 @@ extension Envelope.Priority: ExpressibleByArgument {
 
 /// How long a sent message waits: before its time comes, and for its turn.
 struct WaitingOptions: ParsableArguments {
+    static let delayHeader = "Meshnode-Delay-Ms"
+
     @Option(help: ArgumentHelp("Deliver the message after this delay.", valueName: "DURATION")) var delay: String?
     @Option(
         help: ArgumentHelp("Deliver the message at this time, such as 2026-12-24T18:00:00Z.", valueName: "TIME"))
@@ -158,7 +160,7 @@ struct WaitingOptions: ParsableArguments {
                 "--ttl expires before the message is due", hint: "both count from now: increase --ttl",
                 status: .usage)
         }
-        return [("Meshnode-Delay-Ms", delay), (MessageCourier.life, life)].compactMap { name, duration in
+        return [(Self.delayHeader, delay), (MessageCourier.life, life)].compactMap { name, duration in
             duration.map { (name, String($0.nanoseconds / 1_000_000)) }
         }
     }
@@ -229,6 +231,10 @@ struct SendCommand: ClientCommand {
             throw CommandFailure("--lines sends durable messages only", hint: "leave out --delivery", status: .usage)
         }
         let headers = try self.waiting.headers() + [("Meshnode-Batch", "lines")]
+        guard !headers.contains(where: { $0.0 == WaitingOptions.delayHeader }) else {
+            throw CommandFailure(
+                "--lines cannot be combined with --delay or --at", hint: "send each delayed message on its own")
+        }
         // A mailbox that is full empties as fast as its actor works.
         let timeout = try self.message.checkedTimeout(default: .seconds(600))
         let addresses = try self.addresses()

@@ -83,7 +83,13 @@ struct StateDeleteCommand: FolderCommand {
 
     func run() async throws {
         try await self.withNode { node in
-            let paths = try await self.actors.resolve(at: node)
+            var paths = try await self.actors.resolve(at: node)
+            // A mistyped path must not look like a success.
+            for path in self.actors.prefix == nil ? paths : [] {
+                guard try await node.records(of: path, after: nil).records.isEmpty else { continue }
+                warn("\(path) has no state, timers or messages")
+                paths.removeAll { $0 == path }
+            }
             try await node.erase(paths)
             try self.output.show(["deleted": paths]) { printLine("\(counted(paths.count, "actor")) deleted") }
         }
@@ -118,9 +124,11 @@ struct RestartCommand: FolderCommand {
     @Argument(help: "The name of the definition.", completion: .definitions) var name: String
 
     func run() async throws {
+        // As 'get all' prints it.
+        let name = self.name.hasPrefix("actor/") ? String(self.name.dropFirst("actor/".count)) : self.name
         try await self.withNode { node in
             let (view, bytes) = try await node.decoded(
-                RestartView.self, "/v1/definitions/\(percentEncoded(self.name))/restart", method: "POST")
+                RestartView.self, "/v1/definitions/\(percentEncoded(name))/restart", method: "POST")
             guard view.missing.isEmpty else {
                 throw CommandFailure(
                     "no answer from \(view.missing.joined(separator: ", ")), so some actors may not have restarted",
