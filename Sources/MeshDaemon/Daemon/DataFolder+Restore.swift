@@ -30,7 +30,8 @@ extension DataFolder {
     private func refusal(_ reason: String) -> MeshError {
         MeshError(
             .conflict, "the data directory \(self.path) cannot be used: \(reason)",
-            hint: "empty it, then join the mesh with --join and a token, or restore a backup")
+            hint: reason == Self.unfinishedRestore
+                ? "repeat the restore" : "empty it, then join the mesh with --join and a token, or restore a backup")
     }
 
     /// Makes this empty directory the first node of the mesh that a backup file holds. Returns when that was taken.
@@ -40,8 +41,10 @@ extension DataFolder {
     package func restore(from file: String) async throws -> String {
         let lock = try self.lock()
         defer { withExtendedLifetime(lock) {} }
-        // No daemon has run on what an unfinished restore left.
-        let isRetry = try FileIO.read(self.unusable, limit: 4096) == Array(Self.unfinishedRestore.utf8)
+        // A daemon of the first release would ignore the mark, and leave its admin token.
+        let isRetry =
+            try FileIO.read(self.unusable, limit: 4096) == Array(Self.unfinishedRestore.utf8)
+            && !FileManager.default.fileExists(atPath: self.path + "/admin.token")
         let isEmpty = try self.nodeKey() == nil && self.meshToken() == nil && !self.hasDatabase
         guard isEmpty || isRetry else {
             throw MeshError(

@@ -38,6 +38,8 @@ extension ActorDefinition {
     var commandWarnings: [String] {
         guard case .exec(let exec) = self.handler, exec.directory == nil, exec.origin == nil,
             let script = exec.command.prefix(2).first(where: Self.isRelativeScript),
+            // A program without a slash is looked up in PATH.
+            script != exec.command[0] || script.contains("/"),
             !FileManager.default.fileExists(atPath: script)
         else { return [] }
         return [

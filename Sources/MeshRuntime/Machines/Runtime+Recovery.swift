@@ -117,7 +117,8 @@ extension Runtime {
             throw MeshError(
                 .notFound, "no member is called '\(text.prefix(64))'", hint: "'meshnode members' lists them")
         }
-        guard open.count <= 1 || !named.isEmpty else {
+        // Two that hold replicas may be different machines, of which one comes back.
+        guard open.count <= 1 || !named.isEmpty && survey.holders.intersection(open).count <= 1 else {
             throw MeshError(
                 .invalidArgument, "\(open.count) members that are down match '\(text)'",
                 hint: "name one by its id: \(open.map(\.short).joined(separator: ", "))")

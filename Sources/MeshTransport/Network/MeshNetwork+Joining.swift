@@ -132,6 +132,15 @@ extension MeshNetwork {
         return !members.isEmpty
     }
 
+    /// A node of this mesh answers at the endpoint, so the one that knew none of its keys is gone from there.
+    func forgetStranger(at endpoint: Endpoint) {
+        guard self.lockedOut.withLock({ !$0.isEmpty }) else { return }
+        let members = self.directory.members(at: endpoint)
+        self.lockedOut.withLock { out in
+            for id in members where out[id] == .unknownKey { out[id] = nil }
+        }
+    }
+
     /// Whether another process with this node's identity answers at the endpoint within a second.
     public func findsOriginal(at endpoint: Endpoint) async -> Bool {
         let promise = self.makePromise(of: Bool.self)

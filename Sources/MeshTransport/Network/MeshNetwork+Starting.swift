@@ -53,6 +53,7 @@ extension MeshNetwork {
         let gossipLoop = gossip.eventLoop
         let events = StreamEvents(
             opened: { id, boot, endpoint in
+                self.forgetStranger(at: endpoint)
                 gossipLoop.execute { gossip.value?.step(.streamOpened(id, boot: boot, endpoint: endpoint)) }
             },
             closed: { id, boot, refused in

@@ -295,8 +295,7 @@ final class Streams: StreamOwner {
         self.doorway.leave(connection)
         self.redials[id] = nil
         self.lost[id] = nil
-        // A refusal that was recorded for an earlier member at this address came from a process that is gone.
-        for member in self.directory.members(at: hello.endpoint) + [id] { self.events.lockedOut(member, nil) }
+        self.events.lockedOut(id, nil)
         previous?.closeOnPurpose()
         self.counters.opened.increment()
         self.events.opened(id, hello.boot, hello.endpoint)

@@ -9,7 +9,8 @@ struct DeleteCommand: FolderCommand {
         discussion: """
             Name them as NAME, KIND NAME... or KIND/NAME..., or give their files with -f. Without --purge, actors keep \
             their state, and their messages wait until the definition is applied again. An agent's open runs finish, \
-            and its sessions stay. With -f, --purge also works for definitions that were deleted before.
+            and its sessions stay. With -f, --purge also works for a definition that does not exist any more: it \
+            deletes the data of the actors that match its path and have no other definition.
             """)
 
     @OptionGroup var client: ClientOptions
@@ -25,8 +26,7 @@ struct DeleteCommand: FolderCommand {
     @Flag(help: "Also delete the state, timers and waiting messages of an Actor definition's actors.") var purge = false
     @Flag(help: "Skip definitions that do not exist.") var ignoreNotFound = false
 
-    private static let purgeHint =
-        "to purge the data of a deleted definition, use 'delete -f FILE --purge' or 'state delete --prefix PREFIX'"
+    private static let purgeHint = "'delete -f FILE --purge' purges the data of a definition that is already deleted"
 
     private struct Deleted: Encodable {
         var change = "deleted"
@@ -50,7 +50,7 @@ struct DeleteCommand: FolderCommand {
         try await self.withNode { node in
             let catalog = try await DefinitionCatalog(at: node)
             let gone = defined.filter { definition in
-                self.purge && definition.kind == ActorDefinition.actorKind
+                self.purge && !self.ignoreNotFound && definition.kind == ActorDefinition.actorKind
                     && !catalog.definitions.contains { $0.kind == definition.kind && $0.name == definition.name }
             }
             let views = try self.select(from: catalog, orIn: defined.filter { !gone.contains($0) })
@@ -60,14 +60,20 @@ struct DeleteCommand: FolderCommand {
                 throw CommandFailure(
                     "--purge applies to actors, and '\(view.name)' has the kind \(view.kind)", status: .usage)
             }
-            func show(_ deleted: Deleted, path: String) throws {
+            func show(_ deleted: Deleted, text: () -> Void) throws {
                 if views.count + gone.count > 1, self.output.format == .yaml { printLine("---") }
-                try self.output.show(deleted) { self.print(deleted, path: path) }
+                try self.output.show(deleted) { text() }
             }
-            for view in views { try show(try await self.delete(view, at: node), path: view.path) }
+            for view in views {
+                let deleted = try await self.delete(view, at: node)
+                try show(deleted) { self.print(deleted, path: view.path) }
+            }
             for definition in gone {
                 let count = try await self.purgeActors(matching: definition.path, besides: [], at: node)
-                try show(Deleted(name: definition.name, actorsPurged: count), path: definition.path.description)
+                let text = "\(definition.name) is not defined; purged \(counted(count, "actor")) at \(definition.path)"
+                try show(Deleted(change: "purged", name: definition.name, actorsPurged: count)) {
+                    printLine(printable(text))
+                }
             }
         }
     }
@@ -89,11 +95,9 @@ struct DeleteCommand: FolderCommand {
                 let view = try catalog.find(reference)
                 if !views.contains(where: { $0.kind == view.kind && $0.name == view.name }) { views.append(view) }
             } catch var failure as CommandFailure where failure.status == .notFound {
-                if self.purge, self.files.isEmpty {
-                    failure.hint = Self.purgeHint
-                    if self.ignoreNotFound { warn(printable("\(reference.name) is not defined; \(Self.purgeHint)")) }
-                }
-                if !self.ignoreNotFound { throw failure }
+                if self.purge { failure.hint += "; " + Self.purgeHint }
+                guard self.ignoreNotFound else { throw failure }
+                if self.purge { warn(printable("\(reference.name) is not defined, so nothing of it was purged")) }
             }
         }
         return views

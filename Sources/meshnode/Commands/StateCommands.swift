@@ -83,14 +83,16 @@ struct StateDeleteCommand: FolderCommand {
 
     func run() async throws {
         try await self.withNode { node in
-            var paths = try await self.actors.resolve(at: node)
+            let given = try await self.actors.resolve(at: node)
+            var paths = given
             // A mistyped path must not look like a success.
             for path in self.actors.prefix == nil ? paths : [] {
                 guard try await node.records(of: path, after: nil).records.isEmpty else { continue }
                 warn("\(path) has no state, timers or messages")
                 paths.removeAll { $0 == path }
             }
-            try await node.erase(paths)
+            // An actor without data may be in its first turn.
+            try await node.erase(given)
             try self.output.show(["deleted": paths]) { printLine("\(counted(paths.count, "actor")) deleted") }
         }
     }
