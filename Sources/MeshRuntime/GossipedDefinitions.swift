@@ -157,7 +157,7 @@ final class GossipedDefinitions: DefinitionRegistry {
         let changes = self.table.withLock { table -> [(AppliedDefinition, DefinitionTable.Change)] in
             let old = Dictionary(uniqueKeysWithValues: table.entries.map { ($0.name, $0.definition != nil) })
             let changed = table.merge(entries).compactMap { table[$0] }
-            if !changed.isEmpty { self.storage.commit(self.batch(of: changed)) {} }
+            if !changed.isEmpty { self.storage.commit(Self.batch(of: changed)) {} }
             return changed.map { entry in
                 (entry, entry.definition == nil ? .deleted : old[entry.name] == true ? .updated : .created)
             }
@@ -170,7 +170,7 @@ final class GossipedDefinitions: DefinitionRegistry {
         self.changed(changes.map { ($0.0.name, $0.1) })
     }
 
-    private func batch(of entries: [AppliedDefinition]) -> StorageBatch {
+    static func batch(of entries: [AppliedDefinition]) -> StorageBatch {
         var batch = StorageBatch()
         for entry in entries {
             var writer = WireWriter()

@@ -6,6 +6,7 @@ from agent_support import AgentCase
 from machines_support import Load, MachineCase, call
 from scripted import echo
 
+ALL = "/v1/definitions?kind=all"
 RELAYS = ("a", "b")
 CHAIN = [f"/meshnode/counter/chain-{place}" for place in range(6)]
 
@@ -51,7 +52,8 @@ class Backup(AgentCase, MachineCase):
 
         delta = self.mesh.node("delta")
         self.succeed(self.mesh.command("restore", file, "--data", delta.data))
-        delta.start()
+        # It knows the definitions from its first moment, and so can tell those that join.
+        self.assertIn(talker, [each["name"] for each in delta.start().request("GET", ALL).json["definitions"]])
         self.mesh.keep_token(delta)
         others = [self.mesh.join(name, seed=delta) for name in ("epsilon", "zeta")]
         self.wait_replicated(delta)

@@ -97,6 +97,19 @@ public struct BackupFile {
             else { throw self.source.damage("the checksum of \(group) is wrong") }
         }
         await Evictions(storage: storage).add(self.header.members)
+        // Otherwise the node, and those that join it, would serve without definitions until the meta group has a leader.
+        await storage.commit(GossipedDefinitions.batch(of: try await self.definitions(in: storage)))
+    }
+
+    private func definitions(in storage: some GroupStorage) async throws -> [AppliedDefinition] {
+        let reads = MetaState.resident.map { StateRead.range(prefix: $0, start: $0, limit: .max, bytesMax: .max) }
+        let answers = await storage.answers(to: [GroupJob(FirstGroups.meta, .read(1, reads))])
+        guard case .read(_, let lists)? = answers.first?.result else {
+            throw self.source.damage("its definitions cannot be read")
+        }
+        var state = MetaState()
+        for entry in lists.joined() { try state.learn(entry.key, entry.value) }
+        return state.definitions.entries
     }
 
     private struct Source {
