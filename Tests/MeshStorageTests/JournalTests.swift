@@ -87,21 +87,29 @@ private let node = NodeID(high: 1, low: 2)
     func halfBegun(hasHeader: Bool) async throws {
         try await withFolder { folder in
             let storage = try RocksStorage(directory: folder + "/db", node: node, repeatedBytesMax: 50_000)
-            await self.write(0..<1_000, to: storage)
-            try copyAsKilled(folder + "/db", to: folder + "/copy")
-            let last = try #require(try JournalFile.newest(in: folder + "/copy").records.last)
-            var free = try #require(
-                try JournalFile.all(in: folder + "/copy").first {
-                    $0.records.last.map { $0.number < last.needed } == true
-                })
+            var count: UInt32 = 1_000
+            await self.write(0..<count, to: storage)
+            // A segment is free only from the end of a flush, which runs in the background, until it is used again.
+            var found: (file: JournalFile, next: UInt64)?
+            while found == nil, count < 2_000 {
+                await self.write(count..<count + 1, to: storage)
+                count += 1
+                try copyAsKilled(folder + "/db", to: folder + "/copy")
+                let last = try #require(try JournalFile.newest(in: folder + "/copy").records.last)
+                found = try JournalFile.all(in: folder + "/copy")
+                    .first { $0.records.last.map { $0.number < last.needed } == true }
+                    .map { ($0, last.number + 1) }
+            }
+            let (file, next) = try #require(found)
+            var free = file
             if hasHeader {
-                free.begin(first: last.number + 1)
+                free.begin(first: next)
             } else {
                 free.bytes.replaceSubrange(4096..<4200, with: [UInt8](repeating: 7, count: 104))
             }
             try free.save()
             let survivor = try RocksStorage(directory: folder + "/copy", node: node)
-            #expect(try await survivor.scan(StorageRange(prefix: [0])).count == 1_000)
+            #expect(try await survivor.scan(StorageRange(prefix: [0])).count == Int(count))
         }
     }
 

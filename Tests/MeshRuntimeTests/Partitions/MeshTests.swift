@@ -192,7 +192,13 @@ import Testing
                     guard case .report(let reports)? = try? PlacementFrame(decoding: frame.body) else { continue }
                     for report in reports { led[report.leader.node] = reports }
                 }
-                return led.values.contains { $0.count >= 2 }
+                // Until the leaders are spread, reports go out of date and the planner gives orders of its own.
+                led = led.filter { id, reports in
+                    nodes.contains { $0.id == id && Set($0.led.keys) == Set(reports.map(\.partition)) }
+                }
+                let counts = nodes.map(\.led.count).sorted()
+                return counts.reduce(0, +) == TestNode.partitions && counts[2] - counts[0] <= 1
+                    && led.values.contains { $0.count >= 2 }
             }
             let (giver, reports) = try #require(led.first { $0.value.count >= 2 })
             let others = nodes.map(\.id).filter { $0 != giver }
@@ -205,11 +211,15 @@ import Testing
                 _ = mesh.send([PeerFrame(kind: .placement, body: frame.encoded())], from: others[0], to: giver)
             }
             send(.stopping(boot: 1))
-            send(.orders([order(reports[0], heir: others[0]), order(reports[1], heir: others[1])], replicas: 3))
+            let orders = [order(reports[0], heir: others[0]), order(reports[1], heir: others[1])]
             let (taker, node) = try (
                 #require(nodes.first { $0.id == others[1] }), #require(nodes.first { $0.id == giver })
             )
-            try await eventually("the other one has taken over") { taker.led[reports[1].partition] != nil }
+            try await eventually("the other one has taken over") {
+                // As the planner does, for a handover can time out.
+                send(.orders(orders, replicas: 3))
+                return taker.led[reports[1].partition] != nil
+            }
             #expect(node.led[reports[0].partition] != nil)
             for node in nodes { await node.stop(grace: .seconds(1)) }
         }
