@@ -129,7 +129,9 @@ class Living(NodeCase):
         self.refuse(self.node.command("delete", "later", "--purge"), 4, "delete -f FILE --purge")
         skipped = self.node.command("delete", "-f", file, "--purge", "--ignore-not-found")
         self.assertIn("nothing of it was purged", skipped.stderr)
-        self.assertEqual(self.cli("delete", "-f", file, "--purge"), "later is not defined; purged 1 actor at /later/{key}\n")
+        self.assertEqual(
+            self.cli("delete", "-f", file, "--purge"), "later is not defined; purged 1 actor at /later/{key}\n"
+        )
         self.assertEqual(self.records("--prefix", "/later/"), [])
 
     def test_apply_warns_about_a_script_that_it_cannot_find(self):
