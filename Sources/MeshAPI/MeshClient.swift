@@ -22,3 +22,17 @@ public protocol MeshClient: Sendable {
     /// The current definitions whose handler is `.named` with this kind, sorted by name.
     func definitions(ofKind kind: String) -> [ActorDefinition]
 }
+
+/// A mesh that also shows how it is partitioned, for a layer that keeps its data beside the actors that change it.
+public protocol PartitionedMesh: MeshClient {
+    var placement: Placement { get }
+    /// Whether every member understands `TurnAnswer.partitionChanges`. Once true, it stays true.
+    var usesPartitionKeys: Bool { get }
+    /// The partitions that this node leads. The number changes with each election.
+    var leaderships: [Partition: UInt64] { get }
+
+    /// Reads up to `limit` keys with a prefix, in order from `start`. Throws `unavailable` unless this node leads.
+    func entries(prefix: String, from start: String, limit: Int, in partition: Partition) async throws -> [StorageEntry]
+    /// The members that may host the work named by `path`, best first.
+    func hosts(for path: ActorPath, _ placement: ActorPlacement) -> [NodeID]
+}

@@ -4,6 +4,8 @@ public import MeshCore
 public struct MeshExtension: Sendable {
     public var handlers: [HandlerKind]
     public var services: [any MeshService]
+    /// Counts work outside of turns that a drain or a shutdown of the node waits for.
+    public var workInProgress: (@Sendable () -> Int)?
 
     public init(handlers: [HandlerKind] = [], services: [any MeshService] = []) {
         self.handlers = handlers

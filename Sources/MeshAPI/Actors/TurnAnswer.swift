@@ -57,6 +57,8 @@ public struct TurnAnswer: Hashable, Sendable {
     public var sendings: [Sending]
     public var timers: [Timer]
     public var notices: [Notice] = []
+    /// Changes of the partition's own keys.
+    public var partitionChanges: [StateChange] = []
 
     public init(_ reply: [UInt8], sendings: [Sending] = [], timers: [Timer] = []) {
         self.reply = reply
@@ -75,7 +77,7 @@ extension TurnAnswer {
         using random: inout some RandomNumberGenerator
     ) -> TurnResult {
         TurnResult(
-            reply: self.reply, changes: changes, keys: keys,
+            reply: self.reply, changes: changes + self.partitionChanges, keys: keys,
             letters: self.sendings.map { $0.letter(at: wall, trace: trace, using: &random) },
             timers: self.timers.map { $0.change(at: wall) }, events: self.notices.map { $0.encoded() })
     }

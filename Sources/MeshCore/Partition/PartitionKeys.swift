@@ -13,6 +13,8 @@ public enum PartitionKeys {
         case idleActor = 0x61  // a
         case message = 0x6d  // m
         case value = 0x73  // s
+        /// A key of the partition itself; see `StateChange.init(partitionKey:value:)`.
+        case shared = 0x70  // p
         case timer = 0x74  // t
         /// Timers again, in the order in which they are due.
         case due = 0x64  // d
@@ -55,6 +57,8 @@ public enum PartitionKeys {
     public static func values(of path: ActorPath) -> [UInt8] { self.prefix(.value, path) }
 
     public static func value(_ path: ActorPath, _ key: [UInt8]) -> [UInt8] { self.prefix(.value, path) + key }
+
+    public static func shared(_ key: some Sequence<UInt8>) -> [UInt8] { [Kind.shared.rawValue] + key }
 
     public static func timers(of path: ActorPath) -> [UInt8] { self.prefix(.timer, path) }
 

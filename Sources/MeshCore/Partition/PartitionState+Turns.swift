@@ -110,6 +110,10 @@ extension PartitionState {
     // MARK: Values
 
     private mutating func write(_ change: StateChange, version: UInt64, of path: ActorPath) {
+        if let key = change.partitionKey.map(PartitionKeys.shared) {
+            guard let value = change.value else { return self.buffer.delete(key) }
+            return self.buffer.put(key, value)
+        }
         let key = PartitionKeys.value(path, change.key)
         guard let value = change.value else { return self.buffer.delete(key) }
         self.buffer.put(key, StateValue(version: version, bytes: value).encoded())

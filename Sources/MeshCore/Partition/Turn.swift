@@ -100,6 +100,18 @@ public struct StateChange: Hashable, Sendable {
         self.key = key
         self.value = value
     }
+
+    /// Begins the keys of the partition. An actor's own keys are UTF-8, which never has this byte.
+    static let partitionMark: UInt8 = 0xFF
+
+    /// Changes a key of the actor's partition. Turns cannot read such keys, and the last write wins.
+    /// It needs `MeshVersion.partitionKeys`.
+    public init(partitionKey: String, value: [UInt8]?) {
+        self.init(key: [Self.partitionMark] + partitionKey.utf8, value: value)
+    }
+
+    /// Nil if it changes the actor's own state.
+    public var partitionKey: ArraySlice<UInt8>? { self.key.first == Self.partitionMark ? self.key.dropFirst() : nil }
 }
 
 /// A message to another actor, which may live in the same partition.

@@ -41,6 +41,22 @@ public struct Placement: Hashable, Sendable {
         return Partition(index: UInt16(hash % UInt64(self.partitions)))
     }
 
+    /// Five hexadecimal digits that complete `prefix`, the start of a canonical path, to a path in `partition`.
+    ///
+    /// It tries about as many endings as there are partitions. Nil if none of them fits, which is very unlikely.
+    public func ending(of prefix: String, in partition: Partition) -> String? {
+        let digits = Array("0123456789abcdef".utf8)
+        var path = Array(prefix.utf8) + [0, 0, 0, 0, 0]
+        let last = path.count - 1
+        for number in 0..<1 << 20 {
+            for place in 0..<5 { path[last - place] = digits[(number >> (4 * place)) & 15] }
+            if sipHash24(path, key: self.key) % UInt64(self.partitions) == UInt64(partition.index) {
+                return String(decoding: path.suffix(5), as: UTF8.self)
+            }
+        }
+        return nil
+    }
+
     /// The ring of a partition: all nodes, best first.
     public func ring(of partition: Partition, among nodes: [NodeID]) -> [NodeID] {
         nodes.map { (score: self.score(partition, $0), node: $0) }

@@ -67,7 +67,7 @@ extension PartitionNode {
         guard answer == .erased else { throw Self.notLeader(of: partition) }
     }
 
-    fileprivate func readAsLeader(_ reads: [StateRead], of partition: Partition) async throws -> [[StorageEntry]] {
+    func readAsLeader(_ reads: [StateRead], of partition: Partition) async throws -> [[StorageEntry]] {
         guard self.leads(partition), let lists = await firstResult(of: { self.read(reads, of: partition, $0) }),
             lists.count == reads.count
         else { throw Self.notLeader(of: partition) }

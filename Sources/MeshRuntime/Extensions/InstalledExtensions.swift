@@ -8,12 +8,14 @@ final class InstalledExtensions: Sendable {
 
     private let kinds = Mutex<[String: HandlerKind]>([:])
     private let services = Mutex<[String: any MeshService]>([:])
+    private let workCounts = Mutex<[@Sendable () -> Int]>([])
 
     let gate: VersionGate
 
     init(gate: VersionGate) { self.gate = gate }
 
     func install(_ added: MeshExtension) {
+        if let count = added.workInProgress { self.workCounts.withLock { $0.append(count) } }
         for kind in added.handlers {
             precondition(
                 ActorDefinition.isDottedName(kind.name) && BuiltIn(rawValue: kind.name) == nil,
@@ -27,6 +29,8 @@ final class InstalledExtensions: Sendable {
             precondition(old == nil, "the service \(service.name) is installed twice")
         }
     }
+
+    var workInProgress: Int { self.workCounts.withLock { $0 }.reduce(0) { $0 + $1() } }
 
     func service(named name: String) -> (any MeshService)? { self.services.withLock { $0[name] } }
 

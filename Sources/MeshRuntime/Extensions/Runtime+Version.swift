@@ -31,14 +31,15 @@ extension Runtime {
             retryAfter: .seconds(1))
     }
 
-    /// Once the mesh uses extensions, streams to older nodes are refused.
+    /// Streams to nodes that cannot read the mesh's log entries are refused.
     public var protocols: ClosedRange<UInt8> {
-        self.gate.isOpen ? ProtocolVersion.extensions...ProtocolVersion.current : ProtocolVersion.spoken
+        if self.usesPartitionKeys { return ProtocolVersion.partitionKeys...ProtocolVersion.current }
+        return self.gate.isOpen ? ProtocolVersion.extensions...ProtocolVersion.current : ProtocolVersion.spoken
     }
 
-    /// Runs until the version is raised.
+    /// Runs until the mesh has this program's version.
     func followVersion() async {
-        while !self.gate.isOpen, !Task.isCancelled {
+        while self.gate.version < MeshVersion.entries, !Task.isCancelled {
             _ = await self.learnVersion()
             try? await Task.sleep(for: Self.versionInterval)
         }
@@ -48,7 +49,7 @@ extension Runtime {
     var knownVersion: VersionAnswer {
         let state = self.partitions.meta.metaState
         if let state { self.gate.learn(state.entryVersion) }
-        if self.gate.isOpen { return VersionAnswer(version: MeshVersion.extensions, outdated: []) }
+        if self.gate.isOpen { return VersionAnswer(version: self.gate.version, outdated: []) }
         let present = self.partitions.meta.state.withLock { $0.members }.filter { !$0.isDead }
         // For a member that is present, gossip is ahead of the log.
         let absent = (state?.members ?? []).filter { admitted in
@@ -67,7 +68,8 @@ extension Runtime {
         let peers = meta.state.withLock { $0.members }.filter {
             $0.isAlive && $0.id != meta.local && $0.supports >= MeshVersion.extensions
         }
-        guard !self.gate.isOpen, let peer = peers.first(where: { $0.id == meta.leader }) ?? peers.randomElement(),
+        guard self.gate.version < MeshVersion.entries,
+            let peer = peers.first(where: { $0.id == meta.leader }) ?? peers.randomElement(),
             let body = await self.ask(peer.id, .version, deadline: MonotonicClock.now + Self.versionInterval),
             let answer = try? VersionAnswer(decoding: body)
         else { return known.outdated.sorted() }

@@ -1,29 +1,31 @@
 internal import MeshCore
 internal import Synchronization
 
-/// Whether this node knows that its mesh uses `MeshVersion.extensions`.
+/// The version of log entries that this node knows its mesh to use.
 ///
-/// The meta group's log decides that once and for good. The node stores it, so that it refuses older peers from the
-/// first moment of its next start.
+/// The meta group's log raises it for good. The node stores it, so that it refuses older peers from the first moment of
+/// its next start.
 final class VersionGate: Sendable {
     private static let key = Array("entry-version".utf8)
 
     private let storage: any Storage
-    private let state = Atomic(false)
+    private let state = Atomic<UInt16>(1)
 
     init(storage: any Storage) { self.storage = storage }
 
-    var isOpen: Bool { self.state.load(ordering: .acquiring) }
+    var version: UInt16 { self.state.load(ordering: .acquiring) }
+    /// The mesh uses `MeshVersion.extensions`.
+    var isOpen: Bool { self.version >= MeshVersion.extensions }
 
     func recover() async throws {
-        if try await self.storage.get(Self.key) != nil { self.state.store(true, ordering: .releasing) }
+        guard let bytes = try await self.storage.get(Self.key) else { return }
+        var reader = WireReader(bytes.raw)
+        self.state.max(try reader.read(), ordering: .releasing)
     }
 
     /// Takes note of a version that the mesh is known to write.
     func learn(_ version: UInt16) {
-        guard version >= MeshVersion.extensions, !self.state.exchange(true, ordering: .acquiringAndReleasing) else {
-            return
-        }
+        guard self.state.max(version, ordering: .acquiringAndReleasing).oldValue < version else { return }
         var writer = WireWriter()
         writer.write(version)
         var batch = StorageBatch()

@@ -62,7 +62,7 @@ final class HostedTurns: Sendable {
     /// Programs that run or start.
     var count: Int { self.state.withLock { $0.residences.count } }
     /// A turn is under way.
-    var isBusy: Bool { self.state.withLock { $0.residences.isBusy } }
+    var isBusy: Bool { self.state.withLock { $0.residences.isBusy } || self.kinds.installed.workInProgress > 0 }
 
     func step(_ input: Residences.Input, of key: Key) {
         // The next program of this actor shall not find what was meant for the one before.
@@ -121,7 +121,7 @@ final class HostedTurns: Sendable {
     @discardableResult
     func drain() -> Int {
         self.change { $0.drain(at: self.clock().now, into: &$1) }
-        return self.state.withLock { $0.residences.mobileCount }
+        return self.state.withLock { $0.residences.mobileCount } + self.kinds.installed.workInProgress
     }
 
     func close() {

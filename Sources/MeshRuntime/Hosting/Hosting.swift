@@ -79,6 +79,11 @@ final class Hosting: Sendable {
         return self.placer.withLock { $0.choice(for: path, definition.placement, isPooled: handlers != nil) }
     }
 
+    /// The same for work that any member may host.
+    func choice(for path: ActorPath, _ placement: ActorPlacement) -> HostChoice {
+        self.placer.withLock { $0.choice(for: path, placement, isPooled: true) }
+    }
+
     private func step(_ input: ActivationPlacer.Input) {
         let effects = self.placer.withLock { placer in
             var effects: [ActivationPlacer.Effect] = []

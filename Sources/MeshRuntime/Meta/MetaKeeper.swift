@@ -193,7 +193,13 @@ public struct MetaKeeper: Sendable {
     /// An older member that has left or was replaced, and holds no replica, would block that for ever. It is recorded as
     /// upgraded, which is safe: after the raise its streams are refused unless it is.
     private func versionRaise(_ state: MetaState, _ members: [MeshMember], at now: Instant) -> [MetaCommand] {
-        let version = MeshVersion.entries
+        (MeshVersion.extensions...MeshVersion.entries).reversed().lazy
+            .map { self.raise(to: $0, state, members, at: now) }.first { !$0.isEmpty } ?? []
+    }
+
+    private func raise(to version: UInt16, _ state: MetaState, _ members: [MeshMember], at now: Instant)
+        -> [MetaCommand]
+    {
         guard state.entryVersion < version, members.allSatisfy({ $0.isDead || $0.supports >= version }) else {
             return []
         }

@@ -38,6 +38,16 @@ public struct WorkerChannel: Sendable {
     }
 }
 
+/// A slot of a worker on this node. Releasing the lease gives the slot back.
+public final class WorkerLease: Sendable {
+    private let slot: WorkerSlot
+
+    init(_ slot: WorkerSlot) { self.slot = slot }
+    deinit { self.slot.close() }
+
+    public var channel: WorkerChannel { self.slot.channel }
+}
+
 /// The end of a channel on the worker's node. It holds its slot until the worker has stopped the work.
 final class WorkerSlot: Sendable {
     private struct State {

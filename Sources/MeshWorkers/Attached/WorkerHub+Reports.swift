@@ -55,13 +55,14 @@ extension WorkerHub: MeshService {
 
     /// Returns when every member has the report, or after a second.
     func broadcast() async {
+        let waiting = self.waitingHere
         let report = JSON.encode(
             self.state.withLock { state in
                 state.sequence += 1
                 return WorkerReport(
                     node: self.mesh.localNode.description, boot: self.boot, sequence: state.sequence,
                     workers: Array(state.table.local.values), departed: state.table.departed,
-                    waiting: state.table.waiters.mapValues(\.count))
+                    waiting: waiting)
             })
         await withDiscardingTaskGroup { group in
             for node in self.mesh.members where node != self.mesh.localNode {

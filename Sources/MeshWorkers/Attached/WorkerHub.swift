@@ -33,6 +33,7 @@ public final class WorkerHub: Sendable {
         var served: [String: WorkerView] = [:]
         var onDeath: (@Sendable (Death) -> Void)?
         var pipes: PipeService?
+        var queued: (@Sendable () -> [WorkerTarget: Int])?
     }
 
     let mesh: any MeshClient
@@ -71,30 +72,43 @@ public final class WorkerHub: Sendable {
         self.state.withLock { $0.table.all }.sorted { ($0.node, $0.instance) < ($1.node, $1.instance) }
     }
 
+    /// Counts further executions that this node has queued, and that do not wait here yet.
+    public func countQueued(by count: @escaping @Sendable () -> [WorkerTarget: Int]) {
+        self.state.withLock { $0.queued = count }
+    }
+
     /// How many executions wait for a worker, in the whole mesh.
     public var waiting: [WorkerTarget: Int] {
-        self.state.withLock { state in
-            state.table.remote.values.reduce(state.table.waiters.mapValues(\.count)) {
-                $0.merging($1.report.waiting, uniquingKeysWith: +)
-            }
+        let local = self.waitingHere
+        return self.state.withLock { state in
+            state.table.remote.values.reduce(local) { $0.merging($1.report.waiting, uniquingKeysWith: +) }
         }
     }
 
-    /// Prefers a node whose worker has room, so that frames need not cross the network.
-    public func placement(of agent: String) -> ActorPlacement {
+    var waitingHere: [WorkerTarget: Int] {
+        let (waiters, queued) = self.state.withLock { ($0.table.waiters.mapValues(\.count), $0.queued) }
+        return waiters.merging(queued?() ?? [:], uniquingKeysWith: max)
+    }
+
+    /// Nil unless a worker of this node has a free slot. With `yieldsToOthers`, also nil while other nodes wait for one.
+    public func takeSlot(for agent: String, yieldsToOthers: Bool) -> WorkerLease? {
         let target = WorkerTarget.agent(agent)
-        let name = self.state.withLock { state -> String? in
-            let table = state.table
-            guard !table.local.values.contains(where: { $0.hasRoom(for: target) }) else { return nil }
-            if let free = table.remoteWorkers(where: { $0.hasRoom(for: target) }).randomElement() {
-                return free.worker.node
+        let connection = self.state.withLock { state -> Int? in
+            if yieldsToOthers, state.table.remote.values.contains(where: { $0.report.waiting[target] != nil }) {
+                return nil
             }
-            return table.all.filter { $0.serves(target) }.randomElement()?.node
+            return state.table.takeLocal(target)
         }
-        guard let name, let there = try? Requirement(parsing: "name == \(JSONValue.string(name).json)") else {
-            return ActorPlacement()
+        return connection.flatMap { self.openSlot(on: $0, for: target) }.map(WorkerLease.init)
+    }
+
+    /// The nodes whose workers had a free slot when they last said so, this one first.
+    public func nodesWithRoom(for agent: String) -> [NodeID] {
+        let target = WorkerTarget.agent(agent)
+        return self.state.withLock { state in
+            let others = Set(state.table.remoteWorkers { $0.hasRoom(for: target) }.map(\.node)).shuffled()
+            return state.table.local.values.contains { $0.hasRoom(for: target) } ? [self.mesh.localNode] + others : others
         }
-        return ActorPlacement(prefers: [ActorPlacement.Preference(weight: 1_000, when: there)])
     }
 
     /// Waits for a worker that has room, and lends `body` a channel to it.

@@ -290,7 +290,7 @@ struct VersionRaiseTests {
     func fresh() {
         var mesh = Mesh(members: 1)
         mesh.look()
-        #expect(mesh.state.entryVersion == MeshVersion.extensions)
+        #expect(mesh.state.entryVersion == MeshVersion.entries)
         mesh.join(2)
         mesh.members[1].supports = 1
         #expect(mesh.look().commands.isEmpty)
@@ -303,6 +303,9 @@ struct VersionRaiseTests {
         mesh.members[2].supports = MeshVersion.extensions
         Self.settle(&mesh)
         #expect(mesh.state.entryVersion == MeshVersion.extensions)
+        mesh.members[2].supports = MeshVersion.partitionKeys
+        Self.settle(&mesh)
+        #expect(mesh.state.entryVersion == MeshVersion.partitionKeys)
     }
 
     @Test("an older member that is dead blocks it until its replicas are replaced", arguments: [3, 4] as [UInt64])
@@ -313,6 +316,6 @@ struct VersionRaiseTests {
         #expect(mesh.state.entryVersion == 1)
         mesh.now = mesh.now + mesh.state.settings.replaceAfter
         Self.settle(&mesh)
-        #expect(mesh.state.entryVersion == (members == 4 ? MeshVersion.extensions : 1))
+        #expect(mesh.state.entryVersion == (members == 4 ? MeshVersion.entries : 1))
     }
 }

@@ -48,13 +48,16 @@ public typealias WallMilliseconds = UInt64
 
 public enum MeshVersion {
     /// The highest version of log entries that this program understands.
-    public static let entries = Self.extensions
+    public static let entries = Self.partitionKeys
     /// Adds named definitions, prefixed definition keys, and the frames of services.
     public static let extensions: UInt16 = 2
+    /// Adds keys that belong to a partition, and that any turn in it may write.
+    public static let partitionKeys: UInt16 = 3
 
     /// The highest version of log entries that a node with these protocol versions understands.
     public static func supported(by protocols: ClosedRange<UInt8>) -> UInt16 {
-        protocols.upperBound >= ProtocolVersion.extensions ? Self.extensions : 1
+        if protocols.upperBound >= ProtocolVersion.partitionKeys { return Self.partitionKeys }
+        return protocols.upperBound >= ProtocolVersion.extensions ? Self.extensions : 1
     }
 }
 
