@@ -197,8 +197,7 @@ let package = Package(
                 "MeshRuns",
                 "MeshCore", "MeshAPI", "MeshDocuments", "MeshModels", "MeshWorkers", "CSodium", httpClient, http1,
                 logging, metrics,
-            ]
-                + nio),
+            ] + collections + nio),
         module(
             "MeshGateway",
             [

@@ -1,87 +1,34 @@
-public import Logging
+internal import Logging
 public import MeshAPI
 internal import MeshCore
 internal import MeshDocuments
 public import MeshModels
-public import MeshWorkers
+internal import MeshWorkers
 
-/// Agents, runs and sessions, as one node offers them. Protocols translate to these calls and hold no logic.
+/// Agents, runs and sessions, as one node offers them to one caller. Protocols translate to these calls.
 public struct AgentService: Sendable {
-    let actors: ActorClient
-    let catalog: AgentCatalog
-    let settings: AgentSettings
-    let logger: Logger
-    let live = RunService()
-    let providerKeys = ProviderKeys()
-    let workers: WorkerHub?
-    private(set) var budgets: TokenBudgets
+    /// How long a start waits for its turn on a node that is behind.
+    private static let startWaitMax = Duration.seconds(10)
+
+    public let engine: Engine
     /// Limits the agents, runs and sessions that this value offers.
-    public var caller = Caller.admin
+    public internal(set) var caller: Caller
     /// The W3C `traceparent` that new runs continue, or an empty string.
     public var trace = ""
 
-    public init(
-        mesh: any MeshClient, catalog: AgentCatalog, workers: WorkerHub? = nil,
-        settings: AgentSettings = AgentSettings(), logger: Logger
-    ) {
-        self.workers = workers
-        self.actors = ActorClient(mesh: mesh)
-        self.budgets = TokenBudgets(actors: self.actors)
-        self.catalog = catalog
-        self.settings = settings
-        self.logger = logger
-    }
-
-    /// The actors and the service that the node must install.
-    public var meshExtension: MeshExtension {
-        let attempts = HandlerKind.Execution.hosted(
-            AttemptHandlers(service: self), activationsMax: self.settings.activationsMax
-        ) {
-            [mesh = self.actors.mesh, workers = self.workers] path in
-            let agent = path.segments.dropFirst(2).first.map(String.init) ?? ""
-            let definition = mesh.definition(named: AgentCatalog.key(of: agent))
-            if let workers, definition?.kind == WorkerRegistry.kind { return workers.placement(of: agent) }
-            return definition?.placement ?? ActorPlacement()
-        }
-        func inline(_ path: SystemPath, _ actor: some InlineActor) -> HandlerKind {
-            HandlerKind(
-                name: path.rawValue, execution: .inline(actor), mailboxLimit: 1_000_000, idleTimeout: .seconds(20))
-        }
-        var services: [any MeshService] = [self.live, self.providerKeys]
-        if let telemetry = self.telemetry { services.append(telemetry.service) }
-        return MeshExtension(
-            handlers: [
-                inline(.run, RunActor(settings: self.settings)), inline(.session, GateActor()),
-                inline(.limit, GateActor()), inline(.files, GateActor()), self.settings.chunks.kind,
-                inline(.segment, SegmentActor()), inline(.index, IndexActor()), inline(.indexPage, IndexPageActor()),
-                inline(.usage, UsageActor()),
-                inline(.budget, BudgetActor()),
-                HandlerKind(name: SystemPath.attempt.rawValue, execution: attempts, idleTimeout: .milliseconds(500)),
-            ], services: services)
-    }
-
-    /// The node must run it.
-    public var telemetry: Telemetry? { self.settings.telemetry }
-
-    /// Throws `unavailable` until every member can run agents.
-    public func checkAvailable() async throws { try await self.actors.mesh.requireExtensions() }
+    var actors: ActorClient { self.engine.actors }
+    var catalog: AgentCatalog { self.engine.catalog }
+    var settings: AgentSettings { self.engine.settings }
+    var logger: Logger { self.engine.logger }
+    var live: RunService { self.engine.live }
+    var budgets: TokenBudgets { self.engine.budgets }
+    var telemetry: Telemetry? { self.engine.telemetry }
 
     /// Calls `body` with a service whose runs exist in this process only, and end when `body` returns.
     public func ephemeral<Result: Sendable>(_ body: (AgentService) async throws -> Result) async throws -> Result {
-        let host = self.actors.mesh
-        let mesh = InMemoryMesh(node: host.localNode, name: host.name(of: host.localNode)) {
-            host.definition(named: $0)
+        try await self.engine.ephemeral {
+            try await body(AgentService(engine: $0, caller: self.caller, trace: self.trace))
         }
-        var settings = self.settings
-        // Parking would execute the function a second time.
-        (settings.isEphemeral, settings.parkAfter) = (true, .seconds(365 * 86_400))
-        var service = AgentService(
-            mesh: mesh, catalog: self.catalog, workers: self.workers, settings: settings, logger: self.logger)
-        service.budgets = self.budgets
-        // Attempts call other agents whatever the caller may use.
-        let installed = service.meshExtension
-        (service.caller, service.trace) = (self.caller, self.trace)
-        return try await mesh.running(installed) { [service] in try await body(service) }
     }
 
     // MARK: Agents
@@ -97,7 +44,7 @@ public struct AgentService: Sendable {
     private func contract(of agent: Agent) -> AgentContract {
         var contract = agent.contract
         guard contract.kind == WorkerRegistry.kind else { return contract }
-        let count = self.workers?.workers.count { !$0.draining && $0.agents.contains(contract.name) }
+        let count = self.engine.workers?.workers.count { !$0.draining && $0.agents.contains(contract.name) }
         contract.workers = count
         return contract
     }
@@ -108,35 +55,75 @@ public struct AgentService: Sendable {
     public func check(_ start: RunStart) throws { _ = try self.request(for: start) }
 
     /// Returns the run's id once the run is durable.
-    public func start(_ start: RunStart) async throws -> String {
+    public func start(_ start: RunStart) async throws -> String { try await self.begin(start, as: self.id(of: start)).id }
+
+    /// Starts a run, and returns when it has ended or needs input. Canceling the calling task does not cancel the run.
+    public func call(_ start: RunStart) async throws -> RunHistory {
+        let id = self.id(of: start)
+        let watch = self.watch(id, topic: .status(id))
+        if try await self.begin(start, as: id).isNew { watch.skipFirstRead() }
+        return try await self.run(id, watch) { $0.end != nil || !$0.questions.isEmpty }
+    }
+
+    private func id(of start: RunStart) -> String {
+        start.id ?? start.idempotencyKey.map { scoped(digest(start.agent, $0), to: self.caller.id) } ?? randomID()
+    }
+
+    private func begin(_ start: RunStart, as id: String) async throws -> (id: String, isNew: Bool) {
         var request = try self.request(for: start)
         request.watchers = [self.actors.mesh.localNode.description]
         request.traceparent = self.trace.isEmpty ? nil : self.trace
-        let id =
-            start.id ?? start.idempotencyKey.map { scoped(digest(start.agent, $0), to: request.owner) } ?? randomID()
+        let mayRepeat = start.id ?? start.idempotencyKey != nil
         do { try await self.checkBudget() } catch let error as AccessError {
             // A repeated request still finds its run.
-            guard start.id ?? start.idempotencyKey != nil, try await self.record(of: id) != nil else { throw error }
+            guard mayRepeat, try await self.record(of: id) != nil else { throw error }
         }
-        request.keyMarker = try start.providerKey.map { try self.providerKeys.hold($0, on: self.actors.mesh.localNode) }
-        defer { if let marker = request.keyMarker { self.providerKeys.release(marker, after: id, of: self) } }
-        if start.session != nil, let session = request.gates.first?.actor {
+        let free = self.engine.commands.take()
+        var permit = free
+        if permit == nil { permit = await self.engine.commands.wait(in: start.agent, timeout: Self.startWaitMax) }
+        guard let permit else {
+            throw MeshError(
+                .overloaded, "this node gets more runs of \(start.agent) than it can store",
+                hint: "retry later, or start fewer at once", retryAfter: .seconds(2))
+        }
+        let keys = self.engine.providerKeys
+        request.keyMarker = try start.providerKey.map { try keys.hold($0, on: self.actors.mesh.localNode) }
+        defer { if let marker = request.keyMarker { keys.release(marker, after: id, of: self) } }
+        let session = start.session == nil ? nil : request.gates.first?.actor
+        if let session {
+            // These reads may wait for another partition.
+            permit.release()
             try await self.checkSessionTakesMessages(at: session, from: id)
         }
-        let isNew: Bool
+        // A node that is behind only stores the run.
+        let place = free == nil ? nil : self.engine.executor.reserve(id, for: request)
+        request.claim = place?.claim
         do {
-            isNew = try await self.actors.call(run: id, .start(request))
+            let (admission, snapshot): (RunActor.Admission, _) = try await self.actors.call(
+                run: id, .start(request), holding: session == nil ? permit : self.engine.commands.force())
+            guard admission != .backlogIsFull else { throw BacklogIsFull() }
+            if let place, !snapshot.isEmpty {
+                let launch = Launch(definition: request.definition, snapshot: snapshot)
+                self.engine.executor.execute(in: place) { launch }
+            }
+            // The run enters its session by itself, but the caller's next message could overtake that. An earlier try of
+            // this request may have ended before it came here.
+            var isQueued = session != nil
+            if isQueued, admission == .repeated { isQueued = try await self.actors.record(of: id)?.open?.admitted == 0 }
+            if let session, isQueued {
+                _ = try await self.actors.call(session, GateActor.Command.enter(run: id, capacity: 1), as: Ignored.self)
+            }
+            return (id, admission == .started)
+        } catch is BacklogIsFull {
+            throw MeshError.backlogIsFull(start.agent, self.settings)
         } catch var error as MeshError where error.code != .conflict {
             error.message += "; the run may have started, as \(id)"
             error.accepted = .unknown
             throw error
         }
-        // The run enters its session by itself, but the caller's next message could overtake that.
-        if isNew, start.session != nil, let gate = request.gates.first, let path = gate.actor {
-            _ = try? await self.actors.call(path, GateActor.Command.enter(run: id, capacity: 1), as: Ignored.self)
-        }
-        return id
     }
+
+    private struct BacklogIsFull: Error {}
 
     /// Checks a call against the agent's contract and the limits.
     func request(for start: RunStart) throws -> RunRequest {
@@ -159,23 +146,24 @@ public struct AgentService: Sendable {
                 "the input breaks the contract of \(name): \(violations.prefix(8).joined(separator: "; "))",
                 hint: "'meshnode agents \(name)' shows its input schema")
         }
-        var gates =
-            try session.map { [Gate(path: try self.path(ofSession: $0, agent: name).description, capacity: 1)] } ?? []
-        if let limit = agent.concurrencyMax {
-            gates.append(Gate(path: SystemPath.limit(name).description, capacity: limit))
+        var request = RunRequest(
+            agent: name, session: session, input: input, variables: variables, definition: stored,
+            retention: self.settings.retention)
+        if let session {
+            request.gates.append(Gate(path: try self.path(ofSession: session, agent: name).description, capacity: 1))
         }
-        return RunRequest(
-            agent: name, session: session, input: input, variables: variables.isEmpty ? nil : variables,
-            definition: stored,
-            gates: gates, timeout: agent.timeout?.wholeMilliseconds,
-            retention: self.settings.retention.wholeMilliseconds, budget: start.budget,
-            owner: self.caller.id, tokensPerDay: self.caller.tokensPerDay)
+        if let limit = agent.concurrencyMax {
+            request.gates.append(
+                Gate(path: SystemPath.limit(name).description, capacity: limit, isKept: agent.holdsSlot ? true : nil))
+        }
+        (request.timeout, request.budget) = (agent.timeout?.wholeMilliseconds, start.budget)
+        (request.owner, request.tokensPerDay) = (self.caller.id, self.caller.tokensPerDay)
+        return request
     }
 
     func record(of id: String) async throws -> RunRecord? {
         guard SystemPath.isSegment(id) else { return nil }
-        return try await self.actors.call(SystemPath.run(id), RunActor.Command.read(from: nil), as: RunRecord?.self)
-            .answer.flatMap { self.maySee($0) ? $0 : nil }
+        return try await self.actors.record(of: id).flatMap { self.maySee($0) ? $0 : nil }
     }
 
     func find(_ id: String, detail: JournalDetail = .shown) async throws -> RunHistory? {
@@ -196,12 +184,14 @@ public struct AgentService: Sendable {
         try await self.run(id) { $0.end != nil || !$0.questions.isEmpty }
     }
 
-    private func run(_ id: String, until condition: (RunHistory) -> Bool) async throws -> RunHistory {
+    private func run(_ id: String, _ watch: RunWatch? = nil, until condition: (RunHistory) -> Bool) async throws
+        -> RunHistory
+    {
         guard SystemPath.isSegment(id) else { throw MeshError.noRun(id) }
-        let watch = self.watch(id, topic: .status(id))
+        let watch = watch ?? self.watch(id, topic: .status(id))
         var known: RunHistory?
         while let page = try await watch.next(from: known?.count ?? 0), self.maySee(page.record) {
-            var history = known ?? RunHistory(id: id, record: page.record)
+            var history = known.take() ?? RunHistory(id: id, record: page.record)
             history.record = page.record
             for entry in page.entries { history.apply(entry) }
             if condition(history) { return history }
@@ -286,6 +276,12 @@ public struct RunEvents: Sendable {
 }
 
 extension MeshError {
+    static func backlogIsFull(_ agent: String, _ settings: AgentSettings) -> MeshError {
+        MeshError(
+            .overloaded, "about \(settings.backlogMax) runs of \(agent) already wait",
+            hint: "retry later, start more workers, or raise --max-backlog", retryAfter: .seconds(5))
+    }
+
     static func noRun(_ id: String) -> MeshError {
         MeshError(
             .notFound, "there is no run '\(id.prefix(64))'",

@@ -4,6 +4,14 @@ public struct AgentSettings: Sendable {
     public var retention = Duration.seconds(7 * 86_400)
     /// Attempts that execute on this node at once.
     public var activationsMax = 10_000
+    /// Runs of one agent that wait for a gate, a worker or a node, in the whole mesh. Further starts are refused.
+    public var backlogMax = 100_000
+    /// Starts, claims and steps that this node is committing at once. Further starts and claims wait.
+    var commandsMax = 64
+    /// How long after an accepted command no other attempt may take the run from a silent one.
+    var lease = Duration.seconds(2)
+    /// How often a leader asks nodes whether they still execute the attempts that they have claimed.
+    var checkPeriod = Duration.seconds(1)
     /// Attempts in a row that record nothing, after which the run fails.
     public var attemptsMax = 5
     /// Grows with each such attempt.

@@ -64,8 +64,8 @@ struct RunFaultTests {
 
     @Test("a run completes with a fault before or after any of its commands", arguments: Fault.allCases)
     func everyCommand(fault: Fault) async throws {
-        // Two claims, two finishes, five steps that begin and end, and two waits.
-        for position in 0..<16 {
+        // The start, two finishes, five steps that begin and end, and two waits.
+        for position in 0..<15 {
             let executions = Recorder<String>()
             try await TestMesh.with(Self.agents(executions), faults: Faults { $0 == position ? fault : nil }) {
                 service, mesh async throws in

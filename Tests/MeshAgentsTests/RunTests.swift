@@ -84,7 +84,7 @@ struct RunTests {
         let agent = Agent("a") { run in
             for _ in 0..<2 {
                 _ = try await run.step("tool") { step in
-                    mesh.withLock { $0?.draining.store(true, ordering: .relaxed) }
+                    if steps.all.isEmpty { mesh.withLock { $0?.draining.store(true, ordering: .relaxed) } }
                     steps.add(step.key)
                     return true
                 }
@@ -93,7 +93,11 @@ struct RunTests {
         }
         try await TestMesh.with([agent]) { service, test async throws in
             mesh.withLock { $0 = test }
-            #expect(try await service.finish("a").attempts == 2)
+            let id = try await service.start("a")
+            try await eventually { try await service.record(of: id)?.work?.stage == .ready(due: nil) }
+            #expect(steps.all == ["tool#0"])
+            test.draining.store(false, ordering: .relaxed)
+            #expect(try await service.end(of: id).view.attempts == 2)
             #expect(steps.all == ["tool#0", "tool#1"])
         }
     }
@@ -190,8 +194,8 @@ struct RunTests {
             for run in runs {
                 _ = try await service.actors.call(SystemPath.run(run.id), RunActor.Command.expired, as: Ignored.self)
             }
-            #expect(try await mesh.settledActors("index-page").count == 1)
-            #expect(mesh.memory.contents.actors.count == 2)
+            #expect(try await mesh.settledActors("segment") == [])
+            #expect(mesh.memory.contents.actors.isEmpty && mesh.memory.contents.partitionKeys.isEmpty)
         }
     }
 

@@ -99,8 +99,7 @@ import Testing
             (query.until, query.dimensions) = (4 * UsageHour.milliseconds, [.agent])
             #expect(try await service.usage(query).rows.map(\.tokensIn) == [200])
 
-            var limited = service
-            limited.caller = Caller(id: "k7", role: .invoker)
+            let limited = service.engine.service(for: Caller(id: "k7", role: .invoker))
             #expect(try await limited.usage(query).total.tokensIn == 1)
         }
     }

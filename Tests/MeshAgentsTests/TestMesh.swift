@@ -24,25 +24,27 @@ struct Faults: Sendable {
 }
 
 /// The agent layer on an in-memory mesh, with faults between attempts and their run actors.
-final class TestMesh: MeshClient, ActorHandlers, ActorHandler {
-    final class Execution: Sendable {
-        let isDead = Atomic(false)
-        let replaced = AsyncStream.makeStream(of: Bool.self)
+final class TestMesh: PartitionedMesh {
+    private struct State {
+        var copies: [OutgoingMessage] = []
+        /// The attempts that have crashed, and the runs whose next release is lost with the crash.
+        var dead: Set<String> = []
+        var unreleased: Set<ActorPath> = []
     }
-
-    @TaskLocal static var execution: Execution?
 
     let memory: InMemoryMesh
     let draining = Atomic(false)
-    /// How many commands attempts have sent.
+    /// False stands for a mesh that still has members of protocol 7.
+    let isUpgraded = Atomic(true)
+    /// How many claims and commands attempts have sent.
     let commands = Atomic(0)
     private let faults: Faults
-    private let copies = Mutex<[OutgoingMessage]>([])
-    private let attempts = Mutex<AttemptHandlers?>(nil)
+    private let state = Mutex(State())
 
     static var settings: AgentSettings {
         var settings = AgentSettings()
         settings.retryPause = .zero
+        settings.checkPeriod = .milliseconds(40)
         settings.parkAfter = .milliseconds(20)
         settings.stopGrace = .seconds(60)
         settings.stallPause = .milliseconds(20)
@@ -69,13 +71,10 @@ final class TestMesh: MeshClient, ActorHandlers, ActorHandler {
             FlowSpec.kind: { Agent(try FlowSpec(compiled: $0)) },
         ])
         let logger = Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }
-        let service = AgentService(mesh: mesh, catalog: catalog, settings: settings, logger: logger)
-        mesh.attempts.withLock { $0 = AttemptHandlers(service: service) }
-        defer { mesh.attempts.withLock { $0 = nil } }
-        var installed = service.meshExtension
-        installed.handlers.append(
-            HandlerKind(name: "attempt", execution: .hosted(mesh, activationsMax: .max) { _ in ActorPlacement() }))
-        try await mesh.memory.running(installed) { try await body(service, mesh) }
+        let engine = Engine(mesh: mesh, catalog: catalog, settings: settings, logger: logger)
+        let dispatching = Task { await engine.run() }
+        defer { dispatching.cancel() }
+        try await mesh.memory.running(engine.meshExtension) { try await body(engine.service(for: .admin), mesh) }
     }
 
     /// The paths of the actors of one kind that have state, once no message is on its way.
@@ -88,6 +87,10 @@ final class TestMesh: MeshClient, ActorHandlers, ActorHandler {
     var members: [NodeID] { self.memory.members }
     var isDraining: Bool { self.draining.load(ordering: .relaxed) }
     func name(of node: NodeID) -> String { self.memory.name(of: node) }
+    var placement: Placement { self.memory.placement }
+    var usesPartitionKeys: Bool { self.isUpgraded.load(ordering: .relaxed) }
+    var leaderships: [Partition: UInt64] { self.memory.leaderships }
+    func hosts(for path: ActorPath, _ placement: ActorPlacement) -> [NodeID] { self.members }
     func requireExtensions() {}
     func definition(named name: String) -> ActorDefinition? { self.memory.definition(named: name) }
     func definitions(ofKind kind: String) -> [ActorDefinition] { [] }
@@ -96,57 +99,60 @@ final class TestMesh: MeshClient, ActorHandlers, ActorHandler {
         try await self.memory.request(body, of: service, on: node, timeout: timeout)
     }
 
+    func entries(prefix: String, from start: String, limit: Int, in partition: Partition) -> [StorageEntry] {
+        self.memory.entries(prefix: prefix, from: start, limit: limit, in: partition)
+    }
+
     func call(_ message: OutgoingMessage) async throws -> MessageReply {
-        guard let execution = Self.execution else { return try await self.memory.call(message) }
-        guard !execution.isDead.load(ordering: .relaxed) else { throw CancellationError() }
-        guard !message.body.starts(with: #"{"read""#.utf8) else { return try await self.memory.call(message) }
+        guard message.path.segments[1] == "run" else { return try await self.memory.call(message) }
+        switch try JSON.decode(RunActor.Command.self, from: Lines.split(message.body)[0]) {
+        case .start(let request) where request.claim != nil:
+            // The caller's node survives, and only the attempt is lost.
+            do { return try await self.disturb(message, of: nil) } catch is CancellationError {
+                _ = try await self.memory.call(message)
+                return MessageReply(id: "", body: JSON.encode(RunActor.Admission.started))
+            }
+        case .claim: return try await self.disturb(message, of: nil)
+        case .begin(let attempt, _, _, _), .end(let attempt, _), .record(let attempt, _, _, _, _),
+            .cancelWait(let attempt, _), .park(let attempt, _, _), .finish(let attempt, _):
+            return try await self.disturb(message, of: "\(message.path) \(attempt)")
+        case .release where self.state.withLock({ $0.unreleased.remove(message.path) }) != nil: throw CancellationError()
+        default: return try await self.memory.call(message)
+        }
+    }
+
+    private func disturb(_ message: OutgoingMessage, of attempt: String?) async throws -> MessageReply {
+        func crash() throws {
+            self.state.withLock { state in
+                if let attempt { state.dead.insert(attempt) }
+                state.unreleased.insert(message.path)
+            }
+            throw CancellationError()
+        }
+        guard !self.state.withLock({ $0.dead.contains(attempt ?? "") }) else { throw CancellationError() }
         let number = self.commands.add(1, ordering: .relaxed).oldValue
         let fault = self.faults.at(number)
-        if fault == .crashBefore { try Self.crash(execution) }
-        if fault == .staleBefore { execution.replaced.continuation.yield(true) }
+        if fault == .crashBefore { try crash() }
+        if fault == .staleBefore { try await self.takeAway(message.path) }
         let reply = try await self.memory.call(message)
         if number % 3 == 0 {
-            for copy in self.copies.withLock({ exchange(&$0, with: []) }) { _ = try await self.memory.call(copy) }
+            for copy in self.state.withLock({ exchange(&$0.copies, with: []) }) { _ = try await self.memory.call(copy) }
         }
         switch fault {
-        case .crashAfter: try Self.crash(execution)
-        case .staleAfter: execution.replaced.continuation.yield(true)
+        case .crashAfter: try crash()
+        case .staleAfter: try await self.takeAway(message.path)
         case .answerLost: throw MeshError(.unavailable, "the answer was lost", accepted: .unknown)
-        case .delayedCopy: self.copies.withLock { $0.append(message) }
+        case .delayedCopy: self.state.withLock { $0.copies.append(message) }
         default: break
         }
         return reply
     }
 
-    private static func crash(_ execution: Execution) throws {
-        execution.isDead.store(true, ordering: .relaxed)
-        execution.replaced.continuation.yield(true)
-        throw CancellationError()
-    }
-
-    func withHandler(for path: ActorPath, definition: ActorDefinition, _ turns: (any ActorHandler) async -> Void) async
-    {
-        await turns(self)
-    }
-
-    func untilGone() {}
-
-    /// Delivers the turn again, unchanged, whenever its execution is lost.
-    func handle(_ envelope: Envelope, path: ActorPath, state: inout ActorState) async -> TurnAnswer {
-        while let attempts = self.attempts.withLock({ $0 }) {
-            let execution = Execution()
-            let task = Task {
-                var state = ActorState()
-                _ = try? await Self.$execution.withValue(execution) {
-                    try await attempts.handle(envelope, path: path, state: &state)
-                }
-                execution.replaced.continuation.yield(false)
-            }
-            let isReplaced = await execution.replaced.stream.first { _ in true } ?? false
-            if !isReplaced || execution.isDead.load(ordering: .relaxed) { task.cancel() }
-            if !isReplaced { break }
-        }
-        return TurnAnswer([])
+    /// Dispatches the run again, without telling its attempt.
+    func takeAway(_ run: ActorPath, _ reason: RunActor.Release = .interrupted) async throws {
+        let actors = ActorClient(mesh: self.memory)
+        guard let claim = try await actors.record(of: String(run.segments[2]))?.open?.claim else { return }
+        _ = try await actors.call(run, RunActor.Command.release(token: claim.token, reason), as: Ignored.self)
     }
 }
 

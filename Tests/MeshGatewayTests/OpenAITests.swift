@@ -46,8 +46,8 @@ import Testing
 
         func serve(_ test: @Sendable (GatewayFixture) async throws -> Void) async throws {
             let mesh = InMemoryMesh(node: NodeID(high: 1, low: 1), name: "alpha") { _ in nil }
-            let service = AgentService(mesh: mesh, catalog: AgentCatalog([:]), logger: .silent)
-            try await GatewayFixture.run(routes: [OpenAIRoutes(service, served: self)], test)
+            let engine = Engine(mesh: mesh, catalog: AgentCatalog([:]), logger: .silent)
+            try await GatewayFixture.run(routes: [OpenAIRoutes(engine, served: self)], test)
         }
     }
 

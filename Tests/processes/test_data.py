@@ -31,7 +31,7 @@ class Data(MeshCase):
         node.kill()
         marker = node.data / "format"
         written = marker.read_text()
-        marker.write_text(f"{int(written.split()[0]) + 1} 9.8.7\n")
+        marker.write_text("99 9.8.7\n")
         contents = lambda: {file: file.is_file() and file.read_bytes() for file in node.data.rglob("*")}
         before = contents()
         self.refuse(self.refused_start(data=node.data), 1, "nothing was changed", "install meshnode 9.8.7")

@@ -19,12 +19,15 @@ struct ActorClient: Sendable {
         try Lines.answer(type, in: try await self.send(Lines.join(command, entries), to: path))
     }
 
-    /// Returns the reply as it is. `repeated` replaces the body after the first try.
-    func send(_ body: [UInt8], to path: ActorPath, repeated: (() -> [UInt8])? = nil) async throws -> [UInt8] {
+    /// Returns the reply as it is. After the first try it calls `tried`, and `repeated` replaces the body.
+    func send(
+        _ body: [UInt8], to path: ActorPath, repeated: (() -> [UInt8])? = nil, tried: (() -> Void)? = nil
+    ) async throws -> [UInt8] {
         var message = OutgoingMessage(path: path, body: body, timeout: Self.callTimeouts.lowerBound)
         var backoff = PollBackoff(for: self.timeout)
         while true {
             do {
+                defer { tried?() }
                 return try await self.mesh.call(message).body
             } catch let error as MeshError where [.unavailable, .overloaded, .deadlineExceeded].contains(error.code) {
                 guard try await backoff.wait() else {

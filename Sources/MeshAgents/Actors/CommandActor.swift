@@ -1,5 +1,6 @@
 internal import MeshAPI
 internal import MeshCore
+internal import Synchronization
 
 /// An inline actor whose messages are JSON commands. Its timers carry commands too.
 ///
@@ -84,15 +85,26 @@ struct ActorTurn {
 
     mutating func cancelTimer(_ name: String) { self.answer.timers.append(TurnAnswer.Timer(name, .never)) }
 
-    /// Wakes the subscribers of `topic` on a node, once this turn has committed.
-    mutating func notify(_ node: String, of topic: Topic) {
-        guard let id = NodeID(node) else { return }
-        self.answer.notices.append(Notice(to: id, service: RunService.name, body: topic.bytes))
+    /// Nil removes the key.
+    mutating func write(_ value: [UInt8]?, toPartition key: String) {
+        self.answer.partitionChanges.append(StateChange(partitionKey: key, value: value))
     }
+}
+
+/// Returns when the task is cancelled.
+func untilCancelled() async {
+    let (never, continuation) = AsyncStream.makeStream(of: Void.self)
+    for await _ in never {}
+    continuation.finish()
 }
 
 /// The framing of `CommandActor` messages. Compact JSON contains no line feed.
 enum Lines {
+    /// Hands the lines of a notice to the task that it wakes.
+    final class Box: Sendable {
+        let lines = Mutex<[[UInt8]]>([])
+    }
+
     static func join(_ first: some Encodable, _ rest: [[UInt8]]) -> [UInt8] {
         rest.reduce(into: JSON.encode(first)) { bytes, line in
             bytes.append(0x0A)

@@ -5,7 +5,7 @@ internal import Synchronization
 /// A mesh of one node that keeps everything in memory. Ephemeral runs and tests use it.
 ///
 /// Turns are atomic, and messages between two actors arrive once and in order, as on the real mesh. Nothing is stored.
-final class InMemoryMesh: MeshClient {
+final class InMemoryMesh: PartitionedMesh {
     private struct Letter: Sendable {
         var path: ActorPath
         var envelope: Envelope
@@ -15,6 +15,7 @@ final class InMemoryMesh: MeshClient {
         var kinds: [Substring: HandlerKind] = [:]
         var services: [String: any MeshService] = [:]
         var actors: [ActorPath: ActorState] = [:]
+        var partitionKeys: [String: [UInt8]] = [:]
         var letters: [Letter] = []
         /// Hosted actors that are in a turn.
         var busy: Set<ActorPath> = []
@@ -26,9 +27,14 @@ final class InMemoryMesh: MeshClient {
 
     let localNode: NodeID
     let isDraining = false
+    let usesPartitionKeys = true
+    let placement = Placement(cluster: ClusterID(high: 0, low: 0), partitions: 1)
+    let leaderships = [Partition(index: 0): UInt64(1)]
     private let name: String
     private let definitions: @Sendable (String) -> ActorDefinition?
     private let state: Mutex<State>
+    /// Held from a turn until its notices are delivered, which keeps them in the order of their turns.
+    private let order = Mutex(())
     private let wakes = AsyncStream.makeStream(of: Void.self, bufferingPolicy: .bufferingNewest(1))
 
     /// `seed` decides the order in which the messages of different senders are delivered.
@@ -45,7 +51,7 @@ final class InMemoryMesh: MeshClient {
             for kind in installed.handlers { state.kinds[kind.name[...]] = kind }
             for service in installed.services { state.services[service.name] = service }
         }
-        let delivery = Task { for await _ in self.wakes.stream { while self.deliverNext() { await Task.yield() } } }
+        let delivery = Task { for await _ in self.wakes.stream { while self.order.withLock({ _ in self.deliverNext() }) { await Task.yield() } } }
         defer {
             delivery.cancel()
             let ended = self.state.withLock { state in
@@ -58,8 +64,8 @@ final class InMemoryMesh: MeshClient {
     }
 
     /// The actors that have state, and whether any message is still on its way.
-    var contents: (actors: [ActorPath: ActorState], isBusy: Bool) {
-        self.state.withLock { ($0.actors, !$0.letters.isEmpty || !$0.busy.isEmpty) }
+    var contents: (actors: [ActorPath: ActorState], partitionKeys: [String: [UInt8]], isBusy: Bool) {
+        self.state.withLock { ($0.actors, $0.partitionKeys, !$0.letters.isEmpty || !$0.busy.isEmpty) }
     }
 
     var members: [NodeID] { [self.localNode] }
@@ -67,16 +73,24 @@ final class InMemoryMesh: MeshClient {
     func requireExtensions() {}
     func definition(named name: String) -> ActorDefinition? { self.definitions(name) }
     func definitions(ofKind kind: String) -> [ActorDefinition] { [] }
+    func hosts(for path: ActorPath, _ placement: ActorPlacement) -> [NodeID] { [self.localNode] }
+
+    func entries(prefix: String, from start: String, limit: Int, in partition: Partition) -> [StorageEntry] {
+        self.state.withLock { $0.partitionKeys }.filter { $0.key.hasPrefix(prefix) && $0.key >= start }
+            .sorted { $0.key < $1.key }.prefix(limit).map { StorageEntry(key: Array($0.key.utf8), value: $0.value) }
+    }
 
     /// Only inline actors can be called.
     func call(_ message: OutgoingMessage) async throws -> MessageReply {
         try Task.checkCancellation()
         let envelope = Envelope(Message(id: MessageID(high: 0, low: 0), body: message.body), kind: .ask)
-        let (answer, services) = try self.state.withLock { state in
-            (try self.inlineTurn(Letter(path: message.path, envelope: envelope), &state), state.services)
+        return try self.order.withLock { _ in
+            let (answer, services) = try self.state.withLock { state in
+                (try self.inlineTurn(Letter(path: message.path, envelope: envelope), &state), state.services)
+            }
+            self.publish(answer, to: services)
+            return MessageReply(id: "", body: answer.reply)
         }
-        self.publish(answer, to: services)
-        return MessageReply(id: "", body: answer.reply)
     }
 
     func request(_ body: [UInt8], of service: String, on node: NodeID, timeout: Duration) async throws -> [UInt8] {
@@ -114,6 +128,9 @@ final class InMemoryMesh: MeshClient {
         let answer = try actor.turn(letter.envelope, path: letter.path, at: wallClock(), state: &values)
         _ = values.takeChanges()
         state.actors[letter.path] = values.isEmpty ? nil : values
+        for change in answer.partitionChanges {
+            state.partitionKeys[String(decoding: change.partitionKey ?? [], as: UTF8.self)] = change.value
+        }
         for sending in answer.sendings {
             let message = Message(
                 id: MessageID(using: &state.random), sender: letter.path.description, body: sending.body)

@@ -20,6 +20,8 @@ struct SegmentedLog: Codable, Hashable {
     /// Distinguishes the segments from those of an earlier owner with the same path.
     private var name = ""
 
+    private enum CodingKeys: String, CodingKey { case count, bytes, segments, name }
+
     /// The actor that takes the entry owns `blob`.
     mutating func append(_ entry: [UInt8], blob: Blob? = nil, in turn: inout ActorTurn) {
         if self.count - (self.segments.last ?? 0) >= Self.entriesMax || self.bytes + entry.count > Self.bytesMax {
@@ -50,12 +52,12 @@ struct SegmentedLog: Codable, Hashable {
     }
 
     /// The consecutive entries from `index` that this actor holds, as many as fit a reply.
-    static func page(from index: Int?, in state: ActorState) -> [[UInt8]] {
+    static func page(from index: Int?, in state: ActorState, bytesMax: Int = pageBytesMax) -> [[UInt8]] {
         guard let index, index < Int.max - Self.entriesMax else { return [] }
         var (entries, bytes) = ([[UInt8]](), 0)
         while let entry = state[Self.key(index + entries.count)] {
             bytes += entry.count
-            guard entries.isEmpty || bytes <= Self.pageBytesMax else { break }
+            guard entries.isEmpty || bytes <= bytesMax else { break }
             entries.append(entry)
         }
         return entries

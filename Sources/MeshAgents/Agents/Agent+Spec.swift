@@ -8,7 +8,8 @@ extension Agent {
         let toolbox = Toolbox(spec, environment: tools, chat: model)
         let memory = AgentMemory(spec: spec.memory, model: model, environment: tools)
         self.init(
-            spec.contract, inputSchema: spec.inputSchema, timeout: spec.timeout, concurrencyMax: spec.concurrencyMax
+            spec.contract, inputSchema: spec.inputSchema, timeout: spec.timeout, concurrencyMax: spec.concurrencyMax,
+            holdsSlot: spec.holdsSlot
         ) { original in
             try await spec.channels.replying(to: original, using: tools.http) {
                 let run = try await spec.guardrails.input(of: original)

@@ -7,18 +7,21 @@ public struct Agent: Sendable {
     public var inputSchema: JSONSchema?
     /// From the run's admission to its end.
     public var timeout: Duration?
-    /// Open runs in the whole mesh; further runs wait.
+    /// Runs at once in the whole mesh; further runs wait.
     public var concurrencyMax: Int?
+    /// A run counts against `concurrencyMax` also while it waits for a person or sleeps.
+    public var holdsSlot: Bool
     public var function: @Sendable (RunContext) async throws -> JSONValue
 
     public init(
         _ contract: AgentContract, inputSchema: JSONSchema? = nil, timeout: Duration? = nil, concurrencyMax: Int? = nil,
-        function: @escaping @Sendable (RunContext) async throws -> JSONValue
+        holdsSlot: Bool = false, function: @escaping @Sendable (RunContext) async throws -> JSONValue
     ) {
         self.contract = contract
         self.inputSchema = inputSchema
         self.timeout = timeout
         self.concurrencyMax = concurrencyMax
+        self.holdsSlot = holdsSlot
         self.function = function
     }
 }

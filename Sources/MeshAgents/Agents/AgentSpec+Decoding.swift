@@ -60,6 +60,7 @@ extension AgentSpec: Decodable {
         self.inputSchema = try spec.optional("input_schema", as: JSONSchema.Shorthand.self)?.schema
         self.outputSchema = try spec.optional("output_schema", as: JSONSchema.Shorthand.self)?.schema
         self.concurrencyMax = try spec.integer("max_concurrency", in: 1...4_096)
+        self.holdsSlot = try spec.optional("hold_slot") ?? false
         self.mcp = try spec.optional("mcp")
         // `AgentReader` reads these into the placement, which is stored beside the spec.
         for key in ["requires", "prefers"] { _ = try spec.has(key) }

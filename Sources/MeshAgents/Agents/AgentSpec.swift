@@ -32,6 +32,7 @@ public struct AgentSpec: Sendable {
     public var inputSchema: JSONSchema?
     public var outputSchema: JSONSchema?
     public var concurrencyMax: Int?
+    public var holdsSlot = false
     var mcp: Bool?
 
     /// Reads what `AgentReader` has compiled. Runs store these bytes, so every later version must accept them.

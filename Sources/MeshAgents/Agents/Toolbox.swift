@@ -76,7 +76,7 @@ struct Toolbox: Sendable {
         case .client:
             let start = StepStart(key: key, kind: "tool", name: tool.name, arguments: arguments)
             let end = try await run.attempt.execute(start, mode: .lazy) { _ in #"{"ok":true}"# }
-            return end.result?.text ?? ""
+            return end.result?.value.text ?? ""
         case .function(let name, let wrapsInput):
             let input = wrapsInput ? arguments["input"] ?? .null : arguments
             let output = try await run.call(name, input, variables: run.variables, timeout: tool.timeout, key: key)

@@ -23,8 +23,8 @@ extension Attempt: RunHost {
         if self.state.withLock({ $0.hidesChildren }) { start.isHidden = true }
         let end = try await self.wait(start) {
             // A child has its parent's owner, but is not limited to that owner's agents.
-            var service = self.service
-            service.caller = Caller(id: self.record.owner, role: .admin, tokensPerDay: self.record.tokensPerDay)
+            let service = self.service.engine.service(
+                for: Caller(id: self.record.owner, role: .admin, tokensPerDay: self.record.tokensPerDay))
             var request = try service.request(
                 for: RunStart(
                     agent: child.agent, input: child.input, variables: child.variables, session: child.session))
@@ -58,7 +58,7 @@ extension Attempt: RunHost {
         return try Self.recorded(end).value
     }
 
-    func recordedResult(of key: String) -> JSONValue? { self.recordedEnd(of: key)?.result }
+    func recordedResult(of key: String) -> JSONValue? { self.recordedEnd(of: key)?.result?.value }
 
     /// The run has this run's agent name, and `flow` as its definition.
     func detach(_ flow: Flow, _ input: JSONValue, variables: [String: JSONValue], id: String) async throws -> String {
@@ -68,12 +68,17 @@ extension Attempt: RunHost {
         guard JSON.encode(value).count <= 256 << 10 else {
             throw AgentError("too_large", "the input of divert_to has at most 256 KiB, with the context")
         }
-        let request = RunRequest(
-            agent: self.agent, input: input, variables: variables.isEmpty ? nil : variables,
+        var request = RunRequest(
+            agent: self.agent, input: input, variables: variables,
             definition: StoredAgent(kind: FlowSpec.kind, spec: FlowSpec.document(self.agent, flow).json),
-            gates: [], retention: self.service.settings.retention.wholeMilliseconds, owner: self.record.owner,
-            tokensPerDay: self.record.tokensPerDay)
-        _ = try await self.actors.call(SystemPath.run(id), RunActor.Command.start(request), as: Ignored.self)
+            retention: self.service.settings.retention)
+        (request.owner, request.tokensPerDay) = (self.record.owner, self.record.tokensPerDay)
+        var backoff = PollBackoff(for: self.actors.timeout)
+        while try await self.actors.call(SystemPath.run(id), RunActor.Command.start(request)).answer
+            == RunActor.Admission.backlogIsFull
+        {
+            guard try await backoff.wait() else { throw MeshError.backlogIsFull(self.agent, self.service.settings) }
+        }
         return id
     }
 
@@ -87,7 +92,7 @@ extension Attempt: RunHost {
         if let gate = child.gates.first(where: { $0.capacity == 1 && held.contains($0.path) }) {
             throw AgentError(
                 "deadlock", "the call of \(child.agent) would wait for \(gate.path), which one of its callers holds",
-                hint: "give the child another session, or none")
+                hint: gate.isSession ? "give the child another session, or none" : "raise its max_concurrency")
         }
         let budgets = (record.parent?.budgets ?? []) + (record.open?.budget == nil ? [] : [self.id])
         return RunParent(
@@ -98,8 +103,7 @@ extension Attempt: RunHost {
     /// The value always passes through JSON, so that the first execution sees what a replay will see.
     private static func recorded<Value: Decodable & Sendable>(_ end: StepEnd) throws -> RunContext.Recorded<Value> {
         if let error = end.error { throw error == .canceled ? CancellationError() : error }
-        let result = end.result ?? .null
-        let value = try result as? Value ?? JSON.decode(Value.self, from: JSON.encode(result))
+        let value = try JSON.decode(Value.self, from: (end.result ?? RawJSON(.null)).bytes)
         return RunContext.Recorded(key: end.key, value: value, text: end.text ?? "")
     }
 }

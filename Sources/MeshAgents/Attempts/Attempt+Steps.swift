@@ -25,18 +25,41 @@ extension Attempt {
         let known = try await self.knownStep(start)
         if let end = known?.end { return self.noted(end) }
         if mode == .background { return try await self.executeLazily(start, body) }
-        return try await self.whileBusy {
-            guard mode != .lazy else { return try await self.executeLazily(start, body) }
+        return try await self.whileBusy(with: start) {
+            guard mode != .lazy else {
+                try await self.holdLease()
+                return try await self.executeLazily(start, body)
+            }
             let step = try await self.withLiveStep(start) { live in
                 try await self.begin(start, nil)
                 guard mode != .once || known == nil else {
                     return await self.observing(start) { StepEnd(key: start.key, error: .outcomeUnknown(start)) }
                 }
+                try await self.holdLease()
                 let step = RunStep(key: start.key, run: self.identity, live: live)
-                return await self.observing(start) { await Self.end(of: step, body) }
+                return await self.observing(start) { await self.end(of: step, body) }
             }
             try await self.commit(.end(attempt: self.number, step: step.end), reporting: step)
             return self.noted(step.end)
+        }
+    }
+
+    /// Returns once no other attempt can have taken the run, and none can for a moment.
+    ///
+    /// An accepted command proves that only until its lease ends, since the node may have been frozen meanwhile.
+    private func holdLease() async throws {
+        var lease = self.service.settings.lease
+        while self.state.withLock({ $0.leaseEnd <= .now }) {
+            guard self.record.open?.isScheduled == true else {
+                // A run actor of protocol 7 grants no leases.
+                if try await self.actors.record(of: self.id).map({ $0.open == nil || $0.attempts != self.number }) ?? true {
+                    self.abandon()
+                    throw CancellationError()
+                }
+                return
+            }
+            try await self.commit(.renew(attempt: self.number, milliseconds: lease.wholeMilliseconds), lease: lease)
+            lease = min(lease * 2, Self.leaseMax)
         }
     }
 
@@ -52,7 +75,7 @@ extension Attempt {
             }
             defer { announcer.cancel() }
             let step = RunStep(key: start.key, run: self.identity, live: live) { streams.fire() }
-            return await self.observing(start) { await Self.end(of: step, body) }
+            return await self.observing(start) { await self.end(of: step, body) }
         }
         let lasted = (ContinuousClock.now - since).wholeMilliseconds
         let end = self.noted(step.end)
@@ -95,14 +118,22 @@ extension Attempt {
                 // The failure is recorded, so that a replay sees it even if its cause is gone.
                 return try await self.execute(start) { _ in throw error }
             }
-            try await self.whileBusy { try await self.begin(start, wait) }
+            let refusal = try await self.whileBusy(with: start) {
+                if case .child(let request) = wait {
+                    try await self.begin(start, child: request)
+                } else {
+                    try await self.begin(start, wait)
+                }
+                return StepEnd(key: start.key)
+            }
+            if refusal.error != nil { return refusal }
         }
         self.change { ($0.changed, _) = (.now, $0.awaited.insert(start.key)) }
         defer { self.change { ($0.changed, _) = (.now, $0.awaited.remove(start.key)) } }
         do {
             while true {
                 let version = self.inbox.signal.version
-                if let end = self.state.withLock({ $0.history.steps[start.key]?.end }) { return end }
+                if let end = self.recordedEnd(of: start.key) { return end }
                 try await self.inbox.signal.wait(after: version)
             }
         } catch {
@@ -111,7 +142,9 @@ extension Attempt {
         }
     }
 
-    func recordedEnd(of key: String) -> StepEnd? { self.state.withLock { $0.history.steps[key]?.end } }
+    func recordedEnd(of key: String) -> StepEnd? {
+        self.state.withLock { $0.history.steps[key]?.end } ?? self.inbox.end(of: key)
+    }
 
     /// What the journal has under the step's key. Does not return if that is another step.
     private func knownStep(_ start: StepStart) async throws -> RunHistory.Step? {
@@ -123,7 +156,9 @@ extension Attempt {
     }
 
     /// On a node or a worker that is being drained, an attempt that has made progress begins no further step.
-    private func whileBusy<Result>(_ body: () async throws -> Result) async throws -> Result {
+    ///
+    /// A step beyond the limit is recorded as failed, since a replay might find room for it.
+    private func whileBusy(with start: StepStart, _ body: () async throws -> StepEnd) async throws -> StepEnd {
         try Task.checkCancellation()
         let isDraining = self.actors.mesh.isDraining
         let (stops, isFull) = self.state.withLock { state in
@@ -133,9 +168,13 @@ extension Attempt {
         }
         do {
             defer { self.change { ($0.busy, $0.changed) = ($0.busy - 1, .now) } }
-            guard !isFull else {
-                throw AgentError(
+            if isFull, !stops {
+                let error = AgentError(
                     "too_many_steps", "a run has at most \(AgentLimits.openStepsMax) steps in progress at once")
+                let end = StepEnd(key: start.key, error: error)
+                try await self.commit(
+                    .record(attempt: self.number, ordinal: self.nextOrdinal(), start: start, end: end, milliseconds: 0))
+                return end
             }
             if !stops { return try await body() }
         }
@@ -147,7 +186,7 @@ extension Attempt {
         while true { try await self.inbox.signal.wait(after: self.inbox.signal.version) }
     }
 
-    private func begin(_ start: StepStart, _ wait: RunActor.Wait?) async throws {
+    func begin(_ start: StepStart, _ wait: RunActor.Wait?) async throws {
         try await self.commit(.begin(attempt: self.number, ordinal: self.nextOrdinal(), step: start, wait: wait))
     }
 
@@ -159,13 +198,14 @@ extension Attempt {
     }
 
     /// Also in a canceled task, which still records its partial text. Throws unless the command was accepted.
-    private func commit(_ command: RunActor.Command, reporting step: Telemetry.Step? = nil) async throws {
+    private func commit(_ command: RunActor.Command, reporting step: Telemetry.Step? = nil, lease: Duration? = nil) async throws {
         guard !self.state.withLock({ $0.isOver }) else { throw CancellationError() }
+        let leaseEnd = Self.end(ofLease: lease ?? self.service.settings.lease, from: .now)
         let verdict = try? await Task(operation: { try await self.send(command) }).value
         // The end of a step is recorded even if the answer is `declined`.
         if let step, let verdict, verdict != .stale { self.service.telemetry?.report(step, of: self) }
         switch verdict {
-        case .accepted: return
+        case .accepted: self.state.withLock { $0.leaseEnd = max($0.leaseEnd, leaseEnd) }
         case .declined:
             // The run is stopping. The supervisor cancels the function once it has read why.
             self.inbox.invalidate()
@@ -176,13 +216,14 @@ extension Attempt {
         }
     }
 
-    private static func end(of step: RunStep, _ body: (RunStep) async throws -> JSONValue) async -> StepEnd {
+    private func end(of step: RunStep, _ body: (RunStep) async throws -> JSONValue) async -> StepEnd {
         var end = StepEnd(key: step.key)
         do {
             let result = try await body(step)
             try result.checkSize(as: "the result of step \(step.key)")
-            end.result = result == .null ? nil : result
+            end.result = result == .null ? nil : RawJSON(result)
         } catch {
+            self.abandon(ifMeshFailed: error)
             end.error = Task.isCancelled ? .canceled : AgentError(wrapping: error)
         }
         end.usage = step.usage

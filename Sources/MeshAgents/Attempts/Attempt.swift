@@ -1,3 +1,4 @@
+internal import Logging
 internal import MeshAPI
 internal import MeshCore
 internal import MeshModels
@@ -12,6 +13,7 @@ final class Attempt: Sendable {
     final class Inbox: Sendable {
         let signal: Signal
         private let isOutdated = Atomic(false)
+        private let ends = Mutex<[String: StepEnd]>([:])
 
         init(period: Duration) { self.signal = Signal(period: period) }
 
@@ -21,12 +23,27 @@ final class Attempt: Sendable {
             self.signal.fire()
         }
 
+        /// A notice of the run actor, which may bring the end of a wait.
+        func receive(_ lines: [[UInt8]]) {
+            guard let end = lines.first.flatMap({ try? JSON.decode(StepEnd.self, from: $0) }) else {
+                return self.invalidate()
+            }
+            self.ends.withLock { $0[end.key] = end }
+            self.signal.fire()
+        }
+
+        func end(of key: String) -> StepEnd? { self.ends.withLock { $0[key] } }
+
         func takeIsOutdated() -> Bool { self.isOutdated.exchange(false, ordering: .acquiringAndReleasing) }
     }
 
     struct State {
         /// As last read. It need not contain the steps that this attempt has executed.
         var history: RunHistory
+        /// Until then no other attempt can have taken the run.
+        var leaseEnd: ContinuousClock.Instant
+        /// The ids of the children that it has started, by their steps' keys.
+        var children: [String: String] = [:]
         /// How many steps this attempt has begun.
         var ordinal = 0
         /// Steps that are executing or being recorded.
@@ -58,13 +75,17 @@ final class Attempt: Sendable {
 
     private enum Decision {
         case wait
-        case leave
+        /// With a reason if the run actor must be told.
+        case leave(RunActor.Release?)
         case park(RunActor.Command)
         case finish(RunEnd, exchange: [UInt8]?)
     }
 
     /// How long a function that reads a child's stream waits for the next chunk before it parks.
     private static let streamSilenceMax = Duration.seconds(60)
+
+    /// The longest lease that an attempt asks for when commits are slow.
+    static let leaseMax = Duration.seconds(64)
 
     let id: String
     let agent: String
@@ -77,20 +98,26 @@ final class Attempt: Sendable {
     let service: AgentService
     let state: Mutex<State>
 
-    init(number: Int, history: RunHistory, inbox: Inbox, actors: ActorClient, service: AgentService) {
+    init(history: RunHistory, place: Place, engine: Engine) {
         (self.id, self.agent, self.session) = (history.id, history.record.agent, history.record.session)
         (self.input, self.variables) = (history.input, history.variables)
-        self.number = number
-        self.inbox = inbox
-        self.actors = actors
-        self.service = service
-        self.state = Mutex(State(history: history))
+        self.number = history.record.attempts
+        self.inbox = place.inbox
+        self.actors = engine.actors.persistent
+        self.service = engine.service(for: .admin)
+        self.state = Mutex(State(history: history, leaseEnd: Self.end(ofLease: engine.settings.lease, from: place.since)))
+    }
+
+    /// The run actor counts from a later moment, and the rest allows for its clock and for the way to a worker.
+    static func end(ofLease lease: Duration, from sent: ContinuousClock.Instant) -> ContinuousClock.Instant {
+        sent + lease * 0.75
     }
 
     var record: RunRecord { self.state.withLock { $0.history.record } }
     var isStopping: Bool { self.state.withLock { $0.history.record.open?.stop != nil } }
 
-    func run(_ body: @escaping @Sendable (RunContext) async throws -> JSONValue) async throws {
+    /// Returns nil if the run has ended, is parked or has another attempt.
+    func run(_ body: @escaping @Sendable (RunContext) async throws -> JSONValue) async throws -> RunActor.Release? {
         // Not a child task: a cancel of this turn must not look like a cancel of the run, which steps would record.
         let function = Task {
             let outcome = await self.outcome(of: body)
@@ -112,16 +139,16 @@ final class Attempt: Sendable {
             if self.isStopping { function.cancel() }
             switch self.state.withLock({ self.decide($0) }) {
             case .wait: try await self.inbox.signal.wait(after: version)
-            case .leave: return
+            case .leave(let reason): return reason
             // The history lacks the steps that this attempt has taken since it was read.
             case .park where lastRead < self.state.withLock({ $0.changed }): self.inbox.invalidate()
             case .park(let command):
-                guard try await self.send(command) == .declined else { return }
+                guard try await self.send(command) == .declined else { return nil }
                 self.change { $0.changed = .now }
                 self.inbox.invalidate()
             case .finish(let end, let exchange):
                 _ = try await self.send(.finish(attempt: self.number, end: end), entries: exchange.map { [$0] } ?? [])
-                return
+                return nil
             }
         }
     }
@@ -137,9 +164,21 @@ final class Attempt: Sendable {
     /// Ends the attempt without recording anything more. The run actor dispatches the run again.
     func abandon() { self.change { $0.isOver = true } }
 
+    /// A failure of the mesh is no result of a step or of the run, so it ends the attempt. An ephemeral run has no other.
+    func abandon(ifMeshFailed error: any Error) {
+        guard let code = (error as? MeshError)?.code, [.unavailable, .overloaded, .deadlineExceeded].contains(code),
+            !self.service.settings.isEphemeral
+        else { return }
+        self.service.logger.warning("an attempt ended early", metadata: ["run": "\(self.id)", "reason": "\(error)"])
+        self.abandon()
+    }
+
     func send(_ command: RunActor.Command, entries: [[UInt8]] = []) async throws -> RunActor.Verdict {
         try await self.charge(command)
-        return try await self.actors.call(run: self.id, command, entries: entries, hasParent: self.record.parent != nil)
+        return try await self.actors.call(
+            run: self.id, command, entries: entries, hasParent: self.record.parent != nil,
+            holding: self.service.engine.commands.force()
+        ).answer
     }
 
     private func outcome(of function: (RunContext) async throws -> JSONValue) async -> Result<JSONValue, AgentError> {
@@ -148,31 +187,38 @@ final class Attempt: Sendable {
             try output.checkSize(as: "the run's output")
             return .success(output)
         } catch {
+            self.abandon(ifMeshFailed: error)
             return .failure(AgentError(wrapping: error))
         }
     }
 
     /// A run actor that cannot be reached does not interrupt the step in progress.
     private func refresh() async {
-        let known = self.state.withLock { $0.history }
+        let count = self.state.withLock { $0.history.count }
         do {
-            let history = try await self.service.actors.history(of: self.id, updating: known)
-            self.change { if let history { $0.history = history } else { $0.isOver = true } }
+            let page = try await self.service.actors.journal(of: self.id, from: count)
+            self.change { state in
+                // An idempotency key may have created another run with this id.
+                guard let page, page.record.created == state.history.record.created else { return state.isOver = true }
+                state.history.record = page.record
+                for entry in page.entries { state.history.apply(entry) }
+            }
         } catch {}
     }
 
     private func decide(_ state: State) -> Decision {
-        guard !state.isOver, let open = state.history.record.open, open.claim != nil,
-            state.history.record.attempts == self.number
-        else { return .leave }
+        guard let open = state.history.record.open, open.claim != nil, state.history.record.attempts == self.number
+        else { return .leave(nil) }
+        guard !state.isOver else { return .leave(state.shouldYield ? .yielded : .interrupted) }
         if let outcome = state.outcome {
             // Canceled children report their usage first.
             return open.stop != nil && !open.waits.isEmpty ? .wait : self.finish(outcome, state, stop: open.stop)
         }
         guard state.busy == 0, open.stop == nil else { return .wait }
-        if state.isYielding { return .leave }
+        if state.isYielding { return .leave(.yielded) }
         let isWaiting =
-            state.awaited.count >= state.branches && state.awaited.allSatisfy { state.history.steps[$0]?.end == nil }
+            state.awaited.count >= state.branches
+            && state.awaited.allSatisfy { state.history.steps[$0]?.end ?? self.inbox.end(of: $0) == nil }
         let isStreaming = state.streams > 0 && open.questions == nil
         let isDue =
             .now - state.changed >= max(self.service.settings.parkAfter, isStreaming ? Self.streamSilenceMax : .zero)
@@ -187,7 +233,7 @@ final class Attempt: Sendable {
             let step = output.string != nil && output.string == state.lastText?.text ? state.lastText?.key : nil
             return .finish(
                 RunEnd(
-                    status: .completed, output: output, outputStep: step, files: state.files.isEmpty ? nil : state.files
+                    status: .completed, output: RawJSON(output), outputStep: step, files: state.files.isEmpty ? nil : state.files
                 ),
                 exchange: hasSession ? state.exchange.encoded() : nil)
         case .failure(let error):

@@ -95,8 +95,8 @@ struct EventReader {
     private mutating func apply(_ fetched: Fetched) throws {
         switch fetched {
         case .journal(let id, let page):
-            guard var run = self.runs[id] else { return }
             guard page != nil || id != self.root else { throw MeshError.noRun(id) }
+            guard var run = self.runs.removeValue(forKey: id) else { return }
             run.isFetching = false
             run.wasMissed = page == nil
             run.misses = page == nil ? run.misses + 1 : 0
@@ -109,40 +109,49 @@ struct EventReader {
                 run.pending = page.entries[...]
             }
             self.runs[id] = run
+            // This copy would make `advance` copy the history.
+            run.history = nil
             self.advance(id)
         case .live(let id, let step, let from, let page):
-            guard self.runs[id]?.fetchingSteps.remove(step.index) != nil, let history = self.runs[id]?.history,
-                history.openSteps.contains(step.start.key), history.steps[step.start.key]?.index == step.index
-            else { return }
-            if let page { self.deliver(page, from: from, of: step, in: history) }
-            // If the node is unreachable and the step's end is known, the journal has the rest of the text.
-            if page?.isEnded ?? (self.runs[id]?.pending.isEmpty == false) {
-                self.runs[id]?.drainedSteps.insert(step.index)
-            }
+            self.apply(page, from: from, of: step, in: id)
             self.advance(id)
         }
     }
 
+    private mutating func apply(_ page: LiveStep.Page?, from: Int, of step: RunHistory.Step, in id: String) {
+        guard self.runs[id]?.fetchingSteps.remove(step.index) != nil, let history = self.runs[id]?.history,
+            history.openSteps.contains(step.start.key), history.steps[step.start.key]?.index == step.index
+        else { return }
+        if let page { self.deliver(page, from: from, of: step, in: history) }
+        // If the node is unreachable and the step's end is known, the journal has the rest of the text.
+        if page?.isEnded ?? (self.runs[id]?.pending.isEmpty == false) { self.runs[id]?.drainedSteps.insert(step.index) }
+    }
+
     /// Applies a run's pending entries, up to the first one that has to wait for a child or for live items.
     private mutating func advance(_ id: String) {
-        while let run = self.runs[id], var history = run.history, let entry = run.pending.first {
+        while let entry = self.nextEntry(of: id), var history = self.runs[id]?.history.take() {
+            // The history is out of the table meanwhile, so that applying an entry does not copy it.
             let isNew = history.count >= self.cursor[id].entries
-            guard !isNew || self.isReady(entry, in: run, history) else { break }
             self.runs[id]?.pending.removeFirst()
             if isNew { self.settleText(before: entry, in: history) }
             self.forgetChildren(endedBy: entry, in: history)
             history.apply(entry)
-            self.runs[id]?.history = history
             if isNew {
                 self.cursor[id].entries = history.count
                 self.deliver(entry, in: history)
             }
+            self.runs[id]?.history = history
         }
         guard let run = self.runs[id] else { return }
         for child in run.history.map(Self.openChildren) ?? [] where self.runs[child] == nil {
             self.runs[child] = Run(parent: id, watch: self.service.watch(child))
         }
         if run.isDone || run.isMissing, let parent = run.parent { self.advance(parent) }
+    }
+
+    private func nextEntry(of id: String) -> JournalEntry? {
+        guard let run = self.runs[id], let history = run.history, let entry = run.pending.first else { return nil }
+        return history.count < self.cursor[id].entries || self.isReady(entry, in: run, history) ? entry : nil
     }
 
     private static func openChildren(of history: RunHistory) -> [String] {

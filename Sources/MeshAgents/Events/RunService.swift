@@ -1,21 +1,38 @@
 internal import MeshAPI
+internal import MeshCore
 internal import Synchronization
 
 /// What a notice from a run actor is about.
 enum Topic {
     /// For readers: the run's journal has grown.
     case journal(String)
-    /// For callers: the run has ended, or its open questions have changed.
+    /// For callers: the run has ended, or its open questions have changed. The end of a small run brings its snapshot.
     case status(String)
-    /// For the run's attempt: a wait has ended, the run is stopping, or the attempt is stale.
+    /// For the run's attempt: a wait has ended, the run is stopping, or the attempt is stale. It may bring the wait's end.
     case attempt(String)
+    /// For the place with this token: a child's start has claimed it. It may bring the snapshot.
+    case launch(token: String)
 
     var bytes: [UInt8] {
         switch self {
         case .journal(let run): Array("j\(run)".utf8)
         case .status(let run): Array("s\(run)".utf8)
         case .attempt(let run): Array("a\(run)".utf8)
+        case .launch(let token): Array("l\(token)".utf8)
         }
+    }
+}
+
+extension ActorTurn {
+    /// Notices are part of the log entry, so a reader fetches what is larger.
+    static let noticeBytesMax = 16 << 10
+
+    /// Wakes the subscribers of `topic` on a node, once this turn has committed. They get `lines` if those are small.
+    mutating func notify(_ node: String, of topic: Topic, lines: [[UInt8]] = []) {
+        guard let id = NodeID(node) else { return }
+        let lines = lines.reduce(0) { $0 + $1.count } <= Self.noticeBytesMax ? lines : []
+        let body = Array(([topic.bytes] + lines).joined(separator: [0x0A]))
+        self.answer.notices.append(Notice(to: id, service: RunService.name, body: body))
     }
 }
 
@@ -36,7 +53,7 @@ final class RunService: MeshService {
     }
 
     private struct State {
-        var subscribers: [[UInt8]: [Int: @Sendable () -> Void]] = [:]
+        var subscribers: [[UInt8]: [Int: @Sendable ([[UInt8]]) -> Void]] = [:]
         var lastSubscriber = 0
         var steps: [String: LiveStep] = [:]
     }
@@ -49,7 +66,7 @@ final class RunService: MeshService {
 
     var name: String { Self.name }
 
-    func subscribe(to topic: Topic, _ handler: @escaping @Sendable () -> Void) -> Subscription {
+    func subscribe(to topic: Topic, _ handler: @escaping @Sendable (_ lines: [[UInt8]]) -> Void) -> Subscription {
         let key = topic.bytes
         let id = self.state.withLock { state in
             state.lastSubscriber += 1
@@ -66,8 +83,10 @@ final class RunService: MeshService {
     }
 
     func receive(notice: [UInt8]) {
-        guard let subscribers = self.state.withLock({ $0.subscribers[notice] }) else { return }
-        for handler in subscribers.values { handler() }
+        let topic = Array(notice.prefix { $0 != 0x0A })
+        guard let subscribers = self.state.withLock({ $0.subscribers[topic] }) else { return }
+        let lines = Array(Lines.split(notice).dropFirst())
+        for handler in subscribers.values { handler(lines) }
     }
 
     static func name(ofStep key: String, attempt: Int, run: String) -> String { "\(run)/\(attempt)/\(key)" }

@@ -10,20 +10,31 @@ final class RunWatch: Sendable {
     private let subscription: RunService.Subscription
     /// The signal's version before the last read; nil if the next read must not wait.
     private let seen = Mutex<Int?>(nil)
+    /// What the last notice brought.
+    private let snapshot: Lines.Box
 
     init(_ id: String, topic: Topic, actors: ActorClient, service: RunService, period: Duration) {
-        let signal = Signal(period: period)
+        let (signal, snapshot) = (Signal(period: period), Lines.Box())
         self.id = id
         self.actors = actors
         self.signal = signal
-        self.subscription = service.subscribe(to: topic) { signal.fire() }
+        self.snapshot = snapshot
+        self.subscription = service.subscribe(to: topic) { lines in
+            snapshot.lines.withLock { $0 = lines }
+            signal.fire()
+        }
     }
+
+    /// The run began after this watch and notifies this node, so nothing needs to be read before the first notice.
+    func skipFirstRead() { self.seen.withLock { $0 = 0 } }
 
     /// The first call returns at once. Later ones wait until the journal may have grown. Nil if there is no such run.
     func next(from index: Int, waits: Bool = true) async throws -> (record: RunRecord, entries: [JournalEntry])? {
         if waits, let seen = self.seen.withLock({ $0 }) { try await self.signal.wait(after: seen) }
         self.seen.withLock { $0 = self.signal.version }
-        let page = try await self.actors.journal(of: self.id, from: index, detail: .shown)
+        let lines = self.snapshot.lines.withLock { exchange(&$0, with: []) }
+        let page = try await self.actors.journal(
+            of: self.id, from: index, startingWith: Array(lines.prefix(1) + lines.dropFirst(1 + index)), detail: .shown)
         let node = self.actors.mesh.localNode.description
         if let open = page?.record.open, !open.watchers.contains(node) {
             _ = try await self.actors.call(

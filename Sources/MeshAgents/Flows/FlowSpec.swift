@@ -14,6 +14,7 @@ public struct FlowSpec: Sendable, Decodable {
     var outputSchema: JSONSchema?
     var timeout: Duration?
     var concurrencyMax: Int?
+    var holdsSlot = false
     /// Of a workflow: what `flow` was made from.
     var workflow: Workflow?
 
@@ -44,6 +45,7 @@ public struct FlowSpec: Sendable, Decodable {
         self.contract.inputSchema = self.inputSchema?.json ?? [:]
         self.contract.outputSchema = self.outputSchema?.json ?? [:]
         self.concurrencyMax = try spec.integer("max_concurrency", in: 1...4_096)
+        self.holdsSlot = try spec.optional("hold_slot") ?? false
         self.contract.mcp = try spec.optional("mcp")
         // `definition` reads these into the placement.
         for key in ["requires", "prefers"] { _ = try spec.has(key) }
@@ -83,7 +85,8 @@ public struct FlowSpec: Sendable, Decodable {
 extension Agent {
     public init(_ spec: FlowSpec, callTool: @escaping FlowInterpreter.ToolCaller = { try await $2.call($0, $1) }) {
         self.init(
-            spec.contract, inputSchema: spec.inputSchema, timeout: spec.timeout, concurrencyMax: spec.concurrencyMax
+            spec.contract, inputSchema: spec.inputSchema, timeout: spec.timeout, concurrencyMax: spec.concurrencyMax,
+            holdsSlot: spec.holdsSlot
         ) { run in
             run.remember(ChatMessage(.user, run.input.text))
             var output = try await FlowInterpreter(callTool: callTool).run(spec.flow, run.input, in: run)

@@ -14,7 +14,7 @@ public struct RunFilter: Codable, Sendable {
         self.status = status
     }
 
-    /// The index lags behind the runs, so an open entry may have any status.
+    /// An open entry may have any status, since the old index lags behind its runs.
     func mayMatch(_ entry: IndexEntry) -> Bool {
         entry.agent == self.agent ?? entry.agent && entry.session == self.session ?? entry.session
             && (self.owner == nil || entry.owner == self.owner)
@@ -29,42 +29,44 @@ public struct RunList: Codable, Sendable {
 }
 
 extension AgentService {
-    /// One listing reads no more runs than this.
-    private static let candidatesMax = 1_024
+    /// One listing reads no more runs than this, and asks the nodes no more often than this.
+    static let candidatesMax = 1_024
+    private static let roundsMax = 64
 
     /// Newest first.
     public func runs(_ filter: RunFilter, after cursor: String?, limit: Int) async throws -> RunList {
-        let before = cursor.flatMap { Int($0) }
-        guard cursor == nil || before ?? -1 >= 0 else {
-            throw MeshError(.invalidArgument, "'after' is not a cursor", hint: "pass the 'next' of the previous page")
-        }
         var filter = filter
         if !self.caller.seesOthers { filter.owner = filter.owner ?? self.caller.id }
-        let root = IndexActor.Command.read(through: before.map { ($0 - 1) / IndexActor.slotsPerPage })
-        let pages = try await self.actors.call(IndexActor.path, root, as: [Int].self).answer
-        var (runs, budget) = ([RunView](), Self.candidatesMax)
-        for page in pages {
-            let read = IndexPageActor.Command.read(before: before, filter: filter)
-            var matches = try await self.actors.call(
-                SystemPath.indexPage(String(page)), read, as: [IndexPageActor.Match].self
-            )
-            .answer[...]
+        if let slot = cursor.flatMap({ Int($0) }), slot >= 0 {
+            return try await self.oldRuns(filter, before: slot, limit: limit)
+        }
+        guard cursor.map(RunIndex.isPosition) ?? true else {
+            throw MeshError(.invalidArgument, "'after' is not a cursor", hint: "pass the 'next' of the previous page")
+        }
+        var (runs, budget, position) = ([RunView](), Self.candidatesMax, cursor)
+        for _ in 0..<Self.roundsMax {
+            let page = try await self.engine.gather(RunIndex(filter: filter, after: position, count: limit))
+            var matches = page.matches[...]
             while !matches.isEmpty {
                 let batch = matches.prefix(min(32, limit - runs.count))
                 matches.removeFirst(batch.count)
                 budget -= batch.count
                 runs += try await self.views(of: batch.map(\.run)).filter { $0.status == filter.status ?? $0.status }
                 guard runs.count >= limit || budget <= 0 else { continue }
-                let isLast = matches.isEmpty && page == pages.last && pages.count < IndexActor.pagesPerRead
-                return RunList(runs: runs, next: isLast ? nil : batch.last.map { String($0.slot) })
+                let isLast = matches.isEmpty && page.horizon == nil
+                return RunList(runs: runs, next: isLast ? try await self.oldIndexCursor() : batch.last?.position)
             }
+            guard page.horizon != nil else {
+                let old = try await self.oldRuns(filter, before: nil, limit: limit - runs.count)
+                return RunList(runs: runs + old.runs, next: old.next)
+            }
+            position = page.horizon
         }
-        let next = pages.count < IndexActor.pagesPerRead ? nil : pages.last.map { String($0 * IndexActor.slotsPerPage) }
-        return RunList(runs: runs, next: next)
+        return RunList(runs: runs, next: position)
     }
 
     /// In order, without the runs that were deleted meanwhile.
-    private func views(of ids: [String]) async throws -> [RunView] {
+    func views(of ids: [String]) async throws -> [RunView] {
         try await withThrowingTaskGroup(of: RunView?.self) { group in
             for id in ids { group.addTask { try await self.find(id, detail: .none)?.view } }
             var views: [String: RunView] = [:]

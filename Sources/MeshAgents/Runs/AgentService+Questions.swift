@@ -12,7 +12,7 @@ extension AgentService {
         try self.caller.checkMayChange()
         let question = try Self.question(questionID, of: try await self.run(id))
         try Self.check(answer, to: question)
-        let end = StepEnd(key: question.step, result: JSONValue(encoding: answer), token: randomID())
+        let end = StepEnd(key: question.step, result: RawJSON(JSONValue(encoding: answer)), token: randomID())
         _ = try await self.actors.call(SystemPath.run(question.run), RunActor.Command.answer(end), as: Ignored.self)
         // The command may have been repeated, so only the journal says whose answer it holds.
         let asker = try await self.run(question.run)
@@ -27,10 +27,15 @@ extension AgentService {
         return history
     }
 
-    /// A session whose run needs input takes no new message.
+    /// A session takes no new message while its run needs input, or while its queue is full.
     func checkSessionTakesMessages(at path: ActorPath, from id: String) async throws {
         let read = GateActor.Command.read(from: nil)
         let gate = try await self.actors.call(path, read, as: GateActor.Record.self).answer
+        if gate.waitingCount >= GateActor.sessionWaitingMax, try await self.record(of: id) == nil {
+            throw MeshError(
+                .overloaded, "\(gate.waitingCount) runs already wait for this session",
+                hint: "try again when some have ended", retryAfter: .seconds(5))
+        }
         guard let running = gate.running.first, running != id, !gate.waiting.contains(id),
             try await self.record(of: running)?.open?.questions != nil, try await self.record(of: id) == nil,
             let run = try await self.find(running)?.view, run.question != nil
@@ -76,7 +81,7 @@ extension AgentService {
                 hint: "'meshnode runs show \(run.id)' lists its questions")
         }
         let end = question.run == run.id ? run.steps[question.step]?.end : nil
-        let outcome = end?.result.map { "was already answered" + ($0["by"]?.string.map { " by \($0)" } ?? "") }
+        let outcome = end?.result.map { "was already answered" + ($0.value["by"]?.string.map { " by \($0)" } ?? "") }
         return MeshError(
             .conflict, "question \(id) \(outcome ?? "is no longer open")", hint: "this answer has changed nothing")
     }

@@ -3,7 +3,7 @@ internal import MeshAPI
 /// One entry of a run's journal. This is a stored format: fields may be added, as optionals, and never renamed.
 enum JournalEntry: Codable, Sendable {
     /// Always the first.
-    case accepted(input: JSONValue, variables: [String: JSONValue]?, blob: Blob? = nil)
+    case accepted(input: RawJSON, variables: RawJSON?, blob: Blob? = nil)
     case attempt(AttemptStart)
     case began(StepStart)
     case ended(StepEnd)
@@ -12,6 +12,8 @@ enum JournalEntry: Codable, Sendable {
     case settled(questions: [String])
     /// Always the last.
     case finished(RunEnd)
+
+    private enum CodingKeys: String, CodingKey { case accepted, attempt, began, ended, asked, settled, finished }
 }
 
 struct AttemptStart: Codable, Sendable {
@@ -21,6 +23,8 @@ struct AttemptStart: Codable, Sendable {
     var node: String
     /// The run was parked before; otherwise a later attempt replaces one that was interrupted.
     var wasParked: Bool?
+
+    private enum CodingKeys: String, CodingKey { case number, host, node, wasParked }
 }
 
 struct StepStart: Codable, Sendable {
@@ -43,11 +47,15 @@ struct StepStart: Codable, Sendable {
     var values: Bool?
     /// Set by the run actor, in milliseconds since 1970.
     var at: UInt64 = 0
+
+    private enum CodingKeys: String, CodingKey {
+        case key, kind, name, digest, arguments, child, isHidden, isWait, node, values, at
+    }
 }
 
 struct StepEnd: Codable, Sendable {
     var key: String
-    var result: JSONValue?
+    var result: RawJSON?
     var error: AgentError?
     /// All chunks that were not withdrawn.
     var text: String?
@@ -63,11 +71,15 @@ struct StepEnd: Codable, Sendable {
     /// Holds the result, the text and the files if they are large.
     var blob: Blob?
     var at: UInt64 = 0
+
+    private enum CodingKeys: String, CodingKey {
+        case key, result, error, text, firstItem, usage, model, token, files, blob, at
+    }
 }
 
 struct RunEnd: Codable, Sendable {
     var status: RunStatus
-    var output: JSONValue?
+    var output: RawJSON?
     /// The output is the text of this step, and is not stored twice.
     var outputStep: String?
     var error: AgentError?
@@ -77,4 +89,6 @@ struct RunEnd: Codable, Sendable {
     var parentBlob: Blob?
     var files: [FileChange]?
     var at: UInt64 = 0
+
+    private enum CodingKeys: String, CodingKey { case status, output, outputStep, error, blob, parentBlob, files, at }
 }

@@ -4,10 +4,12 @@ internal import MeshCore
 /// The content of a journal entry's blob: the values that are too large to stand in the entry.
 private struct LargeValues: Codable {
     /// An input, a result or an output.
-    var value: JSONValue?
-    var variables: [String: JSONValue]?
+    var value: RawJSON?
+    var variables: RawJSON?
     var text: String?
     var files: [String: FileWrite]?
+
+    private enum CodingKeys: String, CodingKey { case value, variables, text, files }
 }
 
 /// Which of its large values a reader of a journal needs.
@@ -36,17 +38,18 @@ extension ActorClient {
     /// Astromesh's answer shows results of steps too, up to this size.
     private static let shownResultBytesMax = 512 << 10
 
-    /// Calls a run actor.
+    /// Calls a run actor. The permit is released after the first try, so that a partition without a leader holds none.
     func call<Answer: Decodable>(
-        run id: String, _ command: RunActor.Command, entries: [[UInt8]] = [], hasParent: Bool = false
-    ) async throws -> Answer {
+        run id: String, _ command: RunActor.Command, entries: [[UInt8]] = [], hasParent: Bool = false,
+        holding permit: Permits.Permit? = nil
+    ) async throws -> (answer: Answer, entries: [[UInt8]]) {
         var line = JSON.encode(command)
         // An in-memory mesh has no limit on a turn.
         if line.count > AgentLimits.inlineBytesMax, !(self.mesh is InMemoryMesh) {
             line = JSON.encode(try await self.storingLargeValues(of: command, hasParent: hasParent))
         }
         let body = entries.reduce(into: line) { $0 += [0x0A] + $1 }
-        return try Lines.answer(Answer.self, in: try await self.send(body, to: SystemPath.run(id))).answer
+        return try Lines.answer(Answer.self, in: try await self.send(body, to: SystemPath.run(id), tried: { permit?.release() }))
     }
 
     func loadingLargeValues(of entry: JournalEntry, _ detail: JournalDetail) async throws -> JournalEntry {
@@ -56,7 +59,7 @@ extension ActorClient {
         }
         let values = try JSON.decode(LargeValues.self, from: try await self.read(StoredBytes(blob: blob)))
         switch entry {
-        case .accepted: return .accepted(input: values.value ?? .null, variables: values.variables)
+        case .accepted: return .accepted(input: values.value ?? RawJSON(.null), variables: values.variables)
         case .ended(var end):
             (end.result, end.text, end.files, end.blob) = (values.value, values.text, values.files, nil)
             return .ended(end)
@@ -93,7 +96,7 @@ extension ActorClient {
         guard bytes.count > AgentLimits.inlineBytesMax else { return request }
         var request = request
         let large = RunRequest.LargeInput(blob: try await self.writeBlob(bytes), fingerprint: request.fingerprint)
-        (request.input, request.variables, request.large) = (.null, nil, large)
+        (request.input, request.variables, request.large) = (RawJSON(.null), nil, large)
         return request
     }
 

@@ -5,6 +5,7 @@ internal import MeshCore
 struct RunActor: CommandActor {
     enum Command: Codable, Sendable {
         // From clients.
+        /// Answers an `Admission`, and the snapshot if it has recorded the request's claim.
         case start(RunRequest)
         /// Answers the `RunRecord`, or null, and the journal from an index.
         case read(from: Int?)
@@ -19,7 +20,12 @@ struct RunActor: CommandActor {
         case webhooks(put: RunWebhook?, remove: String?)
 
         // From attempts. These answer a `Verdict`.
+        /// The definition and the snapshot follow the verdict.
         case claim(dispatch: Int, token: String, host: String, node: String)
+        /// Extends the lease to at least this time from now.
+        case renew(attempt: Int, milliseconds: UInt64)
+        /// The attempt has ended without finishing or parking the run.
+        case release(token: String, Release)
         /// `ordinal` counts the steps that this attempt begins, so that a repeated message is recognized.
         case begin(attempt: Int, ordinal: Int, step: StepStart, wait: Wait?)
         case end(attempt: Int, step: StepEnd)
@@ -51,6 +57,28 @@ struct RunActor: CommandActor {
         case question(prompt: String, schema: JSONValue, timeout: UInt64?)
     }
 
+    enum Release: String, Codable, Sendable {
+        /// For a drain. It does not count as a failure.
+        case yielded
+        case interrupted
+        /// Its node does not answer, and may still execute it. Declined while its lease lasts.
+        case silent
+    }
+
+    /// On the wire it is a Boolean, which nodes of protocol 7 expect, or null.
+    enum Admission: Codable, Sendable {
+        case started, repeated, backlogIsFull
+
+        init(from decoder: any Decoder) throws {
+            self = try Bool?(from: decoder).map { $0 ? .started : .repeated } ?? .backlogIsFull
+        }
+
+        func encode(to encoder: any Encoder) throws {
+            let isNew: Bool? = self == .backlogIsFull ? nil : self == .started
+            try isNew.encode(to: encoder)
+        }
+    }
+
     enum Verdict: Codable, Equatable, Sendable {
         case accepted(attempt: Int)
         /// The attempt goes on, but this request was not carried out.
@@ -61,10 +89,8 @@ struct RunActor: CommandActor {
 
     static let recordKey = "run"
     static let definitionKey = "definition"
-    /// The attempt actor's answer if it could not wait for a worker.
-    static let deferred = Array("deferred".utf8)
 
-    let settings: AgentSettings
+    let engine: Engine
 
     func handle(_ command: Command, in turn: inout ActorTurn) throws(MeshError) {
         if case .read(let index) = command {
@@ -74,14 +100,14 @@ struct RunActor: CommandActor {
             return
         }
         if let record: RunRecord = try turn.load(Self.recordKey) {
-            var run = RunMachine(record, turn, self.settings)
+            var run = RunMachine(record, turn, self.engine)
             try run.handle(command)
             turn = run.commit()
             return
         }
         switch command {
-        case .start(let request): turn = try RunMachine.start(request, turn, self.settings)
-        case .claim, .begin, .end, .record, .cancelWait, .park, .finish: turn.reply(Verdict.stale)
+        case .start(let request): turn = try RunMachine.start(request, turn, self.engine)
+        case .claim, .renew, .release, .begin, .end, .record, .cancelWait, .park, .finish: turn.reply(Verdict.stale)
         case .admitted(let gate, _): turn.leave(Gate(path: gate, capacity: 1))
         case .indexed(let slot): turn.updateIndex(slot, nil)
         case .webhooks: turn.reply([RunWebhook]())
@@ -89,11 +115,10 @@ struct RunActor: CommandActor {
         }
     }
 
-    /// The attempt actor's turn has ended, or its message was given up.
     func answered(_ reference: String, in turn: inout ActorTurn) throws(MeshError) {
         guard let record: RunRecord = try turn.load(Self.recordKey), let dispatch = Int(reference) else { return }
-        var run = RunMachine(record, turn, self.settings)
-        run.attemptEnded(dispatch: dispatch, isDeferred: turn.entries == [Self.deferred])
+        var run = RunMachine(record, turn, self.engine)
+        run.attemptActorAnswered(dispatch: dispatch)
         turn = run.commit()
     }
 }

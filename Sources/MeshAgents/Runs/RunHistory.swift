@@ -35,7 +35,8 @@ public struct RunHistory: Sendable {
 
     mutating func apply(_ entry: JournalEntry) {
         switch entry {
-        case .accepted(let input, let variables, _): (self.input, self.variables) = (input, variables ?? [:])
+        case .accepted(let input, let variables, _): 
+            (self.input, self.variables) = (input.value, variables?.value.object ?? [:])
         case .attempt(let attempt):
             self.attempt = attempt
             self.openSteps = self.openSteps.filter { self.steps[$0]?.start.isWait == true }
@@ -58,7 +59,7 @@ public struct RunHistory: Sendable {
 
     /// The recorded result and text of a step that has ended.
     public func outcome(of key: String) -> (result: JSONValue?, text: String?) {
-        (self.steps[key]?.end?.result, self.steps[key]?.end?.text)
+        (self.steps[key]?.end?.result?.value, self.steps[key]?.end?.text)
     }
 
     public var agent: String { self.record.agent }
@@ -75,7 +76,7 @@ public struct RunHistory: Sendable {
     }
 
     private var output: JSONValue? {
-        guard let step = self.end?.outputStep.flatMap({ self.steps[$0] }) else { return self.end?.output }
+        guard let step = self.end?.outputStep.flatMap({ self.steps[$0] }) else { return self.end?.output?.value }
         return ChunkText.output(step.end?.text ?? "", values: step.start.values == true)
     }
 
@@ -95,7 +96,7 @@ public struct RunHistory: Sendable {
         let question =
             step.start.kind == "question" ? self.asked[RunMachine.question(at: step.start.key, of: self.id)] : nil
         let answer = question.flatMap { _ in step.end?.result }.flatMap {
-            try? JSON.decode(Answer.self, from: JSON.encode($0))
+            try? JSON.decode(Answer.self, from: $0.bytes)
         }
         // A step that was in progress when the run ended is never recorded.
         return StepView(
@@ -108,9 +109,8 @@ public struct RunHistory: Sendable {
 
     private var waitingFor: String? {
         guard let open = self.record.open else { return nil }
-        if open.admitted < open.gates.count {
-            guard open.admitted > 0 || self.record.session == nil else { return "an earlier run of its session" }
-            return "one of the \(open.gates[open.admitted].capacity) slots of max_concurrency"
+        if let gate = open.awaitedGate {
+            return gate.isSession ? "an earlier run of its session" : "one of the \(gate.capacity) slots of max_concurrency"
         }
         if let stall = open.stall { return "code that matches its journal: \(stall)" }
         guard open.claim != nil || open.isParked else {
@@ -134,12 +134,23 @@ public struct RunHistory: Sendable {
 }
 
 extension ActorClient {
+    func record(of id: String) async throws -> RunRecord? {
+        try await self.call(SystemPath.run(id), RunActor.Command.read(from: nil), as: RunRecord?.self).answer
+    }
+
     /// A run's record, and its journal from `index` up to the length that the record gives. Nil if there is no such run.
-    func journal(of id: String, from index: Int, detail: JournalDetail = .all) async throws -> (
-        record: RunRecord, entries: [JournalEntry]
-    )? {
+    ///
+    /// - Parameter snapshot: the record and some entries from `index`, in place of the first read.
+    func journal(
+        of id: String, from index: Int, startingWith snapshot: [[UInt8]] = [], detail: JournalDetail = .all
+    ) async throws -> (record: RunRecord, entries: [JournalEntry])? {
         let path = SystemPath.run(id)
-        let (found, first) = try await self.call(path, RunActor.Command.read(from: index), as: RunRecord?.self)
+        let (found, first): (RunRecord?, [[UInt8]]) =
+            if let line = snapshot.first {
+                (try JSON.decode(from: line), Array(snapshot.dropFirst()))
+            } else {
+                try await self.call(path, RunActor.Command.read(from: index), as: RunRecord?.self)
+            }
         guard let record = found else { return nil }
         var lines = first
         while index + lines.count < record.journal.count {
@@ -152,17 +163,13 @@ extension ActorClient {
         return (record, entries)
     }
 
-    /// Brings a history up to date, or reads it whole. Nil if there is no such run.
-    func history(of id: String, updating known: RunHistory? = nil, detail: JournalDetail = .all) async throws
+    /// Nil if there is no such run.
+    func history(of id: String, startingWith snapshot: [[UInt8]] = [], detail: JournalDetail = .all) async throws
         -> RunHistory?
     {
-        guard let (record, entries) = try await self.journal(of: id, from: known?.count ?? 0, detail: detail) else {
-            return nil
-        }
-        var history = known ?? RunHistory(id: id, record: record)
-        // An idempotency key has created another run with this id.
-        guard history.record.created == record.created else { return nil }
-        history.record = record
+        guard let (record, entries) = try await self.journal(of: id, from: 0, startingWith: snapshot, detail: detail)
+        else { return nil }
+        var history = RunHistory(id: id, record: record)
         for entry in entries { history.apply(entry) }
         return history
     }

@@ -4,7 +4,23 @@ internal import MeshCore
 // The commands of attempts. All but a claim are fenced by the attempt's number.
 extension RunMachine {
     mutating func handleAttempt(_ command: RunActor.Command) -> RunActor.Verdict {
+        let verdict = self.carryOut(command)
+        if case .accepted = verdict { self.extendLease(by: self.settings.lease.wholeMilliseconds) }
+        return verdict
+    }
+
+    private mutating func extendLease(by milliseconds: UInt64) {
+        let end = max(self.record.open?.claim?.leaseEnd ?? 0, self.turn.now + milliseconds)
+        self.record.open?.claim?.leaseEnd = end
+    }
+
+    private mutating func carryOut(_ command: RunActor.Command) -> RunActor.Verdict {
         switch command {
+        case .renew(let attempt, let milliseconds) where self.isCurrent(attempt):
+            guard self.record.open?.stop == nil else { return .declined }
+            self.extendLease(by: min(milliseconds, Attempt.leaseMax.wholeMilliseconds))
+        case .release(let token, let reason) where self.record.open?.claim?.token == token:
+            return self.release(reason)
         case .claim(let dispatch, let token, let host, let node):
             return self.claim(dispatch: dispatch, RunRecord.Claim(token: token, host: host, node: node))
         case .begin(let attempt, let ordinal, let step, let wait) where self.isCurrent(attempt):
@@ -21,7 +37,7 @@ extension RunMachine {
             // The next step would execute before it is begun, so this is where the attempt hears of a stop.
             if self.record.open?.stop != nil { return .declined }
         case .cancelWait(let attempt, let key) where self.isCurrent(attempt):
-            if let open = self.record.open, open.waits[key]?.isEmpty == false, open.canceledWaits?.contains(key) != true
+            if let open = self.record.open, open.waits[key]?.child != nil, open.canceledWaits?.contains(key) != true
             {
                 self.record.open?.canceledWaits = (open.canceledWaits ?? []) + [key]
             }
@@ -40,21 +56,45 @@ extension RunMachine {
 
     private func isCurrent(_ attempt: Int) -> Bool { self.record.open?.claim != nil && attempt == self.record.attempts }
 
-    private mutating func claim(dispatch: Int, _ claim: RunRecord.Claim) -> RunActor.Verdict {
+    mutating func claim(dispatch: Int, _ claim: RunRecord.Claim) -> RunActor.Verdict {
         guard let open = self.record.open, open.dispatch == dispatch, !open.isParked else { return .stale }
         guard open.claim?.token != claim.token else { return self.accepted }
-        // The previous execution may still be alive, on a node that was cut off.
-        if let previous = open.claim { self.turn.notify(previous.host, of: .attempt(self.turn.runID)) }
-        guard self.countAttempt() else { return .stale }
+        if let previous = open.claim {
+            // Only a repeated turn of the attempt actor replaces an attempt, which may be alive on a node that was cut off.
+            guard open.isScheduled != true else { return .stale }
+            self.turn.notify(previous.host, of: .attempt(self.turn.runID))
+        }
+        guard open.failures < self.settings.attemptsMax else {
+            let error = AgentError(
+                "attempts_exhausted", "\(open.failures) attempts in a row were interrupted before they recorded a step",
+                hint: "'meshnode logs --all' shows why nodes or workers stopped; then start the run again")
+            self.finish(open.stop ?? RunEnd(status: .failed, error: error))
+            return .stale
+        }
+        self.record.open?.failures += 1
         self.record.attempts += 1
         self.record.status = .running
         self.record.open?.claim = claim
         self.record.open?.stall = nil
         self.record.open?.wasParked = nil
-        self.record.open?.deferrals = nil
+        self.record.open?.due = nil
+        self.extendLease(by: self.settings.lease.wholeMilliseconds)
         let start = AttemptStart(
             number: self.record.attempts, host: claim.host, node: claim.node, wasParked: open.wasParked)
         self.append(.attempt(start))
+        return self.accepted
+    }
+
+    private mutating func release(_ reason: RunActor.Release) -> RunActor.Verdict {
+        guard let open = self.record.open, let claim = open.claim else { return .stale }
+        switch reason {
+        case .silent:
+            guard claim.leaseEnd ?? 0 < self.turn.now else { return .declined }
+            self.turn.notify(claim.host, of: .attempt(self.turn.runID))
+        case .yielded: self.record.open?.failures = max(0, open.failures - 1)
+        case .interrupted: break
+        }
+        self.dispatchAgain()
         return self.accepted
     }
 
@@ -70,6 +110,8 @@ extension RunMachine {
         case .sleep(let milliseconds):
             let end = RunActor.Command.waitEnded(StepEnd(key: step.key))
             self.turn.setTimer(Self.timer(ofSleep: step.key), after: milliseconds, end)
+            let latest = self.record.open?.waits.isEmpty == true ? 0 : self.record.open?.sleepEnd ?? 0
+            self.record.open?.sleepEnd = max(latest, self.turn.now + milliseconds)
         case .question(let prompt, let schema, let timeout):
             question = Question(
                 id: Self.question(at: step.key, of: self.turn.runID), prompt: prompt, schema: schema,
@@ -80,7 +122,9 @@ extension RunMachine {
             let end = RunActor.Command.waitEnded(StepEnd(key: step.key, error: error))
             self.turn.setTimer(Self.timer(ofSleep: step.key), after: timeout, end)
         case .child(var request):
-            let child = self.record.child(at: step.key, of: self.turn.runID)
+            let child =
+                step.child.flatMap { SystemPath.isSegment($0) ? $0 : nil }
+                ?? self.record.child(at: step.key, of: self.turn.runID)
             step.child = child
             request.watchers = self.record.open?.watchers ?? []
             request.traceparent = self.record.trace?.traceparent()
@@ -88,7 +132,7 @@ extension RunMachine {
         }
         if wait != nil {
             step.isWait = true
-            self.record.open?.waits[step.key] = step.child ?? ""
+            self.record.open?.waits[step.key] = step.child.map(RunRecord.Wait.child) ?? .timer
             self.noteWait(step)
         }
         self.append(.began(step))
@@ -99,19 +143,21 @@ extension RunMachine {
     private mutating func end(_ step: StepEnd) {
         guard let index = self.record.open?.claim?.steps.firstIndex(of: step.key) else { return }
         self.record.open?.claim?.steps.remove(at: index)
-        self.recordEnd(of: step)
+        _ = self.recordEnd(of: step)
         guard let usage = step.usage else { return }
         self.addUnreported(usage, model: step.model)
         self.spend(usage)
     }
 
-    private mutating func recordEnd(of step: StepEnd) {
-        guard let open = self.record.open else { return }
+    /// Returns the end as the journal has it.
+    private mutating func recordEnd(of step: StepEnd) -> StepEnd {
+        guard let open = self.record.open else { return step }
         var step = step
         step.at = self.turn.now
         self.record.open?.usage = open.usage + (step.usage ?? Usage())
         self.record.open?.failures = 0
         self.append(.ended(step))
+        return step
     }
 
     private mutating func park(entries: Int, stall: String?) -> RunActor.Verdict {
@@ -129,6 +175,7 @@ extension RunMachine {
         self.record.open?.wasParked = true
         self.record.open?.stall = stall
         self.record.open?.failures = 0
+        self.releasePlace()
         return self.accepted
     }
 
@@ -144,19 +191,20 @@ extension RunMachine {
             self.record.open?.canceledWaits = canceled.count == 1 ? nil : canceled.filter { $0 != step.key }
             step = StepEnd(key: step.key, error: .canceled, usage: step.usage)
         }
-        self.recordEnd(of: step)
+        step = self.recordEnd(of: step)
         self.reportWait(step)
+        let isOnlyChange = self.record.open?.questions == nil && self.record.open?.stop == nil
         if self.record.open?.questions != nil {
             if step.token != nil { self.turn.cancelTimer(Self.timer(ofSleep: step.key)) }
             self.settled([Self.question(at: step.key, of: self.turn.runID)])
         }
-        self.wake()
+        self.wake(with: isOnlyChange ? step : nil)
     }
 
     /// A sleep or a question ends at once. A child's step ends when the child has, so that its usage is counted.
     mutating func cancelWait(_ key: String) {
-        guard let child = self.record.open?.waits[key] else { return }
-        guard child.isEmpty else { return self.cancelChild(child) }
+        guard let wait = self.record.open?.waits[key] else { return }
+        if let child = wait.child { return self.cancelChild(child) }
         self.turn.cancelTimer(Self.timer(ofSleep: key))
         self.endWait(StepEnd(key: key, error: .canceled))
     }

@@ -12,6 +12,7 @@ extension RunMachine {
         self.record.open?.questions = (open.questions ?? []) + [question.id]
         self.append(.asked(question))
         self.tellParent(.asked(question))
+        self.releasePlace()
         if let claim = open.claim { self.turn.notify(claim.host, of: .attempt(self.turn.runID)) }
     }
 

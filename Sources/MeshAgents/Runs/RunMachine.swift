@@ -3,55 +3,75 @@ internal import MeshCore
 
 /// One turn of a run: the state machine behind `RunActor`.
 ///
-/// An open run always has something that will move it on: a gate that will admit it, a dispatch whose answer will
-/// arrive, a wait, or a timer.
+/// An open run always has something that will move it on: a gate that will admit it, its `RunWork` with the
+/// dispatcher, a wait, or a timer.
 struct RunMachine {
     private static let watchersMax = 16
-    /// A dispatch that has found no node for so long is given up, and counts as a failed attempt.
-    private static let dispatchLife: UInt64 = 7 * 86_400_000
+    /// Of the journal in an answer to a claim. The attempt reads the rest.
+    private static let snapshotBytesMax = 256 << 10
 
     var record: RunRecord
     var turn: ActorTurn
-    let settings: AgentSettings
-    private let watchers: [String]
-    private let entriesBefore: Int
-    private let questionsBefore: [String]?
+    let engine: Engine
+    /// What the turn began with. Nil for a new run.
+    private let before: RunRecord?
     private var isDeleted = false
 
-    init(_ record: RunRecord, _ turn: ActorTurn, _ settings: AgentSettings) {
+    var settings: AgentSettings { self.engine.settings }
+
+    init(_ record: RunRecord, _ turn: ActorTurn, _ engine: Engine, isNew: Bool = false) {
         self.record = record
         self.turn = turn
-        self.settings = settings
-        self.watchers = record.open?.watchers ?? []
-        self.entriesBefore = record.journal.count
-        self.questionsBefore = record.open?.questions
+        self.engine = engine
+        self.before = isNew ? nil : record
     }
 
-    static func start(_ request: RunRequest, _ turn: ActorTurn, _ settings: AgentSettings) throws(MeshError)
-        -> ActorTurn
-    {
+    static func start(_ request: RunRequest, _ turn: ActorTurn, _ engine: Engine) throws(MeshError) -> ActorTurn {
         guard turn.path.segments.count == 3, SystemPath.isSegment(request.agent) else {
             throw MeshError(.invalidArgument, "\(turn.path) cannot run this agent", accepted: .yes)
         }
+        // A claim proves that the sender has seen every member upgraded.
+        let isScheduled = engine.mesh.usesPartitionKeys || request.claim != nil
+        // A child belongs to work that was accepted.
+        if request.claim == nil, request.parent == nil, engine.dispatcher.isFull(for: request.agent) {
+            var turn = turn
+            turn.reply(RunActor.Admission.backlogIsFull)
+            return turn
+        }
         var open = RunRecord.Open(gates: request.gates, timeout: request.timeout, watchers: request.watchers)
         open.budget = request.budget
-        if request.definition.kind == WorkerRegistry.kind { open.needsWorker = true }
-        let record = RunRecord(
+        if request.needsWorker { open.needsWorker = true }
+        if isScheduled { open.isScheduled = true }
+        var record = RunRecord(
             agent: request.agent, session: request.session, parent: request.parent, fingerprint: request.fingerprint,
             created: turn.now, retention: request.retention, open: open)
-        var run = RunMachine(record, turn, settings)
-        run.record.keyMarker = request.keyMarker
-        run.record.trace = RunTrace(
-            run: turn.runID, created: turn.now, continuing: request.traceparent, sampler: settings.telemetry?.sampler)
-        (run.record.owner, run.record.tokensPerDay) = (request.owner, request.tokensPerDay)
+        record.keyMarker = request.keyMarker
+        record.trace = RunTrace(
+            run: turn.runID, created: turn.now, continuing: request.traceparent,
+            sampler: engine.settings.telemetry?.sampler)
+        (record.owner, record.tokensPerDay) = (request.owner, request.tokensPerDay)
+        if isScheduled, !engine.settings.isEphemeral { record.order = RunIndex.order(at: turn.now) }
+        var run = RunMachine(record, turn, engine, isNew: true)
         run.turn.store(request.definition, as: RunActor.definitionKey)
         run.append(.accepted(input: request.input, variables: request.variables, blob: request.large?.blob))
-        if !settings.isEphemeral { run.turn.tell(IndexActor.path, IndexActor.Command.add(run: turn.runID)) }
+        if !isScheduled { run.turn.tell(IndexActor.path, IndexActor.Command.add(run: turn.runID)) }
         // The parent is waiting, so a child's time counts while it is queued.
         if request.parent != nil { run.startTimeout() }
         run.enterNextGate()
-        run.turn.reply(true)
+        guard let claim = request.claim, case .accepted = run.claim(dispatch: 1, claim) else {
+            run.turn.reply(RunActor.Admission.started)
+            return run.commit()
+        }
+        let snapshot = run.snapshot()
+        // A child's start is a message of its parent, whose answer nobody reads.
+        if request.parent != nil { run.turn.notify(claim.host, of: .launch(token: claim.token), lines: snapshot) }
+        run.turn.reply(RunActor.Admission.started, entries: request.parent == nil ? snapshot : [])
         return run.commit()
+    }
+
+    /// The record and the first entries of the journal, as a `read` would answer.
+    func snapshot(bytesMax: Int = snapshotBytesMax) -> [[UInt8]] {
+        [JSON.encode(self.record)] + SegmentedLog.page(from: 0, in: self.turn.state, bytesMax: bytesMax)
     }
 
     mutating func handle(_ command: RunActor.Command) throws(MeshError) {
@@ -63,21 +83,29 @@ struct RunMachine {
                     .conflict, "this idempotency key belongs to run \(self.turn.runID), which has a different input",
                     hint: "use a new key for a new request")
             }
-            self.turn.reply(false)
+            let isClaimed = request.claim != nil && request.claim?.token == self.record.open?.claim?.token
+            self.turn.reply(RunActor.Admission.repeated, entries: isClaimed ? self.snapshot() : [])
         case .read: break
         case .watch(let node): self.watch(from: node)
         case .cancel: self.stop(RunEnd(status: .canceled))
         case .webhooks(let put, let remove): try self.changeWebhooks(put: put, remove: remove)
         case .fail(let error): self.stop(RunEnd(status: .failed, error: error))
         case .delete, .expired: try self.delete()
-        case .claim, .begin, .end, .record, .cancelWait, .park, .finish:
+        case .claim:
+            let verdict = self.handleAttempt(command)
+            let definition = verdict == .stale ? nil : self.turn.state[RunActor.definitionKey]
+            let isRead = self.record.open?.isScheduled == true
+            self.turn.reply(verdict, entries: definition.flatMap { isRead ? [$0] + self.snapshot() : nil } ?? [])
+        case .renew, .release, .begin, .end, .record, .cancelWait, .park, .finish:
             let verdict = self.handleAttempt(command)
             self.turn.reply(verdict)
         case .admitted(let gate, let history): self.admitted(by: gate, history: history)
-        case .refused(let error): if self.record.attempts == 0 { self.finish(RunEnd(status: .failed, error: error)) }
+        case .refused(let error):
+            guard self.record.attempts == 0 || self.record.open?.awaitedGate != nil else { return }
+            self.finish(RunEnd(status: .failed, error: error))
         case .indexed(let slot):
             self.record.slot = slot
-            self.updateIndex()
+            self.turn.updateIndex(slot, self.record.indexEntry(of: self.turn.runID))
         case .waitEnded(let step), .answer(let step): self.endWait(step)
         case .asked(let question): self.asked(question)
         case .settled(let questions): self.settled(questions)
@@ -92,21 +120,31 @@ struct RunMachine {
                     + (self.record.parent == nil ? "" : ", or the timeout of the call"))
             self.stop(RunEnd(status: .failed, error: error))
         case .stopOverdue: if let stop = self.record.open?.stop { self.finish(stop) }
-        case .retryStalled: if self.record.open?.isParked == true { self.dispatch() }
+        case .retryStalled: if self.record.open?.isParked == true { self.wake() }
         }
     }
 
-    /// Stores the record, and notifies the watchers if the journal has grown.
+    /// Stores the record and what is derived from it, and notifies the watchers if the journal has grown.
     consuming func commit() -> ActorTurn {
+        self.updateIndex()
         guard !self.isDeleted else { return self.turn }
         self.turn.store(self.record, as: RunActor.recordKey)
-        if self.record.journal.count > self.entriesBefore {
-            let hasSettled = self.record.open == nil || self.record.open?.questions != self.questionsBefore
-            if hasSettled { self.notifyWebhooks() }
-            for node in self.watchers {
-                self.turn.notify(node, of: .journal(self.turn.runID))
-                if hasSettled { self.turn.notify(node, of: .status(self.turn.runID)) }
-            }
+        if case let work = self.record.work, work != self.before?.work {
+            let (run, bytes) = (self.turn.runID, work.map { JSON.encode($0) })
+            self.turn.write(bytes, toPartition: RunWork.prefix + run)
+            self.turn.answer.notices.append(
+                Notice(to: self.engine.mesh.localNode, service: Dispatcher.name, body: Dispatcher.notice(of: run, work: bytes)))
+        }
+        guard let before = self.before, self.record.journal.count > before.journal.count else { return self.turn }
+        let hasSettled = self.record.open == nil || self.record.open?.questions != before.open?.questions
+        if hasSettled { self.notifyWebhooks() }
+        // Only the caller of a root waits for its status.
+        let bringsEnd = self.record.open == nil && self.record.parent == nil && before.open?.isScheduled == true
+        for (index, node) in (before.open?.watchers ?? []).enumerated() {
+            self.turn.notify(node, of: .journal(self.turn.runID))
+            guard hasSettled else { continue }
+            let lines = bringsEnd && index == 0 ? self.snapshot(bytesMax: ActorTurn.noticeBytesMax) : []
+            self.turn.notify(node, of: .status(self.turn.runID), lines: lines)
         }
         return self.turn
     }
@@ -120,83 +158,10 @@ struct RunMachine {
         self.record.open?.watchers = (watchers + [node]).suffix(Self.watchersMax)
     }
 
-    // MARK: Admission
-
-    private mutating func enterNextGate() {
-        guard let open = self.record.open else { return }
-        if let gate = open.gates.dropFirst(open.admitted).first, let path = gate.actor {
-            return self.turn.tell(path, GateActor.Command.enter(run: self.turn.runID, capacity: gate.capacity))
-        }
-        if self.record.parent == nil { self.startTimeout() }
-        self.dispatch()
-    }
-
     mutating func startTimeout(after left: UInt64? = nil) {
         guard let timeout = left ?? self.record.open?.timeout else { return }
         self.record.open?.timeoutDue = self.turn.now + timeout
         self.turn.setTimer("timeout", after: timeout, RunActor.Command.timedOut)
-    }
-
-    private mutating func admitted(by path: String, history: Int) {
-        // A client's request to enter may reach the gate after the run has left it.
-        guard let open = self.record.open else { return self.turn.leave(Gate(path: path, capacity: 1)) }
-        guard open.gates.dropFirst(open.admitted).first?.path == path else { return }
-        if open.admitted == 0 { self.record.open?.history = history }
-        self.record.open?.admitted += 1
-        self.enterNextGate()
-    }
-
-    // MARK: Dispatch
-
-    /// Asks the attempt actor to execute the function. Any earlier attempt is stale from now on.
-    mutating func dispatch(after milliseconds: UInt64 = 0) {
-        guard var open = self.record.open, let definition = self.turn.state[RunActor.definitionKey] else { return }
-        open.dispatch += 1
-        open.claim = nil
-        open.isParked = false
-        self.record.open = open
-        var sending = TurnAnswer.Sending(
-            to: SystemPath.attempt(self.record.agent, self.turn.runID), Lines.join(open.dispatch, [definition]))
-        sending.asks = true
-        sending.reference = String(open.dispatch)
-        sending.life = Self.dispatchLife
-        if milliseconds > 0 { sending.start = .after(milliseconds) }
-        self.turn.answer.sendings.append(sending)
-    }
-
-    mutating func attemptEnded(dispatch: Int, isDeferred: Bool) {
-        guard let open = self.record.open, open.dispatch == dispatch, !open.isParked else { return }
-        if isDeferred {
-            // From half a second to half a minute, spread so that a backlog does not return all at once.
-            let count = min(open.deferrals ?? 0, 5)
-            self.record.open?.deferrals = count + 1
-            let spread = UInt64(self.turn.runID.utf8.reduce(0) { $0 + Int($1) } * 37 % 500)
-            return self.dispatch(after: (500 + spread) << count)
-        }
-        // A claim has counted the attempt already.
-        if open.claim == nil, !self.countAttempt() { return }
-        self.dispatch(after: UInt64(max(0, open.failures - 1)) * self.settings.retryPause.wholeMilliseconds)
-    }
-
-    /// Returns false if too many attempts in a row recorded nothing; the run has then ended.
-    mutating func countAttempt() -> Bool {
-        guard let open = self.record.open else { return false }
-        guard open.failures < self.settings.attemptsMax else {
-            let error = AgentError(
-                "attempts_exhausted", "\(open.failures) attempts in a row were interrupted before they recorded a step",
-                hint: "'meshnode logs --all' shows why nodes or workers stopped; then start the run again")
-            self.finish(open.stop ?? RunEnd(status: .failed, error: error))
-            return false
-        }
-        self.record.open?.failures += 1
-        return true
-    }
-
-    /// Tells the attempt that something has changed, or starts one for a parked run.
-    mutating func wake() {
-        guard let open = self.record.open else { return }
-        if open.isParked { return self.dispatch() }
-        if let claim = open.claim { self.turn.notify(claim.host, of: .attempt(self.turn.runID)) }
     }
 
     // MARK: The end
@@ -207,7 +172,11 @@ struct RunMachine {
         guard self.record.attempts > 0 else { return self.finish(end) }
         self.record.open?.stop = end
         for key in open.waits.keys.sorted() { self.cancelWait(key) }
-        self.turn.setTimer("stop", after: self.settings.stopGrace.wholeMilliseconds, RunActor.Command.stopOverdue)
+        // The run does not end while its attempt may still begin a step.
+        let leaseEnd = self.settings.isEphemeral ? 0 : open.claim?.leaseEnd ?? 0
+        let lease = leaseEnd - min(leaseEnd, self.turn.now)
+        self.turn.setTimer(
+            "stop", after: max(lease, self.settings.stopGrace.wholeMilliseconds), RunActor.Command.stopOverdue)
         self.wake()
     }
 
@@ -216,14 +185,15 @@ struct RunMachine {
         var end = end
         end.at = self.turn.now
         if let stop = open.stop { (end.status, end.error) = (stop.status, stop.error) }
-        for (key, child) in open.waits.sorted(by: <) {
-            if child.isEmpty { self.turn.cancelTimer(Self.timer(ofSleep: key)) } else { self.cancelChild(child) }
+        for (key, wait) in open.waits.sorted(by: { $0.key < $1.key }) {
+            if let child = wait.child { self.cancelChild(child) } else { self.turn.cancelTimer(Self.timer(ofSleep: key)) }
         }
         let files = end.status == .completed ? end.files : nil
         if let files, self.record.session == nil {
             self.turn.tell(SystemPath.files(self.record.agent), GateActor.Command.writeFiles(files))
         }
-        for (index, gate) in open.gates.prefix(open.admitted + 1).enumerated() {
+        for (index, gate) in open.gates.prefix(open.admitted + 1).enumerated()
+        where gate.isSession || open.place != .released {
             let keeps = index == 0 && self.record.session != nil && end.status != .failed
             self.turn.leave(gate, exchange: keeps ? exchange : [], files: keeps ? files : nil, usage: open.usage)
         }
@@ -240,7 +210,7 @@ struct RunMachine {
         self.append(.finished(end))
         self.record.status = end.status
         self.record.open = nil
-        self.updateIndex()
+        if let slot = self.record.slot { self.turn.updateIndex(slot, self.record.indexEntry(of: self.turn.runID)) }
     }
 
     private mutating func tellParent(of end: RunEnd, usage: Usage) {
@@ -268,12 +238,14 @@ struct RunMachine {
     }
 
     private mutating func updateIndex() {
-        guard let slot = self.record.slot else { return }
-        let status = self.record.status.isFinal ? self.record.status : nil
-        self.turn.updateIndex(
-            slot,
-            IndexEntry(
-                run: self.turn.runID, agent: self.record.agent, session: self.record.session, end: status,
-                owner: self.record.owner))
+        guard let order = self.record.order else { return }
+        let old = self.before?.indexEntry(of: self.turn.runID)
+        let new = self.isDeleted ? nil : self.record.indexEntry(of: self.turn.runID)
+        guard old != new else { return }
+        let (keys, value) = (new.map { RunIndex.keys(of: $0, order: order) } ?? [], new.map { JSON.encode($0) })
+        for key in old.map({ RunIndex.keys(of: $0, order: order) }) ?? [] where !keys.contains(key) {
+            self.turn.write(nil, toPartition: key)
+        }
+        for key in keys { self.turn.write(value, toPartition: key) }
     }
 }

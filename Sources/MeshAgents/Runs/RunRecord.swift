@@ -1,63 +1,4 @@
 internal import MeshAPI
-internal import MeshCore
-
-/// Everything that starts a run.
-struct RunRequest: Codable, Sendable {
-    struct LargeInput: Codable, Sendable {
-        var blob: Blob
-        var fingerprint: String
-    }
-
-    var agent: String
-    var session: String?
-    var input: JSONValue
-    var variables: [String: JSONValue]?
-    var definition: StoredAgent
-    /// The session and the concurrency limit, which admit the run in this order.
-    var gates: [Gate]
-    /// In milliseconds.
-    var timeout: UInt64?
-    var retention: UInt64
-    var parent: RunParent?
-    var budget: Budget?
-    /// The `Caller.id` that started the run or its root, and that caller's budget at the time.
-    var owner: String?
-    var tokensPerDay: Int?
-    /// Ids of the nodes to notify of changes.
-    var watchers: [String] = []
-    /// In place of `input` and `variables`.
-    var large: LargeInput?
-    /// The caller's W3C trace context.
-    var traceparent: String?
-    var keyMarker: KeyMarker?
-
-    /// Equal for a request that repeats this one.
-    var fingerprint: String {
-        self.large?.fingerprint
-            ?? String(
-                digest(self.session ?? "", self.input.json, JSONValue.object(self.variables ?? [:]).json).prefix(16))
-    }
-}
-
-/// A `GateActor`, and how many runs it admits at once.
-struct Gate: Codable, Hashable, Sendable {
-    var path: String
-    var capacity: Int
-
-    var actor: ActorPath? { try? ActorPath(self.path) }
-}
-
-struct RunParent: Codable, Hashable, Sendable {
-    var run: String
-    var agent: String
-    var step: String
-    /// 1 for a child of a run without a parent.
-    var depth: Int
-    /// The paths of the gates that ancestors hold.
-    var gates: [String]
-    /// The ancestors that have a budget.
-    var budgets: [String]?
-}
 
 /// A run actor's state apart from its journal. This is a stored format, like `JournalEntry`.
 struct RunRecord: Codable, Sendable {
@@ -70,18 +11,26 @@ struct RunRecord: Codable, Sendable {
         var history = 0
         var timeout: UInt64?
         var watchers: [String]
-        /// Counts the messages to the attempt actor. Only the latest one may claim an attempt.
+        /// Counts how often the run has needed an attempt. Only a claim for the latest time is accepted.
         var dispatch = 0
+        /// The dispatcher of its partition's leader finds its attempts; see `RunWork`.
+        var isScheduled: Bool?
+        /// The next attempt does not begin before this time.
+        var due: UInt64?
         var claim: Claim?
-        /// Attempts and dispatches in a row that recorded nothing.
+        /// Attempts in a row that recorded nothing.
         var failures = 0
         var isParked = false
         /// From parking until the next claim.
         var wasParked: Bool?
         /// Why the code cannot continue from the journal.
         var stall: String?
-        /// The steps that the run actor will end, each with its child's id, or an empty text for a sleep or a question.
-        var waits: [String: String] = [:]
+        /// The steps that the run actor will end, by their keys.
+        var waits: [String: Wait] = [:]
+        /// When the last of the open sleeps ends.
+        var sleepEnd: UInt64?
+        /// Nil while it holds its place in `max_concurrency`, or has never had one.
+        var place: LimitPlace?
         /// The steps whose child the function has canceled.
         var canceledWaits: [String]?
         /// The ids of the open questions, with those of descendants. Never empty.
@@ -92,8 +41,6 @@ struct RunRecord: Codable, Sendable {
         var budget: Budget?
         /// Against the budget. Unlike `usage`, it includes descendants that have not ended.
         var spent: Usage?
-        /// Dispatches in a row that found no room to wait for a worker.
-        var deferrals: Int?
         /// A worker executes the function.
         var needsWorker: Bool?
         /// How the run ends, once it was canceled or has timed out.
@@ -103,6 +50,44 @@ struct RunRecord: Codable, Sendable {
         var unreported: [UsageRow]?
         /// When the open sleeps and questions began, if the run is traced.
         var waitStarts: [String: UInt64]?
+
+        private enum CodingKeys: String, CodingKey {
+            case gates, admitted, history, timeout, watchers, dispatch, isScheduled, due, claim, failures, isParked
+            case wasParked, stall, waits, sleepEnd, place, canceledWaits, questions, timeoutDue, timeoutLeft, budget
+            case spent, needsWorker, stop, usage, unreported, waitStarts
+        }
+
+        /// The gate that must admit the run before it can go on.
+        var awaitedGate: Gate? {
+            guard self.admitted == self.gates.count else { return self.gates[self.admitted] }
+            return self.place == .requested && self.isParked ? self.gates.last : nil
+        }
+    }
+
+    /// What ends a step that outlives its attempt. It is stored as the child's id, or as an empty text.
+    enum Wait: Codable, Equatable, Sendable {
+        case child(String)
+        /// A sleep, or a question.
+        case timer
+
+        var child: String? { if case .child(let id) = self { id } else { nil } }
+
+        init(from decoder: any Decoder) throws {
+            let id = try decoder.singleValueContainer().decode(String.self)
+            self = id.isEmpty ? .timer : .child(id)
+        }
+
+        func encode(to encoder: any Encoder) throws {
+            var container = encoder.singleValueContainer()
+            try container.encode(self.child ?? "")
+        }
+    }
+
+    enum LimitPlace: String, Codable, Sendable {
+        /// The run has given it up while it is parked.
+        case released
+        /// The run could continue, and has asked for it again.
+        case requested
     }
 
     /// The attempt that may record steps.
@@ -116,6 +101,10 @@ struct RunRecord: Codable, Sendable {
         /// The ordinals of the steps that it has begun: all below `begunBelow`, and `begun`.
         var begunBelow = 0
         var begun: [Int] = []
+        /// Until then the attempt may begin steps without asking, so only its own node can give it up.
+        var leaseEnd: UInt64?
+
+        private enum CodingKeys: String, CodingKey { case token, host, node, steps, begunBelow, begun, leaseEnd }
 
         /// Returns false for an ordinal that was seen before.
         mutating func admit(_ ordinal: Int) -> Bool {
@@ -138,7 +127,8 @@ struct RunRecord: Codable, Sendable {
     var status = RunStatus.pending
     var attempts = 0
     var journal = SegmentedLog()
-    /// The run's place in the index.
+    /// The run's place in `RunIndex`, or in the old index.
+    var order: String?
     var slot: Int?
     var trace: RunTrace?
     var open: Open?
@@ -147,6 +137,11 @@ struct RunRecord: Codable, Sendable {
     var tokensPerDay: Int?
     var keyMarker: KeyMarker?
 
-    /// The id of the child that a step of this run starts.
+    private enum CodingKeys: String, CodingKey {
+        case agent, session, parent, fingerprint, created, retention, status, attempts, journal, order, slot, trace
+        case open, owner, tokensPerDay, keyMarker
+    }
+
+    /// The id of the child that a step of this run starts, unless the attempt chooses one in the run's partition.
     func child(at step: String, of run: String) -> String { digest(run, String(self.created), step) }
 }

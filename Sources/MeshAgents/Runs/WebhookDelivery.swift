@@ -26,8 +26,8 @@ public struct WebhookDelivery: Sendable {
     private let service: AgentService
     private let body: Body
 
-    public init(_ service: AgentService, body: @escaping Body) {
-        self.service = service
+    public init(_ engine: Engine, body: @escaping Body) {
+        self.service = engine.service(for: .admin)
         self.body = body
     }
 
@@ -78,7 +78,7 @@ public struct WebhookDelivery: Sendable {
             await turns(self)
         }
 
-        func untilGone() async { await AttemptHandlers(service: self.delivery.service).untilGone() }
+        func untilGone() async { await untilCancelled() }
 
         func handle(_ envelope: Envelope, path: ActorPath, state: inout ActorState) async throws(TurnFailure)
             -> TurnAnswer

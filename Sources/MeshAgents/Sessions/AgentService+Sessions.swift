@@ -33,8 +33,10 @@ extension AgentService {
         let count = gate.conversation.count
         guard count > 0 || !gate.running.isEmpty else { throw Self.noSession(name, agent) }
         let page = try await self.actors.conversation(at: path, min(first, count)..<count, bytesMax: Self.pageBytesMax)
+        let waiting =
+            gate.pages == nil ? gate.waiting : try await self.actors.call(path, GateActor.Command.readQueue).answer
         return SessionView(
-            agent: agent, session: name, messages: page.messages, running: gate.running.first, waiting: gate.waiting,
+            agent: agent, session: name, messages: page.messages, running: gate.running.first, waiting: waiting,
             next: page.end < count ? String(page.end) : nil)
     }
 

@@ -1,4 +1,5 @@
 internal import MeshAPI
+internal import MeshCore
 internal import MeshModels
 
 // What a run actor reports: its usage to the ledger, and its end and its waits to the node's `Telemetry`.
@@ -25,7 +26,11 @@ extension RunMachine {
         self.record.open?.unreported = nil
         guard !self.settings.isEphemeral else { return self.report(.usage(rows)) }
         let hour = UsageHour(milliseconds: self.turn.now)
-        self.turn.tell(hour.ledger, UsageActor.Command.add(rows, hour: hour.ofDay, batch: nil))
+        let placement = self.engine.mesh.placement
+        let ledger =
+            self.engine.mesh.usesPartitionKeys
+            ? hour.ledger(in: placement.partition(of: self.turn.path), of: placement) : hour.ledger
+        self.turn.tell(ledger, UsageActor.Command.add(rows, hour: hour.ofDay, batch: nil))
     }
 
     /// Before the run is closed.
@@ -44,7 +49,7 @@ extension RunMachine {
         if withContent {
             span.set(
                 input: self.input.map { [ChatMessage(.user, $0.text)] },
-                output: end.output.map { ChatMessage(.assistant, $0.text) }, finishReason: "stop")
+                output: end.output.map { ChatMessage(.assistant, $0.value.text) }, finishReason: "stop")
         }
         self.report(.span(span))
     }
@@ -77,6 +82,6 @@ extension RunMachine {
     private var input: JSONValue? {
         guard case .accepted(let input, _, nil)? = try? self.turn.load(SegmentedLog.key(0), as: JournalEntry.self)
         else { return nil }
-        return input
+        return input.value
     }
 }

@@ -81,7 +81,7 @@ struct Span: Codable, Sendable {
             self.set("gen_ai.tool.call.id", notes.toolCallID)
             guard withContent else { return }
             self.set("gen_ai.tool.call.arguments", notes.toolArguments ?? start.arguments?.json)
-            self.set("gen_ai.tool.call.result", end.result?.text)
+            self.set("gen_ai.tool.call.result", end.result?.value.text)
         } else if let model = notes.model, notes.provider != nil {
             (self.name, self.isClient) = ("chat " + model.clipped(to: 128), true)
             self.set("gen_ai.operation.name", "chat")

@@ -75,20 +75,24 @@ extension AgentService {
         let end = UsageHour(milliseconds: query.until - 1).number + 1
         var wanted = (first / 24...(end - 1) / 24).map { (day: $0, page: UsageHour.page(ofDay: $0)) }
         var sums: [UsageRow: UsageRow] = [:]
-        while !wanted.isEmpty {
-            let batch = Array(wanted.suffix(16))
-            wanted.removeLast(batch.count)
-            for (day, page) in try await self.read(batch, hours: first..<end) {
-                wanted += page.next.filter(SystemPath.isSegment).map { (day: day, page: $0) }
-                for row in page.rows where query.matches(row) && self.maySee(row) {
-                    let group = query.group(of: row)
-                    sums[group, default: group].add(row)
-                }
+        func add(_ rows: [UsageRow]) throws {
+            for row in rows where query.matches(row) && self.maySee(row) {
+                let group = query.group(of: row)
+                sums[group, default: group].add(row)
             }
             guard sums.count <= Self.usageRowsMax else {
                 throw MeshError(
                     .tooLarge, "the report has more than \(Self.usageRowsMax) rows", hint: "filter it, or group by less"
                 )
+            }
+        }
+        try add(await UsageSums(hours: first..<end).rows(in: self.engine))
+        while !wanted.isEmpty {
+            let batch = Array(wanted.suffix(16))
+            wanted.removeLast(batch.count)
+            for (day, page) in try await self.read(batch, hours: first..<end) {
+                wanted += page.next.filter(SystemPath.isSegment).map { (day: day, page: $0) }
+                try add(page.rows)
             }
         }
         let rows = sums.values.sorted { left, right in

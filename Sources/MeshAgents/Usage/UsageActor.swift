@@ -3,6 +3,9 @@ internal import MeshCore
 
 /// A page of the usage ledger: the sums of one day by agent, model, key and hour.
 ///
+/// Each partition has a ledger for its own runs, whose groups are also keys of the partition: `u/DATE/PAGE/GROUP`. The
+/// ledger that is named by the date alone has the usage of ephemeral runs, and of nodes of protocol 7.
+///
 /// A day begins with one page. A full page passes new groups on to up to 16 further pages, chosen by the group's digest.
 struct UsageActor: CommandActor {
     enum Command: Codable, Sendable {
@@ -24,9 +27,19 @@ struct UsageActor: CommandActor {
         var next: [String]
     }
 
-    private struct Group: Codable {
+    /// A stored format, like `JournalEntry`.
+    struct Group: Codable {
         var names: UsageRow
         var hours: [Int: UsageRow] = [:]
+
+        private enum CodingKeys: String, CodingKey { case names, hours }
+
+        /// Nil if nothing was used in the hours `from..<to`.
+        func sum(from: Int, to: Int) -> UsageRow? {
+            var row = self.names
+            for (hour, sum) in self.hours.sorted(by: { $0.key < $1.key }) where hour >= from && hour < to { row.add(sum) }
+            return row.steps > 0 ? row : nil
+        }
     }
 
     /// A full page stays below 512 KiB.
@@ -48,16 +61,18 @@ struct UsageActor: CommandActor {
         case .read(let from, let to):
             var rows: [UsageRow] = []
             for key in turn.state.keys(prefix: "g") {
-                guard let group: Group = try turn.load(key) else { continue }
-                var row = group.names
-                for (hour, sum) in group.hours.sorted(by: { $0.key < $1.key }) where hour >= from && hour < to {
-                    row.add(sum)
-                }
-                if row.steps > 0 { rows.append(row) }
+                if let row = try turn.load(key, as: Group.self)?.sum(from: from, to: to) { rows.append(row) }
             }
             turn.reply(Page(rows: rows, next: try turn.load("pages") ?? []))
-        case .expired: turn.removeState()
+        case .expired:
+            for key in turn.state.keys(prefix: "g") { self.publish(nil, as: key, in: &turn) }
+            turn.removeState()
         }
+    }
+
+    private func publish(_ group: [UInt8]?, as key: String, in turn: inout ActorTurn) {
+        guard let name = turn.path.segments.last, let dot = name.firstIndex(of: ".") else { return }
+        turn.write(group, toPartition: "\(UsageSums.prefix)\(name[..<dot])/\(name[dot...])/\(key)")
     }
 
     private func add(_ rows: [UsageRow], hour: Int, in turn: inout ActorTurn) throws(MeshError) {
@@ -73,6 +88,7 @@ struct UsageActor: CommandActor {
             var group = known ?? Group(names: row.group)
             group.hours[hour, default: UsageRow()].add(row)
             turn.store(group, as: "g" + id)
+            self.publish(turn.state["g" + id], as: "g" + id, in: &turn)
         }
         guard !passed.isEmpty else { return }
         let pages: [String] = try turn.load("pages") ?? []
@@ -94,6 +110,11 @@ struct UsageHour {
 
     var ofDay: Int { self.number % 24 }
     var ledger: ActorPath { SystemPath.usage(Self.page(ofDay: self.number / 24)) }
+
+    func ledger(in partition: Partition, of placement: Placement) -> ActorPath {
+        let name = Self.page(ofDay: self.number / 24) + "."
+        return SystemPath.usage(name + (placement.ending(of: SystemPath.usage(name).description, in: partition) ?? ""))
+    }
 
     /// The first page of a day is named by its date.
     static func page(ofDay day: Int) -> String { String(wallTime(UInt64(day) * 24 * Self.milliseconds).prefix(10)) }

@@ -33,7 +33,7 @@ extension WorkerExecution {
             let prompt = try required(frame.prompt, "prompt")
             return { result(try await run.ask(prompt, schema: frame.schema ?? [:], timeout: timeout, key: key)) }
         case "peek":
-            return { run.attempt.recordedEnd(of: key).flatMap(self.result) ?? ["type": "absent"] }
+            return { self.attempt.recordedEnd(of: key).flatMap(self.result) ?? ["type": "absent"] }
         case "history":
             return { result(try await run.conversation(lastExchanges: max(0, frame.count ?? 50))) }
         default: throw AgentError("", "its type is unknown")
@@ -44,12 +44,11 @@ extension WorkerExecution {
     private func streaming(_ call: @escaping @Sendable () async throws -> JSONValue, key: String) async throws
         -> JSONValue
     {
-        let attempt = self.run.attempt
+        let attempt = self.attempt
         guard attempt.recordedEnd(of: key) == nil else { return try await call() }
         attempt.change { $0.streams += 1 }
         defer { attempt.change { $0.streams -= 1 } }
         let ended = Signal(period: .seconds(1))
-        let child = attempt.state.withLock { $0.history.record.child(at: key, of: attempt.id) }
         return try await withThrowingTaskGroup(of: JSONValue.self) { group in
             group.addTask {
                 defer { ended.fire() }
@@ -58,7 +57,7 @@ extension WorkerExecution {
             // The child exists a moment after the step has begun, or never if the call is refused.
             var backoff = PollBackoff(for: .seconds(600))
             while case let isLastTry = ended.version > 0 {
-                if let events = try? await attempt.service.events(of: child) {
+                if let child = attempt.child(at: key), let events = try? await attempt.service.events(of: child) {
                     try await self.forward(events, of: child, key: key)
                     break
                 }
@@ -71,7 +70,7 @@ extension WorkerExecution {
     private func forward(_ events: RunEvents, of child: String, key: String) async throws {
         try await events.read { batch in
             for event in batch where event.body.run == child && [.chunk, .reset].contains(event.kind) {
-                self.run.attempt.noteActivity()
+                self.attempt.noteActivity()
                 try await self.send([
                     "type": .string(event.kind.rawValue), "key": .string(key),
                     "step": event.body.step.map(JSONValue.string) ?? .null, "data": event.body.data,

@@ -19,17 +19,18 @@ final class WorkerExecution: Sendable {
     }
 
     let run: RunContext
+    let attempt: Attempt
     let channel: WorkerChannel
     private let contract: AgentContract
     private let state = Mutex(State())
 
-    init(_ run: RunContext, contract: AgentContract, channel: WorkerChannel) {
+    init(_ run: RunContext, of attempt: Attempt, contract: AgentContract, channel: WorkerChannel) {
         self.run = run
+        self.attempt = attempt
         self.contract = contract
         self.channel = channel
     }
 
-    private var attempt: Attempt { self.run.attempt }
     private var isEphemeral: Bool { self.attempt.service.settings.isEphemeral }
 
     func output() async throws -> JSONValue {
@@ -61,7 +62,13 @@ final class WorkerExecution: Sendable {
         return output
     }
 
-    func send(_ frame: JSONValue) async throws { try await self.channel.send(JSON.encode(frame)) }
+    /// A worker that cannot be reached ends the attempt, so that no step records this as its error.
+    func send(_ frame: JSONValue) async throws {
+        do { try await self.channel.send(JSON.encode(frame)) } catch {
+            if !Task.isCancelled, !self.isEphemeral { self.attempt.abandon() }
+            throw error
+        }
+    }
 
     private var streamsValues: Bool { self.contract.chunkSchema.map { $0["type"] != "string" } ?? false }
 
@@ -222,7 +229,7 @@ final class WorkerExecution: Sendable {
         if let error = end.error {
             frame["error"] = JSONValue(encoding: WorkerFrame.Failure(error))
         } else {
-            frame["value"] = end.result ?? .null
+            frame["value"] = end.result?.value ?? .null
         }
         if let files = end.files { frame["files"] = JSONValue(encoding: files) }
         return frame
@@ -237,6 +244,8 @@ final class WorkerExecution: Sendable {
             let task = Task {
                 var frame: [String: JSONValue]?
                 do { frame = try await answer() } catch {
+                    self.attempt.abandon(ifMeshFailed: error)
+                    guard !self.attempt.state.withLock({ $0.isOver }) else { return }
                     frame = self.result(of: StepEnd(key: key, error: AgentError(wrapping: error)))
                 }
                 frames?.finish()

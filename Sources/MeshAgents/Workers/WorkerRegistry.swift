@@ -19,6 +19,7 @@ struct FunctionSpec: Codable, Sendable {
     var mcp: Bool?
     var timeout: UInt32?
     var concurrencyMax: Int?
+    var holdsSlot: Bool?
     /// The `kind: Worker` that registered it.
     var worker: String?
 
@@ -29,6 +30,7 @@ struct FunctionSpec: Codable, Sendable {
         case chunkSchema = "chunk_schema"
         case timeout = "timeout_ms"
         case concurrencyMax = "max_concurrency"
+        case holdsSlot = "hold_slot"
     }
 }
 
@@ -85,14 +87,15 @@ public struct WorkerRegistry: Sendable {
         // A schema that this node cannot check is left to the worker.
         return Agent(
             contract, inputSchema: try? JSONSchema(contract.inputSchema),
-            timeout: spec.timeout.map { .milliseconds($0) }, concurrencyMax: spec.concurrencyMax.map { max(1, $0) }
+            timeout: spec.timeout.map { .milliseconds($0) }, concurrencyMax: spec.concurrencyMax.map { max(1, $0) },
+            holdsSlot: spec.holdsSlot ?? false
         ) { _ in
             throw AgentError("not_available", "\(spec.name) runs on workers, and this node cannot reach any")
         }
     }
 
     /// Serves one worker until its connection ends.
-    public func serve(_ socket: any WorkerSocket, as caller: Caller = .admin) async {
+    public func serve(_ socket: any WorkerSocket, as caller: Caller) async {
         await self.hub.serve(socket, isRestricted: caller.role != .admin) {
             try Self.check($0, against: caller)
             try await self.register($0)

@@ -36,6 +36,8 @@ public struct NodeConfiguration: Sendable {
     public var maxConnections = 10_000
     /// Runs that execute on this node at once; the open file limit may lower it.
     public var maxRuns = 10_000
+    /// Runs of one agent that may wait in the whole mesh.
+    public var maxBacklog = 100_000
     /// Of the runs that are started through this node, from their end.
     public var runRetention = Duration.seconds(7 * 86_400)
     /// Names, addresses and CIDR blocks that push notifications may reach although they are not public.

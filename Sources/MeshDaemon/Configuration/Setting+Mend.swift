@@ -14,7 +14,8 @@ extension Setting {
         "capability": "model=llama", "memory": "64MiB", "replicas": "3", "log-format": "json", "log-level": "info",
         "join": "node-b.example:7946", "max-connections": "10000", "definitions": "/etc/meshnode/definitions",
         "push-host": "10.0.0.0/8",
-        "token-file": "/etc/meshnode/join.token", "max-runs": "10000", "run-retention": "24h",
+        "token-file": "/etc/meshnode/join.token", "max-runs": "10000", "max-backlog": "100000",
+        "run-retention": "24h",
         "public-url": "https://mesh.example", "cors-origin": "https://app.example",
         "jwt-jwks": "https://login.example/jwks.json",
     ]

@@ -108,6 +108,14 @@ public struct Setting: Sendable {
         } show: {
             String($0.maxRuns)
         },
+        .one(
+            "max-backlog", "COUNT",
+            "Runs of one agent that may wait in the whole mesh before starts get 429. Give all nodes the same. Default 100000."
+        ) {
+            $0.maxBacklog = try count($1)
+        } show: {
+            String($0.maxBacklog)
+        },
         .one("run-retention", "DURATION", "How long finished runs that this node started are kept. Default 168h.") {
             $0.runRetention = try retention($1)
         } show: {

@@ -9,9 +9,10 @@ internal import MeshWorkers
 
 extension Daemon {
     /// Installs the agent layer in the runtime, and lends it to `body`.
-    func withAgents(_ body: (AgentService, WorkerRegistry, ToolEnvironment) async throws -> Void) async throws {
+    func withAgents(_ body: (Engine, WorkerRegistry, ToolEnvironment) async throws -> Void) async throws {
         var settings = AgentSettings()
         settings.retention = self.configuration.runRetention
+        settings.backlogMax = self.configuration.maxBacklog
         settings.webhookAddresses = AddressGuard(allowing: self.configuration.pushHosts)
         // An executing run usually has a connection to a model.
         settings.activationsMax = min(self.configuration.maxRuns, max(1, OpenFiles.shared / 4))
@@ -30,16 +31,14 @@ extension Daemon {
             FlowSpec.workflowKind: { Agent(try FlowSpec(compiled: $0), tools: tools) },
             WorkerRegistry.kind: { try WorkerRegistry.agent(from: $0) },
         ])
-        // The runs of an agent without workers must leave room for those of other agents.
-        let hub = WorkerHub(
-            mesh: self.runtime, waitersMax: max(1, settings.activationsMax / 8), logger: Logger(label: "worker"))
+        let hub = WorkerHub(mesh: self.runtime, logger: Logger(label: "worker"))
         let workers = WorkerRegistry(hub: hub, mesh: self.runtime) { _ = try await self.runtime.apply($0) }
-        let service = AgentService(
+        let engine = Engine(
             mesh: self.runtime, catalog: catalog, workers: hub, settings: settings, logger: Logger(label: "agents"))
-        self.runtime.install(service.meshExtension)
-        self.runtime.install(WebhookDelivery(service, body: A2ARoutes.notification).meshExtension)
+        self.runtime.install(engine.meshExtension)
+        self.runtime.install(WebhookDelivery(engine, body: A2ARoutes.notification).meshExtension)
         self.runtime.install(hub.meshExtension)
-        do { try await body(service, workers, tools) } catch {
+        do { try await body(engine, workers, tools) } catch {
             await tools.shutdown()
             await models.shutdown()
             throw error

@@ -118,7 +118,7 @@ package struct Daemon: Sendable {
             // What is written at once must fit into the room that is kept.
             buffersMax: DiskRoom(of: folder.path).map { Int(clamping: $0.reserve / 3) } ?? .max,
             tailBytesMax: partitions.shard.raft.tailBytesMax, mayLend: System.coreCount > 1)
-        try folder.recordFormat()
+        try folder.record(.first)
         self.state = NodeState(phase: mesh.plan == .create ? .ready : .joining)
 
         var network = MeshNetwork.Configuration(
@@ -150,7 +150,7 @@ package struct Daemon: Sendable {
     // MARK: life
 
     private func serve(
-        _ agents: AgentService, _ workers: WorkerRegistry, _ tools: ToolEnvironment, _ metrics: PrometheusRegistry
+        _ agents: Engine, _ workers: WorkerRegistry, _ tools: ToolEnvironment, _ metrics: PrometheusRegistry
     ) async throws {
         let signals = await UnixSignalsSequence(trapping: .sigterm, .sigint)
         let reloads = await UnixSignalsSequence(trapping: .sighup)
@@ -171,6 +171,8 @@ package struct Daemon: Sendable {
             self.part("telemetry") { await agents.telemetry?.run() },
             self.part("the network", isEssential: true) { await self.network.run() },
             self.part("the runtime", isEssential: true) { await self.runtime.run() },
+            self.part("runs") { await agents.run() },
+            self.part("the data format") { try await self.raiseFormat() },
             self.part("the gateway", isEssential: true) { try await gateway.run { whenBound.yield($0) } },
             self.part("serving") { await self.keepServing(workers) },
             self.part("joining") { for await listening in bound { return try await self.open(addresses, listening) } },
@@ -242,7 +244,7 @@ package struct Daemon: Sendable {
     // MARK: parts
 
     private func gateway(
-        _ agents: AgentService, _ workers: WorkerRegistry, _ tools: ToolEnvironment, _ metrics: PrometheusRegistry,
+        _ agents: Engine, _ workers: WorkerRegistry, _ tools: ToolEnvironment, _ metrics: PrometheusRegistry,
         _ addresses: MeshNetwork.Addresses, _ shared: [any RouteGroup]
     )
         throws -> HTTPGateway
@@ -278,6 +280,12 @@ package struct Daemon: Sendable {
                 UsageRoutes(agents),
             ] + shared, access: self.accessPolicy, metrics: metrics,
             limits: limits, logger: Logger(label: "http"))
+    }
+
+    /// Until every member is upgraded, a node can go back to the release before.
+    private func raiseFormat() async throws {
+        while !self.runtime.usesPartitionKeys { try await Task.sleep(for: .milliseconds(100)) }
+        try self.folder.record(.partitionKeys)
     }
 
     /// Where a reload looks for a token that is new.

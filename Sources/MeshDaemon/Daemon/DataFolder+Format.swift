@@ -3,8 +3,10 @@ internal import MeshCore
 // The file `format` lets an older program refuse a directory before it writes anything. The database has its own
 // checks, but they come after the boot counter has been raised and RocksDB has rewritten its manifest.
 extension DataFolder {
-    /// Raise it when a version starts to write anything in the directory that the version before it cannot read.
-    private static let format = 1
+    /// Add one when a version starts to write anything in the directory that the version before it cannot read.
+    enum Format: Int { case first = 1, partitionKeys }
+
+    private static let format = Format.partitionKeys.rawValue
 
     /// Holds the format and the version of the program that first wrote it, as in `1 0.1.0`.
     private var formatFile: String { self.path + "/format" }
@@ -20,9 +22,10 @@ extension DataFolder {
                 + "directory")
     }
 
-    func recordFormat() throws {
-        guard try self.recordedFormat()?.format != Self.format else { return }
-        try FileIO.replace(self.formatFile, with: Array("\(Self.format) \(Daemon.version)\n".utf8))
+    /// Never lowers it.
+    func record(_ format: Format) throws {
+        guard try self.recordedFormat()?.format ?? 0 < format.rawValue else { return }
+        try FileIO.replace(self.formatFile, with: Array("\(format.rawValue) \(Daemon.version)\n".utf8))
     }
 
     private func recordedFormat() throws -> (format: Int, version: Substring)? {

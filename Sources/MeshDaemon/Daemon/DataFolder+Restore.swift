@@ -68,7 +68,7 @@ extension DataFolder {
             defer { storage.close() }
             try await backup.install(on: identity.id, in: storage)
         }
-        try self.recordFormat()
+        try self.record(.partitionKeys)
         _ = try self.raiseBootEpoch(mayBegin: true)
         try self.remember(members: MembersFile.encode([]))
         try self.save(.generate(), of: backup.cluster)

@@ -26,9 +26,9 @@ public struct A2ARoutes: RouteGroup {
         "tasks/pushNotificationConfig/delete": (.deletePush, .legacy),
     ]
 
-    private let service: AgentService
+    private let engine: Engine
 
-    public init(_ service: AgentService) { self.service = service }
+    public init(_ engine: Engine) { self.engine = engine }
 
     /// The body of a push notification. `format` is the version of A2A in which it was requested.
     @Sendable public static func notification(of run: RunView, format: String) -> JSONValue {
@@ -101,7 +101,7 @@ public struct A2ARoutes: RouteGroup {
         do {
             _ = try Self.version(of: request)
             let (operation, version, params) = try read()
-            try await self.service.checkAvailable()
+            try await self.engine.checkAvailable()
             let agent = self.agent(of: request, version)
             return binding.response(try await agent.perform(operation, params))
         } catch  where !RPCError.isUnexpected(error) {
@@ -124,7 +124,7 @@ public struct A2ARoutes: RouteGroup {
     }
 
     private func agent(of request: RoutedRequest, _ version: A2AVersion) -> A2AAgent {
-        A2AAgent(service: request.agents(self.service), name: request["name"], version: version, origin: request.origin)
+        A2AAgent(service: request.agents(self.engine), name: request["name"], version: version, origin: request.origin)
     }
 
     /// Without credentials a caller learns how to connect, but not whether the agent exists or what it does.

@@ -6,15 +6,15 @@ internal import MeshCore
 
 /// API keys, and what a caller may know about itself.
 public struct AccessRoutes: RouteGroup {
-    private let service: AgentService
+    private let engine: Engine
     private let keys: APIKeys
 
-    public init(_ service: AgentService, _ keys: APIKeys) { (self.service, self.keys) = (service, keys) }
+    public init(_ engine: Engine, _ keys: APIKeys) { (self.engine, self.keys) = (engine, keys) }
 
     public func register(in routes: inout Routes) {
         routes.add(.get, "/v1/whoami", label: "whoami", access: .read) { try await self.whoami($0) }
         routes.add(.get, "/v1/apikeys", label: "apikeys") { _ in .json(["keys": self.keys.all.map(\.view)]) }
-        routes.add(.post, "/v1/apikeys", label: "apikeys", options: [.body, .uninterrupted], on: self.service) {
+        routes.add(.post, "/v1/apikeys", label: "apikeys", options: [.body, .uninterrupted], on: self.engine) {
             .json(
                 try await self.keys.create(APIKeyRequest(checking: $0.body)), status: .created,
                 headers: [.cacheControl: "no-store"])
@@ -32,7 +32,7 @@ public struct AccessRoutes: RouteGroup {
             "expires": credential.expires.map { .string(wallTime($0)) },
             "requests_per_minute": credential.requestsPerMinute.map(JSONValue.integer),
             "tokens_per_day": caller.tokensPerDay.map(JSONValue.integer),
-            "tokens_used_today": try await request.agents(self.service).tokensUsedToday().map(JSONValue.integer),
+            "tokens_used_today": try await request.agents(self.engine).tokensUsedToday().map(JSONValue.integer),
         ]
         return .json(fields.mapValues { $0 ?? .null })
     }

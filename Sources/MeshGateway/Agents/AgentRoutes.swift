@@ -6,40 +6,40 @@ internal import MeshCore
 
 /// Agents: their contracts, starting a run, and sessions.
 public struct AgentRoutes: RouteGroup {
-    let service: AgentService
+    let engine: Engine
 
-    public init(_ service: AgentService) { self.service = service }
+    public init(_ engine: Engine) { self.engine = engine }
 
     public func register(in routes: inout Routes) {
         let session = "/v1/agents/{name}/sessions/{session}"
-        routes.add(.get, "/v1/agents", label: "agents", access: .read, query: ["namespace", "label"], on: self.service)
+        routes.add(.get, "/v1/agents", label: "agents", access: .read, query: ["namespace", "label"], on: self.engine)
         {
             try self.list($0)
         }
-        routes.add(.get, "/v1/agents/{name}", label: "agents", access: .read, on: self.service) {
-            .json(try $0.agents(self.service).agent($0["name"]))
+        routes.add(.get, "/v1/agents/{name}", label: "agents", access: .read, on: self.engine) {
+            .json(try $0.agents(self.engine).agent($0["name"]))
         }
-        routes.add(.post, "/v1/agents/{name}/run", label: "run", access: .invoke, options: .largeBody, on: self.service)
+        routes.add(.post, "/v1/agents/{name}/run", label: "run", access: .invoke, options: .largeBody, on: self.engine)
         {
-            try await Self($0.agents(self.service)).run(RunCall($0))
+            try await Self.run(RunCall($0), $0.agents(self.engine))
         }
-        routes.add(.get, session, label: "sessions", access: .read, query: ["after", "owner"], on: self.service) {
+        routes.add(.get, session, label: "sessions", access: .read, query: ["after", "owner"], on: self.engine) {
             .json(
-                try await $0.sessions(self.service).session(
+                try await $0.sessions(self.engine).session(
                     $0["session"], of: $0["name"], after: $0.query["after"].map(String.init))
             )
         }
         routes.add(
             .delete, session, label: "sessions", access: .invoke, query: ["owner"], options: .uninterrupted,
-            on: self.service
+            on: self.engine
         ) {
-            try await $0.sessions(self.service).deleteSession($0["session"], of: $0["name"])
+            try await $0.sessions(self.engine).deleteSession($0["session"], of: $0["name"])
             return Response(status: .noContent)
         }
     }
 
     private func list(_ request: RoutedRequest) throws -> Response {
-        var agents = request.agents(self.service).agents()
+        var agents = request.agents(self.engine).agents()
         if let namespace = request.query["namespace"] { agents.removeAll { $0.namespace != String(namespace) } }
         for label in request.query["label"]?.split(separator: ",") ?? [] {
             let parts = label.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false).map(String.init)
@@ -51,28 +51,27 @@ public struct AgentRoutes: RouteGroup {
         return .json(["agents": agents])
     }
 
-    private func run(_ call: RunCall) async throws -> Response {
-        guard !call.isEphemeral else { return try await self.runEphemeral(call) }
-        let id = try await self.service.start(call.start)
+    private static func run(_ call: RunCall, _ service: AgentService) async throws -> Response {
+        guard !call.isEphemeral else { return try await self.runEphemeral(call, service) }
+        guard call.answer != .whole else { return call.response(for: try await service.call(call.start)) }
+        let id = try await service.start(call.start)
         let headers: HTTPFields = [.location: "/v1/runs/\(id)"]
-        switch call.answer {
-        case .accepted: return .json(try await self.service.run(id).view, status: .accepted, headers: headers)
-        case .whole: return call.response(for: try await self.service.endOrQuestion(of: id))
-        case .events:
-            let events = try await self.service.events(of: id, after: call.lastEventID)
-            return .eventStream(headers: headers) { try await $0.send(events) }
+        guard call.answer == .events else {
+            return .json(try await service.run(id).view, status: .accepted, headers: headers)
         }
+        let events = try await service.events(of: id, after: call.lastEventID)
+        return .eventStream(headers: headers) { try await $0.send(events) }
     }
 
     /// The run lives as long as the request, so a caller that hangs up ends it.
-    private func runEphemeral(_ call: RunCall) async throws -> Response {
-        try self.service.check(call.start)
+    private static func runEphemeral(_ call: RunCall, _ service: AgentService) async throws -> Response {
         guard call.answer == .events else {
-            return call.response(for: try await self.service.ephemeral { try await $0.end(of: $0.start(call.start)) })
+            return call.response(for: try await service.ephemeral { try await $0.call(call.start) })
         }
-        try await self.service.checkBudget()
+        try service.check(call.start)
+        try await service.checkBudget()
         return .eventStream { stream in
-            try await self.service.ephemeral { try await stream.send($0.events(of: $0.start(call.start))) }
+            try await service.ephemeral { try await stream.send($0.events(of: $0.start(call.start))) }
         }
     }
 }
@@ -82,10 +81,10 @@ extension Routes {
     mutating func add(
         _ method: HTTPRequest.Method, _ path: String, label: String, access: Route.Access = .admin,
         query: [String] = [], options: Route.Options = [],
-        on service: AgentService, handler: @escaping @Sendable (RoutedRequest) async throws -> Response
+        on engine: Engine, handler: @escaping @Sendable (RoutedRequest) async throws -> Response
     ) {
         self.add(method, path, label: label, access: access, query: query, options: options) { request in
-            try await service.checkAvailable()
+            try await engine.checkAvailable()
             do { return try await handler(request) } catch let refusal as InputRequired {
                 return .inputRequired(refusal.run)
             } catch let error as AgentError {

@@ -6,19 +6,19 @@ internal import MeshCore
 
 /// Astromesh's WebSocket: each `{"query": …}` starts a run, whose tool calls and answer come back as messages.
 public struct AgentSocketRoutes: RouteGroup {
-    let service: AgentService
+    let engine: Engine
 
-    public init(_ service: AgentService) { self.service = service }
+    public init(_ engine: Engine) { self.engine = engine }
 
     public func register(in routes: inout Routes) {
         routes.add(
-            .get, "/v1/ws/agent/{name}", label: "agent_socket", access: .invoke, query: ["session_id"], on: self.service
+            .get, "/v1/ws/agent/{name}", label: "agent_socket", access: .invoke, query: ["session_id"], on: self.engine
         ) {
             request in
             let session = String(request.query["session_id"] ?? "default")
             return try await .webSocket(for: request) {
                 await AgentSocket(
-                    socket: $0, service: request.agents(self.service), agent: request["name"], session: session,
+                    socket: $0, service: request.agents(self.engine), agent: request["name"], session: session,
                     request: request
                 ).serve()
             }

@@ -10,10 +10,13 @@ public struct ChannelRoutes: RouteGroup {
     /// WhatsApp sends each parameter under two names.
     private static let subscription = ["mode", "verify_token", "challenge"].flatMap { ["hub." + $0, "hub_" + $0] }
 
-    let service: AgentService
+    let engine: Engine
     let tools: ToolEnvironment
 
-    public init(_ service: AgentService, _ tools: ToolEnvironment) { (self.service, self.tools) = (service, tools) }
+    /// A channel's requests are signed by its provider, and carry no key of the mesh.
+    private var service: AgentService { self.engine.service(for: .admin) }
+
+    public init(_ engine: Engine, _ tools: ToolEnvironment) { (self.engine, self.tools) = (engine, tools) }
 
     /// Whether a path can match only these routes.
     static func covers(_ path: String) -> Bool {
@@ -37,7 +40,7 @@ public struct ChannelRoutes: RouteGroup {
                 else { throw HTTPFailure(.forbidden, "forbidden", "the verify token is wrong") }
                 return .text(String(request.query["hub.challenge"] ?? ""))
             }
-            routes.add(.post, path, label: "channels", access: .anyone, options: .body, on: self.service) {
+            routes.add(.post, path, label: "channels", access: .anyone, options: .body, on: self.engine) {
                 try await self.receive($0, in: inbox($0))
             }
         }

@@ -9,10 +9,10 @@ internal import MeshModels
 public struct MemoryRoutes: RouteGroup {
     private typealias Handler = @Sendable (RoutedRequest, MemoryService) async throws -> Response
 
-    let service: AgentService
+    let engine: Engine
     let tools: ToolEnvironment
 
-    public init(_ service: AgentService, _ tools: ToolEnvironment) { (self.service, self.tools) = (service, tools) }
+    public init(_ engine: Engine, _ tools: ToolEnvironment) { (self.engine, self.tools) = (engine, tools) }
 
     public func register(in routes: inout Routes) {
         func add(
@@ -22,9 +22,9 @@ public struct MemoryRoutes: RouteGroup {
             let label = String(path.dropFirst(4).prefix { $0 != "/" })
             routes.add(
                 method, path, label: label, access: access, query: query, options: method == .post ? .body : [],
-                on: self.service
+                on: self.engine
             ) {
-                let service = try $0.sessions(self.service)
+                let service = try $0.sessions(self.engine)
                 if label == "memory" { try service.checkMayUse($0["name"]) }
                 do { return try await handler($0, self.tools.memory().owned(by: service.caller.id)) } catch let error
                     as AgentError
@@ -77,11 +77,11 @@ public struct MemoryRoutes: RouteGroup {
         var (turns, next): ([ChatMessage], String?) = ([], "0")
         while let cursor = next {
             do {
-                let page = try await request.sessions(self.service).session(session, of: agent, after: cursor)
+                let page = try await request.sessions(self.engine).session(session, of: agent, after: cursor)
                 let said = page.messages.filter { [.user, .assistant].contains($0.role) && $0.toolCalls == nil }
                 (turns, next) = ((turns + said).suffix(limit), page.next)
             } catch let error as MeshError where error.code == .notFound {
-                _ = try request.agents(self.service).agent(agent)
+                _ = try request.agents(self.engine).agent(agent)
                 break
             }
         }
@@ -95,10 +95,10 @@ public struct MemoryRoutes: RouteGroup {
 
     private func clearHistory(_ request: RoutedRequest) async throws -> Response {
         let (agent, session) = (request["name"], request["session"])
-        do { try await request.sessions(self.service).deleteSession(session, of: agent) } catch let error as MeshError
+        do { try await request.sessions(self.engine).deleteSession(session, of: agent) } catch let error as MeshError
             where error.code == .notFound
         {
-            _ = try request.agents(self.service).agent(agent)
+            _ = try request.agents(self.engine).agent(agent)
         }
         return .json(["status": "cleared", "agent": agent, "session_id": session])
     }

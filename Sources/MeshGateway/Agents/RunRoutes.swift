@@ -8,38 +8,38 @@ internal import MeshCore
 public struct RunRoutes: RouteGroup {
     private static let limits = 1...500
 
-    let service: AgentService
+    let engine: Engine
 
-    public init(_ service: AgentService) { self.service = service }
+    public init(_ engine: Engine) { self.engine = engine }
 
     public func register(in routes: inout Routes) {
         routes.add(
             .get, "/v1/runs", label: "runs", access: .read,
-            query: ["agent", "session", "status", "owner", "after", "limit"], on: self.service
+            query: ["agent", "session", "status", "owner", "after", "limit"], on: self.engine
         ) {
             try await self.list($0)
         }
-        routes.add(.get, "/v1/runs/{id}", label: "runs", access: .read, on: self.service) {
-            .json(try await $0.agents(self.service).run($0["id"]).view)
+        routes.add(.get, "/v1/runs/{id}", label: "runs", access: .read, on: self.engine) {
+            .json(try await $0.agents(self.engine).run($0["id"]).view)
         }
-        routes.add(.delete, "/v1/runs/{id}", label: "runs", access: .invoke, options: .uninterrupted, on: self.service)
+        routes.add(.delete, "/v1/runs/{id}", label: "runs", access: .invoke, options: .uninterrupted, on: self.engine)
         {
-            try await $0.agents(self.service).delete($0["id"])
+            try await $0.agents(self.engine).delete($0["id"])
             return Response(status: .noContent)
         }
-        routes.add(.get, "/v1/runs/{id}/events", label: "run_events", access: .read, on: self.service) {
-            let events = try await $0.agents(self.service).events(of: $0["id"], after: $0.lastEventID)
+        routes.add(.get, "/v1/runs/{id}/events", label: "run_events", access: .read, on: self.engine) {
+            let events = try await $0.agents(self.engine).events(of: $0["id"], after: $0.lastEventID)
             return .eventStream { try await $0.send(events) }
         }
         routes.add(
             .post, "/v1/runs/{id}/cancel", label: "cancel", access: .invoke, options: [.body, .uninterrupted],
-            on: self.service
+            on: self.engine
         ) {
-            .json(try await $0.agents(self.service).cancel($0["id"]).view)
+            .json(try await $0.agents(self.engine).cancel($0["id"]).view)
         }
         routes.add(
             .post, "/v1/runs/{id}/resume", label: "resume", access: .invoke, options: [.body, .uninterrupted],
-            on: self.service
+            on: self.engine
         ) {
             try await self.resume($0)
         }
@@ -62,7 +62,7 @@ public struct RunRoutes: RouteGroup {
         }
         let answer = Answer(input, by: body["by"]?.string ?? request.caller.id, comment: body["comment"]?.string)
         return .json(
-            try await request.agents(self.service).resume(request["id"], with: answer, to: body["question"]?.string)
+            try await request.agents(self.engine).resume(request["id"], with: answer, to: body["question"]?.string)
                 .view)
     }
 
@@ -79,6 +79,6 @@ public struct RunRoutes: RouteGroup {
         }
         var filter = RunFilter(agent: parameter("agent"), session: parameter("session"), status: status)
         filter.owner = parameter("owner")
-        return .json(try await request.agents(self.service).runs(filter, after: parameter("after"), limit: limit))
+        return .json(try await request.agents(self.engine).runs(filter, after: parameter("after"), limit: limit))
     }
 }

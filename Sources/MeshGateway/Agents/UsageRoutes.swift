@@ -8,14 +8,14 @@ internal import MeshCore
 public struct UsageRoutes: RouteGroup {
     private static let periodDefault: UInt64 = 30 * 86_400_000
 
-    let service: AgentService
+    let engine: Engine
 
-    public init(_ service: AgentService) { self.service = service }
+    public init(_ engine: Engine) { self.engine = engine }
 
     public func register(in routes: inout Routes) {
         let query = ["since", "until", "by", "agent", "model", "key"]
-        routes.add(.get, "/v1/usage", label: "usage", access: .read, query: query, on: self.service) {
-            .json(try await $0.agents(self.service).usage(Self.query(of: $0)))
+        routes.add(.get, "/v1/usage", label: "usage", access: .read, query: query, on: self.engine) {
+            .json(try await $0.agents(self.engine).usage(Self.query(of: $0)))
         }
     }
 

@@ -10,55 +10,53 @@ public struct WorkflowRoutes: RouteGroup {
 
     private static let approvalPagesMax = 20
 
-    let service: AgentService
+    let engine: Engine
     let apply: Apply
 
-    public init(_ service: AgentService, apply: @escaping Apply) {
-        self.service = service
+    public init(_ engine: Engine, apply: @escaping Apply) {
+        self.engine = engine
         self.apply = apply
     }
 
     public func register(in routes: inout Routes) {
-        let (label, service, writes) = ("workflows", self.service, Route.Options([.body, .uninterrupted]))
-        routes.add(.get, "/v1/agents/{name}/chain", label: label, access: .read, on: service) {
-            .json(try $0.agents(service).chain(of: $0["name"]))
+        let (label, engine, writes) = ("workflows", self.engine, Route.Options([.body, .uninterrupted]))
+        routes.add(.get, "/v1/agents/{name}/chain", label: label, access: .read, on: engine) {
+            .json(try $0.agents(engine).chain(of: $0["name"]))
         }
         // Astromesh's path ends in a slash, and the router writes an empty segment as `%`.
         for path in ["/v1/workflows", "/v1/workflows/%"] {
-            routes.add(.get, path, label: label, access: .read, on: service) { request in
-                let service = request.agents(service)
+            routes.add(.get, path, label: label, access: .read, on: engine) { request in
+                let service = request.agents(engine)
                 let kinds = [FlowSpec.kind, FlowSpec.workflowKind]
                 return .json(["workflows": service.agents().filter { kinds.contains($0.kind) }.map(\.name)])
             }
         }
-        routes.add(.get, "/v1/workflows/approvals", label: label, access: .read, query: ["approver"], on: service) {
-            try await Self($0.agents(service), apply: self.apply).approvals(for: $0.query["approver"].map(String.init))
+        routes.add(.get, "/v1/workflows/approvals", label: label, access: .read, query: ["approver"], on: engine) {
+            try await self.approvals(for: $0.query["approver"].map(String.init), $0.agents(engine))
         }
-        routes.add(.post, "/v1/workflows/register", label: label, options: writes, on: service) {
+        routes.add(.post, "/v1/workflows/register", label: label, options: writes, on: engine) {
             try await self.register(Self.body(of: $0))
         }
-        routes.add(.get, "/v1/workflows/runs/{id}", label: label, access: .read, on: service) {
-            .json(Self.view(try await $0.agents(service).run($0["id"])))
+        routes.add(.get, "/v1/workflows/runs/{id}", label: label, access: .read, on: engine) {
+            .json(Self.view(try await $0.agents(engine).run($0["id"])))
         }
         for verb in ["resume", "approve", "reject"] {
             routes.add(
-                .post, "/v1/workflows/runs/{id}/\(verb)", label: label, access: .invoke, options: .body, on: service
+                .post, "/v1/workflows/runs/{id}/\(verb)", label: label, access: .invoke, options: .body, on: engine
             ) {
-                try await Self($0.agents(service), apply: self.apply).answer(
-                    $0["id"], verb: verb, body: Self.body(of: $0))
+                try await self.answer($0["id"], verb: verb, body: Self.body(of: $0), $0.agents(engine))
             }
         }
-        routes.add(.get, "/v1/workflows/{name}", label: label, access: .read, on: service) {
-            .json(try $0.agents(service).workflow($0["name"]))
+        routes.add(.get, "/v1/workflows/{name}", label: label, access: .read, on: engine) {
+            .json(try $0.agents(engine).workflow($0["name"]))
         }
-        routes.add(.post, "/v1/workflows/{name}/run", label: label, access: .invoke, options: .body, on: service) {
-            let service = $0.agents(service)
+        routes.add(.post, "/v1/workflows/{name}/run", label: label, access: .invoke, options: .body, on: engine) {
+            let service = $0.agents(engine)
             _ = try service.workflow($0["name"])
             let body = try Self.body(of: $0)
             let trigger = body["trigger"]?.object ?? [:]
             let input: JSONValue = trigger.isEmpty ? ["query": body["query"] ?? ""] : .object(trigger)
-            let id = try await service.start(RunStart(agent: $0["name"], input: input))
-            return .json(Self.view(try await service.endOrQuestion(of: id)))
+            return .json(Self.view(try await service.call(RunStart(agent: $0["name"], input: input))))
         }
     }
 
@@ -94,25 +92,25 @@ public struct WorkflowRoutes: RouteGroup {
         return .json(answer)
     }
 
-    private func answer(_ id: String, verb: String, body: JSONValue) async throws -> Response {
+    private func answer(_ id: String, verb: String, body: JSONValue, _ service: AgentService) async throws -> Response {
         let isDecision = verb != "resume"
         guard !isDecision || body["approver"]?.string != nil else {
             throw HTTPFailure(.unprocessableContent, "invalid_argument", "the body lacks 'approver'")
         }
-        let run = try await self.service.run(id).view
+        let run = try await service.run(id).view
         guard let question = run.questions.first(where: { $0.isApproval == isDecision }) else {
             throw MeshError(.conflict, "run \(id) does not wait for \(isDecision ? "an approval" : "a payload")")
         }
         let input: JSONValue = isDecision ? .bool(verb == "approve") : body["payload"] ?? [:]
         let answer = Answer(input, by: body["approver"]?.string, comment: body["comment"]?.string)
-        _ = try await self.service.resume(id, with: answer, to: question.id)
-        return .json(Self.view(try await self.service.endOrQuestion(of: id)))
+        _ = try await service.resume(id, with: answer, to: question.id)
+        return .json(Self.view(try await service.endOrQuestion(of: id)))
     }
 
-    private func approvals(for approver: String?) async throws -> Response {
+    private func approvals(for approver: String?, _ service: AgentService) async throws -> Response {
         var (approvals, cursor) = ([JSONValue](), String?.none)
         for _ in 0..<Self.approvalPagesMax {
-            let page = try await self.service.runs(RunFilter(status: .inputRequired), after: cursor, limit: 500)
+            let page = try await service.runs(RunFilter(status: .inputRequired), after: cursor, limit: 500)
             for run in page.runs where run.parent == nil {
                 for question in run.questions where question.isApproval {
                     let named = question.schema["x-approver"] ?? .null

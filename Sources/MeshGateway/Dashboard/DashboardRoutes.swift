@@ -41,9 +41,9 @@ public struct DashboardRoutes: RouteGroup {
         "widgets.js": PackageResources.widgets_js,
     ]
 
-    let service: AgentService
+    let engine: Engine
 
-    public init(_ service: AgentService) { self.service = service }
+    public init(_ engine: Engine) { self.engine = engine }
 
     public func register(in routes: inout Routes) {
         // The router writes the empty segment of `/ui/` as `%`.
@@ -51,8 +51,8 @@ public struct DashboardRoutes: RouteGroup {
             routes.add(.get, path, label: "ui", access: .anyone) { _ in try Self.file("index.html") }
         }
         routes.add(.get, "/ui/{file}", label: "ui", access: .anyone) { try Self.file($0["file"]) }
-        routes.add(.get, "/v1/agents/{name}/graph", label: "agents", access: .read, on: self.service) {
-            .json(try $0.agents(self.service).graph(of: $0["name"]))
+        routes.add(.get, "/v1/agents/{name}/graph", label: "agents", access: .read, on: self.engine) {
+            .json(try $0.agents(self.engine).graph(of: $0["name"]))
         }
     }
 

@@ -9,11 +9,11 @@ public struct MCPRoutes: RouteGroup {
     private static let metaPrefix = "io.modelcontextprotocol/"
     private static let capabilities: JSONValue = ["tools": [:]]
 
-    private let service: AgentService
+    private let engine: Engine
     private let serverInfo: JSONValue
 
-    public init(_ service: AgentService, version: String) {
-        self.service = service
+    public init(_ engine: Engine, version: String) {
+        self.engine = engine
         self.serverInfo = ["name": "meshnode", "version": .string(version)]
     }
 
@@ -22,7 +22,7 @@ public struct MCPRoutes: RouteGroup {
             let message: RPCMessage
             do { message = try RPCMessage(request.body) } catch { return RPCError(wrapping: error).response() }
             return try await Self.failing(id: message.method == nil ? nil : message.id) {
-                try await self.service.checkAvailable()
+                try await self.engine.checkAvailable()
                 return try await self.respond(to: message, request)
             }
         }
@@ -33,7 +33,7 @@ public struct MCPRoutes: RouteGroup {
                     headers: [.allow: "POST"])
             }
             return try await Self.failing(id: nil) {
-                try await MCPSession(id: id, service: request.agents(self.service)).resume(after: event)
+                try await MCPSession(id: id, service: request.agents(self.engine)).resume(after: event)
             }
         }
     }
@@ -54,7 +54,7 @@ public struct MCPRoutes: RouteGroup {
     }
 
     private func respond(to message: RPCMessage, _ request: RoutedRequest) async throws -> Response {
-        let service = request.agents(self.service)
+        let service = request.agents(self.engine)
         let header = request.headers[.mcpVersion]
         guard message.method != "initialize" else { return try self.initialize(message, service) }
         let declared = message.params["_meta"]?[Self.metaPrefix + "protocolVersion"]

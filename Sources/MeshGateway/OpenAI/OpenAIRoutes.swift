@@ -20,11 +20,11 @@ public struct OpenAIRoutes: RouteGroup {
     /// Selects an agent even if a served model has its name.
     private static let agentPrefix = "agent/"
 
-    private let service: AgentService
+    private let engine: Engine
     private let served: (any ServedModels)?
 
-    public init(_ service: AgentService, served: (any ServedModels)?) {
-        self.service = service
+    public init(_ engine: Engine, served: (any ServedModels)?) {
+        self.engine = engine
         self.served = served
     }
 
@@ -36,30 +36,30 @@ public struct OpenAIRoutes: RouteGroup {
     }
 
     public func register(in routes: inout Routes) {
-        routes.add(.get, "/v1/models", label: "openai_models", access: .read, on: self.service) { request in
-            .json(["object": "list", "data": .array(self.limited(to: request).names.map(self.entry))] as JSONValue)
+        routes.add(.get, "/v1/models", label: "openai_models", access: .read, on: self.engine) { request in
+            .json(["object": "list", "data": .array(self.names(request.agents(self.engine)).map(self.entry))] as JSONValue)
         }
-        routes.add(.get, "/v1/models/{name}", label: "openai_models", access: .read, on: self.service) { request in
-            _ = try self.limited(to: request).target(named: request["name"])
+        routes.add(.get, "/v1/models/{name}", label: "openai_models", access: .read, on: self.engine) { request in
+            _ = try self.target(named: request["name"], request.agents(self.engine))
             return .json(self.entry(request["name"]))
         }
         routes.add(
-            .post, "/v1/chat/completions", label: "openai_chat", access: .invoke, options: .body, on: self.service
+            .post, "/v1/chat/completions", label: "openai_chat", access: .invoke, options: .body, on: self.engine
         ) { request in
             let name = try Self.model(of: request)
-            switch try self.limited(to: request).target(named: name) {
+            switch try self.target(named: name, request.agents(self.engine)) {
             case .served(let call): return try await call.response(to: request.body, at: "/v1/chat/completions")
             case .agent(let agent):
                 return try await AgentCompletion(
-                    request, model: name, agent: agent, service: request.agents(self.service)
+                    request, model: name, agent: agent, service: request.agents(self.engine)
                 ).response()
             }
         }
         routes.add(
-            .post, "/v1/embeddings", label: "openai_embeddings", access: .invoke, options: .body, on: self.service
+            .post, "/v1/embeddings", label: "openai_embeddings", access: .invoke, options: .body, on: self.engine
         ) { request in
             let name = try Self.model(of: request)
-            guard case .served(let call) = try self.limited(to: request).target(named: name) else {
+            guard case .served(let call) = try self.target(named: name, request.agents(self.engine)) else {
                 throw MeshError(
                     .invalidArgument, "'\(name)' is an agent, and has no embeddings", hint: "name a served model")
             }
@@ -67,11 +67,9 @@ public struct OpenAIRoutes: RouteGroup {
         }
     }
 
-    private func limited(to request: RoutedRequest) -> Self { Self(request.agents(self.service), served: self.served) }
-
-    private var names: [String] {
-        let served = (self.served?.names ?? []).filter(self.service.caller.mayUse)
-        return served + self.service.agents().map { served.contains($0.name) ? Self.agentPrefix + $0.name : $0.name }
+    private func names(_ service: AgentService) -> [String] {
+        let served = (self.served?.names ?? []).filter(service.caller.mayUse)
+        return served + service.agents().map { served.contains($0.name) ? Self.agentPrefix + $0.name : $0.name }
     }
 
     /// Definitions have no time of creation, and clients require the field.
@@ -89,15 +87,15 @@ public struct OpenAIRoutes: RouteGroup {
         return head.model
     }
 
-    private func target(named name: String) throws -> Target {
-        if let served = self.served, served.names.contains(name), self.service.caller.mayUse(name) {
-            return .served(ServedCall(models: served, model: name, service: self.service))
+    private func target(named name: String, _ service: AgentService) throws -> Target {
+        if let served = self.served, served.names.contains(name), service.caller.mayUse(name) {
+            return .served(ServedCall(models: served, model: name, service: service))
         }
         do {
             let agent = name.hasPrefix(Self.agentPrefix) ? String(name.dropFirst(Self.agentPrefix.count)) : name
-            return .agent(try self.service.agent(agent))
+            return .agent(try service.agent(agent))
         } catch let error as MeshError where error.code == .notFound {
-            let guess = nearest(to: String(name.prefix(64)), among: self.names)
+            let guess = nearest(to: String(name.prefix(64)), among: self.names(service))
             throw HTTPFailure(
                 .notFound, "model_not_found", "there is no model or agent '\(name.prefix(64))'",
                 hint: guess.map { "did you mean '\($0)'?" } ?? "GET /v1/models lists them")

@@ -69,15 +69,15 @@ struct RoutedRequest: Sendable {
     }
 
     /// The service as this request's caller may use it. It continues the request's trace.
-    func agents(_ service: AgentService) -> AgentService {
-        var service = service
-        (service.caller, service.trace) = (self.caller, self.trace)
+    func agents(_ engine: Engine) -> AgentService {
+        var service = engine.service(for: self.caller)
+        service.trace = self.trace
         return service
     }
 
     /// Like `agents`, with the sessions and the memory of the caller that the parameter `owner` names.
-    func sessions(_ service: AgentService, admitsWorkers: Bool = false) throws(AccessError) -> AgentService {
-        try self.agents(service).viewing(self.query["owner"].map(String.init), admitsWorkers: admitsWorkers)
+    func sessions(_ engine: Engine, admitsWorkers: Bool = false) throws(AccessError) -> AgentService {
+        try self.agents(engine).viewing(self.query["owner"].map(String.init), admitsWorkers: admitsWorkers)
     }
 
     func prefix() throws(MeshError) -> String {

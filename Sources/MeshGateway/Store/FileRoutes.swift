@@ -5,28 +5,28 @@ internal import NIOCore
 
 /// The files that runs keep below `/state`.
 public struct FileRoutes: RouteGroup {
-    let service: AgentService
+    let engine: Engine
 
-    public init(_ service: AgentService) { self.service = service }
+    public init(_ engine: Engine) { self.engine = engine }
 
     public func register(in routes: inout Routes) {
         let root = "/v1/agents/{name}/files"
-        routes.add(.get, root, label: "files", access: .read, query: ["session", "owner"], on: self.service) {
+        routes.add(.get, root, label: "files", access: .read, query: ["session", "owner"], on: self.engine) {
             .json([
-                "files": try await $0.sessions(self.service, admitsWorkers: true).files(
+                "files": try await $0.sessions(self.engine, admitsWorkers: true).files(
                     of: $0["name"], session: $0.query["session"].map(String.init))
             ]
             )
         }
-        routes.add(.get, root + "/**", label: "files", access: .read, query: ["session", "owner"], on: self.service) {
-            let bytes = try await $0.sessions(self.service, admitsWorkers: true).file(
+        routes.add(.get, root + "/**", label: "files", access: .read, query: ["session", "owner"], on: self.engine) {
+            let bytes = try await $0.sessions(self.engine, admitsWorkers: true).file(
                 $0.name(), of: $0["name"], session: $0.query["session"].map(String.init))
             return Response(
                 status: .ok, headers: [.contentType: "application/octet-stream"],
                 body: ResponseBody(byteBuffer: ByteBuffer(bytes: bytes)))
         }
-        routes.add(.delete, root, label: "files", options: .uninterrupted, on: self.service) {
-            try await self.service.deleteFiles(of: $0["name"])
+        routes.add(.delete, root, label: "files", options: .uninterrupted, on: self.engine) {
+            try await $0.agents(self.engine).deleteFiles(of: $0["name"])
             return Response(status: .noContent)
         }
     }

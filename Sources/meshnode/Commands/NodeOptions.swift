@@ -20,6 +20,7 @@ struct NodeOptions: ParsableArguments {
     @Option(help: .of("jwt-audience")) var jwtAudience: [String] = []
     @Option(help: .of("max-connections")) var maxConnections: String?
     @Option(help: .of("max-runs")) var maxRuns: String?
+    @Option(help: .of("max-backlog")) var maxBacklog: String?
     @Option(help: .of("run-retention")) var runRetention: String?
     @Option(help: .of("push-host")) var pushHost: [String] = []
     @Option(help: .of("profile")) var profile: String?
@@ -50,7 +51,7 @@ struct NodeOptions: ParsableArguments {
             "log-level": self.logLevel.map { [$0] }, "join": self.join, "token-file": self.tokenFile.map { [$0] },
             "token": self.token.map { [$0] }, "max-connections": self.maxConnections.map { [$0] },
             "definitions": self.definitions.map { [$0] }, "max-runs": self.maxRuns.map { [$0] },
-            "run-retention": self.runRetention.map { [$0] },
+            "max-backlog": self.maxBacklog.map { [$0] }, "run-retention": self.runRetention.map { [$0] },
         ].compactMapValues { $0 }.merging(self.givenForAccess) { $1 }
     }
 

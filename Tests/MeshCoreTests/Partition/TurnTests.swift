@@ -24,6 +24,27 @@ import Testing
         #expect(partition.replica.disk.range(PartitionKeys.messages(of: path("/a"))).isEmpty)
     }
 
+    @Test("a turn writes and removes keys of its partition, apart from its actor's state")
+    func partitionKeys() throws {
+        var partition = TestPartition()
+        let changes = [
+            StateChange(partitionKey: "i/1", value: [7]), StateChange(partitionKey: "i/2", value: [8]),
+            StateChange(partitionKey: "i/1", value: nil),
+        ]
+        let turn = turn(.granted(grant(expects: nil)), 1, base: 0, changes: changes)
+        _ = try partition.apply(.enqueueAndTurn(Enqueue(letter(1)), outcome: .reply([]), turn))
+        #expect(partition.replica.disk[PartitionKeys.shared("i/2".utf8)] == [8])
+        #expect(partition.replica.disk[PartitionKeys.shared("i/1".utf8)] == nil)
+        #expect(partition.replica.disk.range(PartitionKeys.values(of: path("/a"))).isEmpty)
+    }
+
+    @Test("a path can be completed so that it lies in a given partition", arguments: [0, 17, 255] as [UInt16])
+    func chosenPartition(index: UInt16) throws {
+        let placement = Placement(cluster: ClusterID(high: 3, low: 4))
+        let ending = try #require(placement.ending(of: "/a/b", in: Partition(index: index)))
+        #expect(placement.partition(of: path("/a/b" + ending)).index == index)
+    }
+
     @Test("outcomes are remembered for who asks again, few of them for long") func outcomes() throws {
         var rules = PartitionRules()
         rules.recentOutcomeBytes = 4_096

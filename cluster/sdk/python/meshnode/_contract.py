@@ -29,6 +29,8 @@ class AgentSpec(BaseModel):
     """Seconds that a run may take, without the time that it waits for a person."""
     max_concurrency: int | None = Field(default=None, gt=0)
     """Runs at once in the whole mesh."""
+    hold_slot: bool = False
+    """Whether a run counts against `max_concurrency` also while it waits for a person or sleeps."""
     mcp: bool = True
     """Whether the MCP server offers the agent as a tool."""
 

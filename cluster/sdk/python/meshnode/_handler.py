@@ -147,8 +147,10 @@ class Handler:
 
     def _contract(self) -> dict[str, Any]:
         """The agent's element of `hello`."""
-        contract = self.spec.model_dump(exclude={"timeout", "mcp"}, exclude_none=True)
+        contract = self.spec.model_dump(exclude={"timeout", "mcp", "hold_slot"}, exclude_none=True)
         contract.update(streaming=self.streaming, invocable=self.invocable)
+        if self.spec.hold_slot:
+            contract["hold_slot"] = True
         if not self.spec.mcp:
             contract["mcp"] = False
         if self.spec.timeout is not None:

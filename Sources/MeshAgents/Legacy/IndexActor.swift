@@ -1,7 +1,8 @@
 internal import MeshAPI
 internal import MeshCore
 
-/// The root of the index of runs. It gives each new run the next slot, and knows which pages still have runs.
+/// The root of the index of runs that began while the mesh had members of protocol 7. It gives each such run the next
+/// slot, and knows which pages still have runs.
 ///
 /// A run keeps its own entry up to date in the `IndexPageActor` of its slot.
 struct IndexActor: CommandActor {
@@ -34,16 +35,6 @@ struct IndexActor: CommandActor {
     }
 
     private func pages(_ turn: ActorTurn) throws(MeshError) -> [Int] { try turn.load("pages") ?? [] }
-}
-
-/// A stored format, like `JournalEntry`.
-struct IndexEntry: Codable, Sendable {
-    var run: String
-    var agent: String
-    var session: String?
-    /// Nil while the run is open, as far as the index has heard.
-    var end: RunStatus?
-    var owner: String?
 }
 
 /// Holds the entries of `IndexActor.slotsPerPage` consecutive slots.

@@ -1,0 +1,104 @@
+public import Logging
+public import MeshAPI
+internal import MeshCore
+public import MeshWorkers
+internal import Synchronization
+
+/// The runs of one node: its actors, its dispatcher and its attempts. Callers reach it through `service(for:)`.
+public final class Engine: Sendable {
+    let mesh: any PartitionedMesh
+    let actors: ActorClient
+    let catalog: AgentCatalog
+    let settings: AgentSettings
+    let logger: Logger
+    let workers: WorkerHub?
+    let budgets: TokenBudgets
+    let live = RunService()
+    let providerKeys = ProviderKeys()
+    let tasks = TaskSet()
+    let dispatching = Dispatcher.Shared()
+    /// For attempts.
+    let room: Permits
+    /// For starts, claims and steps on their way to the log. They pile up when the CPU or the disk is the limit.
+    let commands: Permits
+    /// Of this node's places.
+    let tokens = Mutex<Set<String>>([])
+
+    public convenience init(
+        mesh: any PartitionedMesh, catalog: AgentCatalog, workers: WorkerHub? = nil,
+        settings: AgentSettings = AgentSettings(), logger: Logger
+    ) {
+        let budgets = TokenBudgets(actors: ActorClient(mesh: mesh))
+        self.init(mesh: mesh, catalog: catalog, workers: workers, settings: settings, budgets: budgets, logger: logger)
+        workers?.countQueued { [weak self] in self?.dispatcher.waitingForWorkers ?? [:] }
+    }
+
+    private init(
+        mesh: any PartitionedMesh, catalog: AgentCatalog, workers: WorkerHub?, settings: AgentSettings,
+        budgets: TokenBudgets, logger: Logger
+    ) {
+        (self.mesh, self.actors) = (mesh, ActorClient(mesh: mesh))
+        (self.catalog, self.workers, self.settings) = (catalog, workers, settings)
+        (self.budgets, self.logger) = (budgets, logger)
+        (self.room, self.commands) = (Permits(settings.activationsMax), Permits(settings.commandsMax))
+    }
+
+    var dispatcher: Dispatcher { Dispatcher(engine: self) }
+    var executor: Executor { Executor(engine: self) }
+
+    /// The node must run it.
+    public var telemetry: Telemetry? { self.settings.telemetry }
+
+    /// What this caller may see and do.
+    public func service(for caller: Caller) -> AgentService { AgentService(engine: self, caller: caller) }
+
+    /// Throws `unavailable` until every member can run agents.
+    public func checkAvailable() async throws { try await self.mesh.requireExtensions() }
+
+    /// The actors and the services that the node must install.
+    public var meshExtension: MeshExtension {
+        func inline(_ path: SystemPath, _ actor: some InlineActor) -> HandlerKind {
+            HandlerKind(
+                name: path.rawValue, execution: .inline(actor), mailboxLimit: 1_000_000, idleTimeout: .seconds(20))
+        }
+        let mayUsePages: @Sendable () -> Bool = { [mesh = self.mesh] in mesh.usesPartitionKeys }
+        var services: [any MeshService] = [
+            self.live, self.providerKeys, self.dispatcher, self.executor, QueryService<RunIndex>(mesh: self.mesh),
+            QueryService<UsageSums>(mesh: self.mesh),
+        ]
+        if let telemetry = self.telemetry { services.append(telemetry.service) }
+        var installed = MeshExtension(
+            handlers: [
+                inline(.run, RunActor(engine: self)), inline(.session, GateActor.session(mayUsePages: mayUsePages)),
+                inline(.limit, GateActor.limit(mayUsePages: mayUsePages)),
+                inline(.files, GateActor.session(mayUsePages: mayUsePages)), self.settings.chunks.kind,
+                inline(.segment, SegmentActor()), inline(.usage, UsageActor()), inline(.budget, BudgetActor()),
+                inline(.index, IndexActor()), inline(.indexPage, IndexPageActor()), AttemptActor(engine: self).kind,
+            ], services: services)
+        installed.workInProgress = { self.tokens.withLock { $0.count } }
+        return installed
+    }
+
+    /// Dispatches runs until the task is cancelled, and then cancels this node's attempts.
+    public func run() async {
+        await self.dispatcher.run()
+        self.tasks.close()
+    }
+
+    /// Calls `body` with an engine whose runs exist in this process only, and end when `body` returns.
+    func ephemeral<Result>(_ body: (Engine) async throws -> Result) async throws -> Result {
+        let host = self.mesh
+        let mesh = InMemoryMesh(node: host.localNode, name: host.name(of: host.localNode)) {
+            host.definition(named: $0)
+        }
+        var settings = self.settings
+        // Parking would execute the function a second time, and no other attempt can follow.
+        (settings.isEphemeral, settings.parkAfter) = (true, .seconds(365 * 86_400))
+        settings.lease = settings.parkAfter
+        let engine = Engine(
+            mesh: mesh, catalog: self.catalog, workers: self.workers, settings: settings, budgets: self.budgets,
+            logger: self.logger)
+        defer { engine.tasks.close() }
+        return try await mesh.running(engine.meshExtension) { try await body(engine) }
+    }
+}

@@ -1,0 +1,104 @@
+internal import MeshAPI
+internal import MeshCore
+internal import Synchronization
+
+/// A run in an index. A stored format, like `JournalEntry`.
+struct IndexEntry: Codable, Equatable, Sendable {
+    var run: String
+    var agent: String
+    var session: String?
+    /// Nil while the run is open.
+    var end: RunStatus?
+    var owner: String?
+
+    private enum CodingKeys: String, CodingKey { case run, agent, session, end, owner }
+}
+
+/// Finds runs in the keys of their partitions.
+///
+/// A run has one key in each list that it belongs to: `i/LIST/POSITION`. Positions sort newest first.
+struct RunIndex: PartitionQuery {
+    struct Match: Codable, Sendable {
+        var position: String
+        var run: String
+    }
+
+    struct Page: Codable, Sendable {
+        /// In order.
+        var matches: [Match] = []
+        /// There are no other matches up to this position. Nil if there are none at all.
+        var horizon: String?
+    }
+
+    static let serviceName = "run-index"
+    /// Orders the runs that one node starts within a millisecond.
+    private static let sequence = Atomic<UInt64>(0)
+
+    var filter: RunFilter
+    var after: String?
+    /// About as many matches are wanted.
+    var count: Int
+
+    /// A new run's position, without its id.
+    static func order(at created: UInt64) -> String {
+        hexadecimal(~(created << 20 | Self.sequence.wrappingAdd(1, ordering: .relaxed).newValue & 0xF_FFFF))
+    }
+
+    static func isPosition(_ text: String) -> Bool {
+        text.utf8.count <= 256 && UInt64(text.prefix(16), radix: 16) != nil && text.dropFirst(16).first == "-"
+    }
+
+    static func keys(of entry: IndexEntry, order: String) -> [String] {
+        let lists = [
+            "all", Self.list(agent: entry.agent), Self.list(end: entry.end), entry.session.map(Self.list(session:)),
+            entry.owner.map(Self.list(owner:)),
+        ]
+        return lists.compactMap { list in list.map { "i/\($0)/\(order)-\(entry.run)" } }
+    }
+
+    private static func list(agent: String) -> String { "a:" + agent }
+    private static func list(end: RunStatus?) -> String { "e:" + (end?.rawValue ?? "open") }
+    private static func list(session: String) -> String { "s:" + digest(session).prefix(16) }
+    private static func list(owner: String) -> String { "o:" + digest(owner).prefix(16) }
+
+    /// The list that is likely to be the shortest.
+    private var list: String {
+        let status = self.filter.status
+        if let session = self.filter.session { return Self.list(session: session) }
+        if let status, status != .completed { return Self.list(end: status.isFinal ? status : nil) }
+        return self.filter.owner.map(Self.list(owner:)) ?? self.filter.agent.map(Self.list(agent:))
+            ?? (status == nil ? "all" : Self.list(end: status))
+    }
+
+    func read(_ partition: Partition, of mesh: any PartitionedMesh) async throws -> Page {
+        let (prefix, limit) = ("i/\(self.list)/", 8 + 2 * self.count / mesh.placement.partitions)
+        let entries = try await mesh.entries(
+            prefix: prefix, from: prefix + (self.after.map { $0 + "\0" } ?? ""), limit: limit, in: partition)
+        var page = Page()
+        for stored in entries {
+            let position = String(decoding: stored.key.dropFirst(prefix.utf8.count), as: UTF8.self)
+            let entry = try JSON.decode(IndexEntry.self, from: stored.value)
+            if entries.count == limit { page.horizon = position }
+            guard self.filter.mayMatch(entry), entry.end != nil || self.filter.status?.isFinal != true else { continue }
+            page.matches.append(Match(position: position, run: entry.run))
+        }
+        return page
+    }
+
+    func merge(_ pages: [Page]) -> Page {
+        let horizon = pages.compactMap(\.horizon).min()
+        let matches = pages.flatMap(\.matches).filter { $0.position <= horizon ?? $0.position }
+            .sorted { $0.position < $1.position }
+        // An answer must fit into one message between nodes.
+        let kept = matches.prefix(AgentService.candidatesMax)
+        return Page(matches: Array(kept), horizon: kept.count < matches.count ? kept.last?.position : horizon)
+    }
+}
+
+extension RunRecord {
+    func indexEntry(of run: String) -> IndexEntry {
+        IndexEntry(
+            run: run, agent: self.agent, session: self.session, end: self.status.isFinal ? self.status : nil,
+            owner: self.owner)
+    }
+}

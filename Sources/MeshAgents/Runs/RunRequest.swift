@@ -1,0 +1,94 @@
+internal import MeshAPI
+internal import MeshCore
+
+/// Everything that starts a run. It waits in mailboxes, so it is a stored format, like `JournalEntry`.
+struct RunRequest: Codable, Sendable {
+    struct LargeInput: Codable, Sendable {
+        var blob: Blob
+        var fingerprint: String
+
+        private enum CodingKeys: String, CodingKey { case blob, fingerprint }
+    }
+
+    var agent: String
+    var session: String?
+    var input: RawJSON
+    /// An object.
+    var variables: RawJSON?
+    var definition: StoredAgent
+    /// The session and the concurrency limit, which admit the run in this order.
+    var gates: [Gate] = []
+    /// In milliseconds.
+    var timeout: UInt64?
+    var retention: UInt64
+    var parent: RunParent?
+    var budget: Budget?
+    /// The `Caller.id` that started the run or its root, and that caller's budget at the time.
+    var owner: String?
+    var tokensPerDay: Int?
+    /// Ids of the nodes to notify of changes.
+    var watchers: [String] = []
+    /// In place of `input` and `variables`.
+    var large: LargeInput?
+    /// The caller's W3C trace context.
+    var traceparent: String?
+    var keyMarker: KeyMarker?
+    /// The first attempt, if the sender has a place for it.
+    var claim: RunRecord.Claim?
+    /// The sender computes the fingerprint, so that the run actor need not parse the input.
+    private var inputDigest: String?
+
+    private enum CodingKeys: String, CodingKey {
+        case agent, session, input, variables, definition, gates, timeout, retention, parent, budget, owner
+        case tokensPerDay, watchers, large, traceparent, keyMarker, claim, inputDigest
+    }
+
+    init(
+        agent: String, session: String? = nil, input: JSONValue, variables: [String: JSONValue],
+        definition: StoredAgent, retention: Duration
+    ) {
+        (self.agent, self.session, self.definition) = (agent, session, definition)
+        (self.input, self.variables) = (RawJSON(input), variables.isEmpty ? nil : RawJSON(.object(variables)))
+        self.retention = retention.wholeMilliseconds
+        self.inputDigest = Self.fingerprint(session, input, .object(variables))
+    }
+
+    var needsWorker: Bool { self.definition.kind == WorkerRegistry.kind }
+
+    /// Equal for a request that repeats this one.
+    var fingerprint: String {
+        self.inputDigest ?? self.large?.fingerprint
+            ?? Self.fingerprint(self.session, self.input.value, self.variables?.value ?? [:])
+    }
+
+    private static func fingerprint(_ session: String?, _ input: JSONValue, _ variables: JSONValue) -> String {
+        String(digest(session ?? "", input.json, variables.json).prefix(16))
+    }
+}
+
+/// A `GateActor`, and how many runs it admits at once.
+struct Gate: Codable, Hashable, Sendable {
+    var path: String
+    var capacity: Int
+    /// Of a limit: the run keeps its place however long it waits.
+    var isKept: Bool?
+
+    private enum CodingKeys: String, CodingKey { case path, capacity, isKept }
+
+    var actor: ActorPath? { try? ActorPath(self.path) }
+    var isSession: Bool { self.actor?.segments.dropFirst().first == SystemPath.session.rawValue[...] }
+}
+
+struct RunParent: Codable, Hashable, Sendable {
+    var run: String
+    var agent: String
+    var step: String
+    /// 1 for a child of a run without a parent.
+    var depth: Int
+    /// The paths of the gates that ancestors hold.
+    var gates: [String]
+    /// The ancestors that have a budget.
+    var budgets: [String]?
+
+    private enum CodingKeys: String, CodingKey { case run, agent, step, depth, gates, budgets }
+}

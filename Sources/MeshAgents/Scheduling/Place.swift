@@ -1,0 +1,29 @@
+internal import MeshAPI
+internal import MeshCore
+internal import MeshWorkers
+internal import Synchronization
+
+/// Room for one attempt on this node. While it exists, the node tells the run's leader that the attempt is alive.
+final class Place: Sendable {
+    let run: String
+    let claim: RunRecord.Claim
+    /// Before any claim for it was sent.
+    let since = ContinuousClock.now
+    let lease: WorkerLease?
+    /// It listens before the claim, so that it misses no notice.
+    let inbox: Attempt.Inbox
+    private let room: Permits.Permit
+    private let subscription: RunService.Subscription
+    private let engine: Engine
+
+    init(for run: String, token: String, room: Permits.Permit, lease: WorkerLease?, in engine: Engine) {
+        let (node, inbox) = (engine.mesh.localNode, Attempt.Inbox(period: min(.seconds(1), engine.settings.parkAfter)))
+        self.run = run
+        self.claim = RunRecord.Claim(token: token, host: node.description, node: engine.mesh.name(of: node))
+        (self.room, self.lease, self.inbox, self.engine) = (room, lease, inbox, engine)
+        self.subscription = engine.live.subscribe(to: .attempt(run)) { inbox.receive($0) }
+        _ = engine.tokens.withLock { $0.insert(token) }
+    }
+
+    deinit { _ = self.engine.tokens.withLock { $0.remove(self.claim.token) } }
+}

@@ -1,0 +1,50 @@
+internal import MeshAPI
+internal import MeshCore
+
+/// Sums the ledgers of all partitions by agent, model and key.
+struct UsageSums: PartitionQuery {
+    static let serviceName = "run-usage"
+    static let prefix = "u/"
+
+    /// Since 1970.
+    var hours: Range<Int>
+    /// Only the groups whose digest begins with this, if all of them are too many for one answer.
+    var slice = ""
+
+    func read(_ partition: Partition, of mesh: any PartitionedMesh) async throws -> [UsageRow] {
+        let days = self.hours.lowerBound / 24...(self.hours.upperBound - 1) / 24
+        let numbers = Dictionary(uniqueKeysWithValues: days.map { (UsageHour.page(ofDay: $0)[...], $0) })
+        var sums: [UsageRow: UsageRow] = [:]
+        try await mesh.forEachEntry(
+            prefix: Self.prefix, from: Self.prefix + UsageHour.page(ofDay: days.lowerBound),
+            before: Self.prefix + UsageHour.page(ofDay: days.upperBound + 1), in: partition, pageSize: 256
+        ) { key, value in
+            let group = try JSON.decode(UsageActor.Group.self, from: value)
+            guard let day = numbers[key.dropFirst(Self.prefix.count).prefix(10)], self.isInSlice(group.names),
+                let row = group.sum(from: self.hours.lowerBound - 24 * day, to: self.hours.upperBound - 24 * day)
+            else { return }
+            sums[row.group, default: row.group].add(row)
+        }
+        return Array(sums.values)
+    }
+
+    func merge(_ results: [[UsageRow]]) -> [UsageRow] {
+        Array(results.joined().reduce(into: [UsageRow: UsageRow]()) { $0[$1.group, default: $1.group].add($1) }.values)
+    }
+
+    private func isInSlice(_ row: UsageRow) -> Bool {
+        self.slice.isEmpty || digest(row.agent ?? "", row.model ?? "", row.key ?? "").hasPrefix(self.slice)
+    }
+
+    func rows(in engine: Engine) async throws -> [UsageRow] {
+        do { return try await engine.gather(self) } catch let error as MeshError
+            where error.code == .tooLarge && self.slice.count < 2
+        {
+            var rows: [UsageRow] = []
+            for digit in "0123456789abcdef" {
+                rows += try await UsageSums(hours: self.hours, slice: self.slice + String(digit)).rows(in: engine)
+            }
+            return rows
+        }
+    }
+}
