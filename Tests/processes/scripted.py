@@ -149,9 +149,9 @@ class ModelHandler(Handler):
 class ScriptedServer(http.server.ThreadingHTTPServer):
     request_queue_size = 1024
 
-    def __init__(self, handler, replies):
-        super().__init__(("127.0.0.1", 0), handler)
-        self.url = f"http://127.0.0.1:{self.server_port}"
+    def __init__(self, handler, replies, address=("127.0.0.1", 0)):
+        super().__init__(address, handler)
+        self.url = f"http://{address[0]}:{self.server_port}"
         self.replies, self.requests, self.lock = replies, [], threading.Lock()
         threading.Thread(target=self.serve_forever, args=(0.02,), daemon=True).start()
 

@@ -6,6 +6,7 @@ import json
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from typing import Any
+from urllib.parse import quote
 
 from meshlocal import PATIENCE, Failure, Node, UnixConnection
 
@@ -112,3 +113,18 @@ def apply(nodes: list[Node], agent: str, definitions: str) -> None:
         node.wait_until(
             f"{node.name} knows {agent}", lambda node=node: node.request("GET", f"/v1/agents/{agent}").status == 200
         )
+
+
+def list_runs(node: Node, query: str = "", limit: int = 200) -> list[dict[str, Any]]:
+    """All runs that match, from every page."""
+    runs: list[dict[str, Any]] = []
+    after = ""
+    while True:
+        path = "&".join(filter(None, [f"/v1/runs?limit={limit}", query, after]))
+        response = node.request("GET", path)
+        if response.status != 200 or len(response.json["runs"]) > limit:
+            raise Failure(f"{node.name} answered {response.status} to {path}: {response.body[:1000]!r}")
+        runs += response.json["runs"]
+        if response.json["next"] is None:
+            return runs
+        after = f"after={quote(str(response.json['next']), safe='')}"

@@ -1,0 +1,146 @@
+"""What the recording of a release's runs shares with the tests that open them."""
+
+import contextlib
+import errno
+import http.client
+import json
+import struct
+import subprocess
+import tarfile
+import threading
+import time
+from pathlib import Path
+from typing import Any
+from urllib.parse import urlsplit
+
+from memory_support import embed
+from scripted import Call, ModelHandler, Request, ScriptedServer, Status
+from sdk_support import sockets, spawn_python
+from support import PATIENCE, ROOT, Failure, Mesh, Node, Spawned, wait_until
+
+FIXTURES = ROOT / "Tests" / "fixtures"
+# Open runs keep their definitions, and so this address of their model and tools.
+SERVER_ADDRESS = ("127.67.0.1", 17967)
+TOOL_ARGUMENTS = '{"zeta": 1.0, "alpha": [2.50, 1e3, {"y": 1, "x": 12345678901234567890}]}'
+
+
+class Clock:
+    """The wall clock of a node. Saved runs are opened at the date of their recording, so they never expire."""
+
+    def __init__(self, folder: Path, now: float) -> None:
+        library, self.file = folder / "clock.so", folder / "clock"
+        source = ROOT / "scripts" / "faults" / "chaos_clock.c"
+        subprocess.run(["cc", "-shared", "-fPIC", "-o", library, source], check=True)
+        self.environment = {"LD_PRELOAD": str(library), "CHAOS_CLOCK": str(self.file)}
+        self.set(now)
+
+    def set(self, now: float) -> None:
+        """Call it only while the node is stopped."""
+        self.offset = now - time.time()
+        self.file.write_bytes(struct.pack("q", int(self.offset * 1e9)))
+
+    def now(self) -> float:
+        return time.time() + self.offset
+
+
+class Services:
+    """A model, its tools and embeddings. The model calls the tools that the user's message names, one at a time.
+
+    Tools answer with `phase`. The tool `slow` waits for `gate`.
+    """
+
+    def __init__(self, phase: str) -> None:
+        self.phase, self.gate = phase, threading.Event()
+        self.server = wait_until(f"no other test listens on {SERVER_ADDRESS}", self.listen, 5 * PATIENCE)
+
+    def listen(self) -> ScriptedServer | None:
+        try:
+            return ScriptedServer(ModelHandler, [self.reply], SERVER_ADDRESS)
+        except OSError as error:
+            if error.errno != errno.EADDRINUSE:
+                raise
+            return None
+
+    def reply(self, request: Request) -> list[Any]:
+        if request.path == "/v1/embeddings":
+            return embed(request)
+        if request.path != "/v1/chat/completions":
+            return [*([self.gate] if request.path == "/slow" else []), Status(200, self.phase)]
+        messages = request.body["messages"]
+        last = max(index for index, message in enumerate(messages) if message["role"] == "user")
+        results = [message["content"] for message in messages[last:] if message["role"] == "tool"]
+        tools = [word for word in messages[last]["content"].split() if word in ("quick", "slow", "risky")]
+        if len(results) < len(tools):
+            return [Call(tools[len(results)], TOOL_ARGUMENTS)]
+        return [" ".join([*results, f"said {self.phase}"])]
+
+    def requests(self, path: str) -> list[Request]:
+        return [request for request in self.server.requests if request.path == path]
+
+    def close(self) -> None:
+        self.gate.set()
+        self.server.close()
+
+
+def released_sdk(mesh: Mesh, release: Path) -> dict[str, str]:
+    """Unpacks a release's SDK, and returns the environment in which Python imports it."""
+    with tarfile.open(release / "sdk.tar.xz") as archive:
+        archive.extractall(mesh.folder / "sdk")
+    return {"PYTHONPATH": str(mesh.folder / "sdk")}
+
+
+def start_plans(mesh: Mesh, node: Node, **environment: str) -> Spawned:
+    """Starts the worker of the saved runs."""
+    arguments = ["-B", "-m", "meshnode", "worker", FIXTURES / "run_agents.py"]
+    worker = spawn_python(mesh, *arguments, MESHNODE_NODE=sockets([node]), **environment)
+    wait_until("the worker is attached", lambda: "serving" in worker.text() or worker.process.poll() is not None)
+    if worker.process.poll() is not None:
+        raise Failure(f"the worker exited with {worker.process.returncode}:\n{worker.text()}")
+    return worker
+
+
+def effects(mesh: Mesh) -> list[str]:
+    """The steps that the worker has executed, in order."""
+    file = mesh.folder / "effects"
+    return file.read_text().split() if file.exists() else []
+
+
+def send(
+    node: Node, method: str, path: str, body: Any = None, headers: dict[str, str] | None = None, key: str | None = None
+) -> tuple[int, Any]:
+    """The status and the body, which is JSON or else text. A request with an API key goes over TCP."""
+    content = body if body is None or isinstance(body, bytes) else json.dumps(body).encode()
+    if key is None:
+        response = node.request(method, path, content, headers)
+        status, kind, data = response.status, response.headers.get("Content-Type", ""), response.body
+    else:
+        place = urlsplit(node.addresses["http"]).netloc
+        with contextlib.closing(http.client.HTTPConnection(place, timeout=PATIENCE)) as connection:
+            connection.request(method, path, content, {"Authorization": f"Bearer {key}", **(headers or {})})
+            opened = connection.getresponse()
+            status, kind, data = opened.status, opened.headers.get("Content-Type", ""), opened.read()
+    return status, json.loads(data) if "json" in kind and data else data.decode()
+
+
+def need(node: Node, method: str, path: str, body: Any = None, **options: Any) -> Any:
+    """The body of a response that must be a success."""
+    status, answer = send(node, method, path, body, **options)
+    if status >= 300:
+        raise Failure(f"{method} {path} answered {status}: {answer}")
+    return answer
+
+
+def differences(released: Any, current: Any, place: str = "") -> list[str]:
+    """Where `current` departs from `released`. It may have further fields, in any order."""
+    if isinstance(released, dict) and isinstance(current, dict):
+        missing = [f"{place}/{name} is missing" for name in released if name not in current]
+        shared = [name for name in released if name in current]
+        return missing + [
+            each for name in shared for each in differences(released[name], current[name], f"{place}/{name}")
+        ]
+    if isinstance(released, list) and isinstance(current, list) and len(released) == len(current):
+        pairs = enumerate(zip(released, current, strict=True))
+        return [each for index, pair in pairs for each in differences(*pair, f"{place}/{index}")]
+    if released == current and isinstance(released, bool) == isinstance(current, bool):
+        return []
+    return [f"{place} was {json.dumps(released)[:600]}, and is {json.dumps(current)[:600]}"]

@@ -1,0 +1,220 @@
+"""Runs that a release has stored are whole, and the open ones continue.
+
+Tests/fixtures/make_run_directories.py started them, and Tests/fixtures/run_agents.py explains their inputs and outputs.
+"""
+
+import collections
+import json
+import lzma
+import tarfile
+import unittest
+from typing import Any
+
+from released_support import FIXTURES, Clock, Services, differences, effects, need, released_sdk, send, start_plans
+from support import Failure, MeshCase
+
+# isort: split
+from agent_client import follow, list_runs
+
+RELEASE = FIXTURES / "67b6fa7"
+USAGE = "/v1/usage?by=agent,model,key&since=2026-03-01&until=2026-03-03"
+OLD, NEW, HOUR = "old", "new", 3600
+OUTPUTS = {
+    "sleeping": [OLD, None, NEW],
+    "asking": [OLD, "raised old", OLD, "old 600000", 7, NEW],
+    "segments": [[OLD], 7, NEW],
+    "parent": [OLD, [[OLD], [OLD, [[OLD, 7, NEW]]]], NEW],
+    "owned-asking": [OLD, 7, NEW],
+    "guard": [OLD, 7, NEW],
+    "behind-guard": [NEW],
+    "approval": "old new said new",
+    "flow": [NEW],
+    "absent": [NEW],
+    "executing": [OLD, OLD, NEW, NEW],
+    "once": [OLD, "outcome_unknown", NEW],
+    "session0": [OLD, NEW, "one two "],
+    "session1": [NEW, 4, "one two 1 "],
+    "session2": [NEW, 6, "one two 1 2 "],
+    "session3": [8, "one two 1 2 "],
+    "limit0": [OLD, NEW],
+    "limit1": [NEW, NEW],
+    "limit2": [NEW, NEW],
+    "limit3": [NEW],
+    "calling": "old new said new",
+}
+LIMITED_STEPS = ["limit0.1", "limit1.0", "limit1.1", "limit2.0", "limit2.1", "limit3.0"]
+OTHER_STEPS = [
+    *("sleeping.2", "asking.5", "segments.2", "parent.2", "leaf.2", "owned-asking.2", "guard.2", "behind-guard.0"),
+    *("flow-end.0", "absent.0", "executing.2", "executing.3", "once.2", "session0.1"),
+]
+
+
+def lasting(view: dict[str, Any]) -> dict[str, Any]:
+    """What a restart does not change of a run."""
+    if view["ended"]:
+        return view
+    changing = {"attempts", "waiting_for", *([] if view["questions"] else ["status"])}
+    steps = [step for step in view["steps"] if step["ended"]]
+    return {**{name: value for name, value in view.items() if name not in changing}, "steps": steps}
+
+
+class ReleasedRuns(MeshCase):
+    def get(self, path: str, **options: Any) -> Any:
+        return need(self.node, "GET", path, **options)
+
+    def view(self, name: str) -> Any:
+        return self.get(f"/v1/runs/{self.runs[name]}")
+
+    def open(self, archive: str) -> None:
+        with tarfile.open(RELEASE / archive) as files:
+            files.extractall(self.mesh.folder)
+        self.saved = json.loads(lzma.decompress((RELEASE / "runs.json.xz").read_bytes()))
+        self.runs = dict(self.saved["runs"])
+        self.services = Services(NEW)
+        self.addCleanup(self.services.close)
+        self.clock = Clock(self.mesh.folder, self.saved["time"] + 60)
+        self.node = self.mesh.node("saved", "--http", f"{self.mesh.address}:0", environment=self.clock.environment)
+        self.succeed(self.mesh.command("data", "verify", "--data", self.node.data))
+        self.node.start()
+
+    def restart(self, seconds_later: float) -> None:
+        self.assertEqual(self.node.stop(), 0)
+        self.succeed(self.mesh.command("data", "verify", "--data", self.node.data))
+        self.clock.set(self.saved["time"] + seconds_later)
+        self.node.start()
+
+    def eventually_equal(self, read: Any, expected: Any) -> None:
+        """Lists and usage may follow a run's end by a moment."""
+        try:
+            self.node.wait_until("the values are equal", lambda: read() == expected, 30)
+        except Failure:
+            self.assertEqual(read(), expected)
+
+    def check_stored_answers(self) -> None:
+        answers = {path: self.get(path) for path in self.saved["answers"]}
+        self.assertEqual(differences(self.saved["answers"], answers), [])
+        for run, view in self.saved["views"].items():
+            if view["session"] != "long":
+                found = self.get(f"/v1/runs/{run}")
+                found["steps"] = [step for step in found["steps"] if step["ended"] or view["ended"]]
+                self.assertEqual(differences(lasting(view), found, str(view["input"])[:60]), [])
+        events = list(follow([self.node], self.runs["tree"]))
+        self.assertEqual([event.name for event in events].count("completed"), 4)
+
+        messages, after = [], ""
+        while after is not None:
+            page = self.get(f"/v1/agents/plan/sessions/long{after}")
+            messages, after = messages + page["messages"], page["next"] and f"?after={page['next']}"
+        self.assertEqual([json.loads(each["content"])["name"] for each in messages[::2]], list(range(260)))
+        found = need(self.node, "POST", "/v1/rag/query", {"pipeline": "manual", "query": "whales"})["results"]
+        self.assertEqual([each["content"] for each in found], ["blue whales"])
+
+    def check_keys(self) -> None:
+        shop, gone = self.saved["secrets"]["shop"], self.saved["secrets"]["gone"]
+        self.assertEqual(differences(self.saved["whoami"], self.get("/v1/whoami", key=shop)), [])
+        self.assertEqual(send(self.node, "GET", "/v1/whoami", key=gone)[0], 401)
+        owned = [run["id"] for run in self.get("/v1/runs", key=shop)["runs"]]
+        self.assertEqual(owned, [self.runs["owned-asking"], self.runs["owned"]])
+        for request in self.saved["requests"]:
+            options = {"headers": {**request["headers"], "Prefer": "respond-async"}, "key": request["key"]}
+            repeated = need(self.node, "POST", request["path"], request["body"], **options)
+            self.assertEqual(repeated["id"], self.runs[request["name"]], request["name"])
+        self.assertEqual(send(self.node, "POST", request["path"], {"input": {"other": 1}}, **options)[0], 409)
+
+    def check_list(self, count: int) -> list[dict[str, Any]]:
+        """The list has each run once and the newest first, with any page size and filter."""
+        self.eventually_equal(lambda: len(list_runs(self.node)), count)
+        runs = list_runs(self.node)
+        ids = [run["id"] for run in runs]
+        self.assertEqual(len(set(ids)), count)
+        self.assertLessEqual(self.saved["views"].keys(), set(ids))
+        self.assertEqual([run["id"] for run in runs if not run["parent"]], list(self.runs.values())[::-1])
+        self.assertEqual([run["id"] for run in list_runs(self.node, limit=37)], ids)
+        for field, value in ("agent", "limited"), ("session", "notes"), ("status", "failed"), ("owner", "shop"):
+            matching = [run["id"] for run in runs if run.get(field) == value]
+            self.assertTrue(matching, field)
+            self.assertEqual([run["id"] for run in list_runs(self.node, f"{field}={value}", limit=2)], matching)
+        return runs
+
+    def start_new_runs(self) -> None:
+        """They join the queues of the old ones."""
+        for name, agent, body in (
+            ("session3", "plan", {"input": {"name": "session3", "do": ["history", "read"]}, "session": "notes"}),
+            ("limit3", "limited", {"input": {"name": "limit3", "do": ["step"]}}),
+        ):
+            path = f"/v1/agents/{agent}/run"
+            self.runs[name] = need(self.node, "POST", path, body, headers={"Prefer": "respond-async"})["id"]
+
+    def continue_runs(self, environment: dict[str, str]) -> None:
+        start_plans(self.mesh, self.node, PHASE=NEW, **environment)
+        self.assertEqual(need(self.node, "POST", f"/v1/runs/{self.runs['to-cancel']}/cancel")["status"], "canceled")
+        answers = dict.fromkeys(["asking", "segments", "parent", "owned-asking", "guard"], 7)
+        for name, answer in {**answers, "approval": True, "flow": True}.items():
+            question = self.saved["views"][self.runs[name]]["question"]["id"]
+            need(self.node, "POST", f"/v1/runs/{self.runs[name]}/resume", {"input": answer, "question": question})
+        for name, output in OUTPUTS.items():
+            try:
+                self.node.wait_until(f"{name} ends", lambda name=name: self.view(name)["ended"])
+            except Failure as failure:
+                self.fail(f"{failure}\n{str(self.view(name))[-3000:]}")
+            view = self.view(name)
+            self.assertEqual((view["status"], view["error"], view["output"]), ("completed", None, output), name)
+
+        executed = effects(self.mesh)
+        self.assertCountEqual(executed, LIMITED_STEPS + OTHER_STEPS)
+        self.assertEqual([step for step in executed if step.startswith("limit")], LIMITED_STEPS)
+        calls = [len(self.services.requests(path)) for path in ("/quick", "/risky", "/v1/chat/completions")]
+        self.assertEqual(calls, [0, 1, 2])
+        keys = {request.headers["Idempotency-Key"] for request in self.services.requests("/slow")}
+        self.assertEqual(keys, {self.saved["slow_tool_key"]})
+
+    def usage(self) -> dict[tuple[str, str | None], tuple[int, int, float]]:
+        rows = self.get(USAGE)["rows"]
+        return {(row["agent"], row.get("key")): (row["tokens_in"], row["tokens_out"], row["cost"]) for row in rows}
+
+    def check_usage(self, runs: list[dict[str, Any]]) -> None:
+        """Each step counts once, whether the release had added it to its ledger or not."""
+        # The run that was deleted had one step.
+        steps = collections.defaultdict(list, {("plan", None): [{"tokens_in": 3, "tokens_out": 2, "cost": 0.25}]})
+        for run in runs:
+            if run["session"] != "long":
+                for step in self.get(f"/v1/runs/{run['id']}")["steps"]:
+                    if step["kind"] != "agent" and step["usage"] and step["usage"]["tokens_in"]:
+                        steps[run["agent"], run.get("owner")].append(step["usage"])
+        fields = ("tokens_in", "tokens_out", "cost")
+        sums = {group: tuple(sum(each[name] for each in found) for name in fields) for group, found in steps.items()}
+        self.assertEqual(sums["limited", None], (21, 14, 1.75))
+        self.eventually_equal(self.usage, sums)
+
+    def check_archive(self, archive: str, environment: dict[str, str]) -> None:
+        self.open(archive)
+        count = len(self.saved["views"])
+        self.check_stored_answers()
+        self.check_keys()
+        self.check_list(count)
+        self.start_new_runs()
+        self.check_list(count + 2)
+        self.services.gate.set()
+        self.node.wait_until("the slow tool's run ends", lambda: self.view("calling")["ended"])
+
+        # This start reads what this build has written on top, and the sleep is over.
+        self.restart(2 * HOUR)
+        self.continue_runs(environment)
+        self.eventually_equal(lambda: [run["id"] for run in list_runs(self.node) if not run["ended"]], [])
+        self.check_usage(self.check_list(count + 3))
+
+    def test_a_killed_node_of_67b6fa7_with_its_sdk(self) -> None:
+        self.check_archive("killed.tar.xz", released_sdk(self.mesh, RELEASE))
+
+    def test_a_stopped_node_of_67b6fa7_with_this_sdk_until_its_runs_expire(self) -> None:
+        self.check_archive("stopped.tar.xz", {})
+        usage = self.usage()
+        self.restart(8 * 24 * HOUR)
+        self.eventually_equal(lambda: len(list_runs(self.node)), 0)
+        self.assertEqual(send(self.node, "GET", f"/v1/runs/{self.runs['completed']}")[0], 404)
+        self.assertEqual(self.usage(), usage)
+        self.assertEqual(self.get("/v1/agents/plan/files/notes.txt?session=notes"), "one two 1 2 ")
+
+
+if __name__ == "__main__":
+    unittest.main()
