@@ -1,0 +1,320 @@
+"""Waiting holds nothing, a failure of the platform is no result, and a stale attempt does nothing."""
+
+import signal
+import unittest
+from typing import Any
+
+from agent_support import NUMBERS, AgentCase
+from sdk_support import start_worker
+from support import PATIENCE, Failure, Node, Spawned, wait_until
+
+# isort: split
+from agent_client import FINAL_EVENTS, start_run
+
+PRELUDE = """
+import asyncio, os, signal
+from meshnode import AgentMesh, Context
+
+mesh = AgentMesh()
+
+async def note(text: str) -> None:
+    with open("notes", "a") as notes:
+        print(text, file=notes)
+
+async def until(gate: str) -> None:
+    while not os.path.exists(gate):
+        await asyncio.sleep(0.05)
+"""
+
+# A run waits as `plan["wait"]` says, or else stays in a step until its gate opens.
+LIMITED = """
+async def perform(plan: dict, ctx: Context) -> str:
+    name, wait = plan["name"], plan.get("wait")
+    await ctx.step("begin", note, f"{name}.begin")
+    if wait == "person":
+        await ctx.ask_human("Go on?", bool)
+    elif wait == "sleep":
+        await ctx.sleep(plan["seconds"])
+    elif wait == "child":
+        await ctx.call("gate", name)
+    else:
+        await ctx.step("hold", until, name)
+    await ctx.step("end", note, f"{name}.end")
+    return name
+
+@mesh.agent
+async def gate(name: str, ctx: Context) -> None:
+    await ctx.step("hold", until, name)
+
+@mesh.agent
+async def later(seconds: float, ctx: Context) -> None:
+    await ctx.sleep(seconds)
+
+# Calls the first of `names` with the rest, once `together` runs have begun, so that they fill the limit.
+begun = {}
+async def relay(plan: dict, ctx: Context) -> int:
+    async def meet() -> None:
+        begun.setdefault(plan["group"], set()).add(ctx.run_id)
+        while len(begun[plan["group"]]) < plan["together"]:
+            await asyncio.sleep(0.02)
+
+    await ctx.step("meet", meet)
+    if not plan["names"]:
+        return 0
+    return 1 + await ctx.call(plan["names"][0], {**plan, "names": plan["names"][1:]})
+"""
+YIELDING = """
+for wait in ("person", "sleep", "child"):
+    mesh.agent(f"yields.{wait}", max_concurrency=1)(perform)
+for limit in (1, 2):
+    mesh.agent(f"recursive{limit}", max_concurrency=limit)(relay)
+"""
+HOLDING = """
+mesh.agent("holds", max_concurrency=1, hold_slot=True)(perform)
+for name, limit in {"self1": 1, "self2": 2, "self3": 3, "roomy": 3, "ping": 1, "pong": 1}.items():
+    mesh.agent(name, max_concurrency=limit, hold_slot=True)(relay)
+"""
+ABSENT = """
+for number in range(8):
+    @mesh.agent(f"absent{number}")
+    async def absent(text: str) -> str:
+        return text
+"""
+# The first worker kills itself when all runs have asked for their steps, and the node is about to answer.
+DYING = """
+begun, together = set(), asyncio.Event()
+
+async def tick(number: int) -> int:
+    return number
+
+@mesh.agent
+async def burst(count: int, ctx: Context) -> int:
+    begun.add(ctx.run_id)
+    if len(begun) == count and DIES:
+        asyncio.get_running_loop().call_later(0.02, os.kill, os.getpid(), signal.SIGKILL)
+    if len(begun) == count or not DIES:
+        together.set()
+    await together.wait()
+    return sum(await asyncio.gather(*(ctx.step("tick", tick, number) for number in range(25))))
+"""
+STALE = """
+@mesh.agent
+async def locking(name: str, ctx: Context) -> str:
+    await ctx.step("reserve", note, f"{name}.reserve")
+    await note(f"{name}.between")
+    try:
+        await until("go")
+        await ctx.step("lock", note, f"{name}.lock")
+        await ctx.step("unlock", note, f"{name}.unlock")
+    finally:
+        await note(f"{name}.left")
+    return name
+"""
+
+
+class EngineCase(AgentCase):
+    @classmethod
+    def worker(cls, source: str, node: Node | None = None, wait: bool = True) -> Spawned:
+        file = cls.mesh.folder / f"worker{next(NUMBERS)}.py"
+        file.write_text(PRELUDE + source)
+        return start_worker(cls.mesh, [node or cls.node], file.name, wait=wait)
+
+    def end(self, worker: Spawned) -> None:
+        worker.process.kill()
+        worker.process.wait()
+
+    def notes(self, *names: str) -> list[str]:
+        file = self.mesh.folder / "notes"
+        return [note for note in (file.read_text().split() if file.exists() else []) if note.split(".")[0] in names]
+
+    def wait_note(self, note: str) -> None:
+        self.node.wait_until(f"the note {note}", lambda: note in self.notes(note.split(".")[0]))
+
+    def open(self, gate: str) -> None:
+        (self.mesh.folder / gate).touch()
+
+    def view(self, run: str) -> Any:
+        return self.get(f"/v1/runs/{run}")
+
+    def wait_step(self, run: str, kind: str, has_ended: bool) -> None:
+        def is_there() -> bool:
+            return any(step["kind"] == kind and bool(step["ended"]) >= has_ended for step in self.view(run)["steps"])
+
+        self.node.wait_until(f"run {run} has its {kind} step", is_there)
+
+    def relays(self, routes: list[list[str]]) -> list[Any]:
+        """Starts a run for each route of agents, and returns the runs when all have ended."""
+        group = {"group": next(NUMBERS), "together": len(routes)}
+        runs = [self.start(route[0], {**group, "names": route[1:]}) for route in routes]
+        try:
+            wait_until("the runs end", lambda: all(self.view(run)["status"] in FINAL_EVENTS for run in runs), poll=0.1)
+        except Failure:
+            self.fail(f"the runs wait for {[self.view(run)['waiting_for'] for run in runs]}")
+        return [self.view(run) for run in runs]
+
+
+class WaitingGivesUpItsPlace(EngineCase):
+    @classmethod
+    def setUpClass(cls) -> None:
+        super().setUpClass()
+        cls.worker(LIMITED + YIELDING)
+
+    def check_wait(self, wait: str, kind: str, **fields: Any) -> None:
+        agent, waiter, other = f"yields.{wait}", f"{wait}-waiter", f"{wait}-other"
+        waiting = self.start(agent, {"name": waiter, "wait": wait, **fields})
+        self.wait_step(waiting, kind, has_ended=False)
+        holding = self.start(agent, {"name": other})
+        self.wait_note(f"{other}.begin")
+
+        if wait == "person":
+            self.request("POST", f"/v1/runs/{waiting}/resume", {"input": True})
+        self.open(waiter)
+        self.wait_step(waiting, kind, has_ended=True)
+        # Time for the first run to continue, if it wrongly does so without a place.
+        self.ask("later", 0.5)
+        self.open(other)
+        self.assertEqual([self.wait_run(run)["output"] for run in (waiting, holding)], [waiter, other])
+        self.assertEqual(
+            self.notes(waiter, other), [f"{waiter}.begin", f"{other}.begin", f"{other}.end", f"{waiter}.end"]
+        )
+
+    def test_a_run_that_waits_for_a_person(self) -> None:
+        self.check_wait("person", "question")
+
+    def test_a_run_that_waits_for_a_child(self) -> None:
+        self.check_wait("child", "agent")
+
+    def test_a_run_that_sleeps(self) -> None:
+        sleeping = self.start("yields.sleep", {"name": "long", "wait": "sleep", "seconds": 3600})
+        self.wait_step(sleeping, "sleep", has_ended=False)
+        # This sleep outlasts the 2 s after which a run parks.
+        self.check_wait("sleep", "sleep", seconds=5)
+        self.assertEqual(self.cancel(sleeping)["status"], "canceled")
+
+    def test_an_agent_calls_itself_at_any_limit(self) -> None:
+        for limit in (1, 2):
+            with self.subTest(limit=limit):
+                views = self.relays([[f"recursive{limit}"] * 2] * limit)
+                self.assertEqual([(view["error"], view["output"]) for view in views], [(None, 1)] * limit)
+
+
+class HoldSlot(EngineCase):
+    @classmethod
+    def setUpClass(cls) -> None:
+        super().setUpClass()
+        cls.worker(LIMITED + HOLDING)
+
+    def test_a_run_keeps_its_place_while_it_waits(self) -> None:
+        self.open("second")
+        first = self.ask("holds", {"name": "first", "wait": "person"}, "input_required")["id"]
+        second = self.start("holds", {"name": "second"})
+        # The first run parks meanwhile.
+        self.ask("later", 3)
+        self.assertEqual(self.view(second)["status"], "pending")
+        self.request("POST", f"/v1/runs/{first}/resume", {"input": True})
+        self.wait_run(second)
+        self.assertEqual(self.notes("first", "second"), ["first.begin", "first.end", "second.begin", "second.end"])
+
+    def check_deadlock(self, routes: list[list[str]]) -> None:
+        """At least one run fails and names the cycle. That may free the others."""
+        views = self.relays(routes)
+        errors = [view["error"] for view in views if view["status"] != "completed"]
+        self.assertTrue(errors, views)
+        for error in errors:
+            self.assertEqual(error["code"], "deadlock", error)
+            for agent in routes[0]:
+                self.assertIn(agent, error["message"])
+        self.assertEqual({view["output"] for view in views if not view["error"]} - {1}, set())
+        # The places are free again.
+        self.assertEqual([view["output"] for view in self.relays([route[:1] for route in routes])], [0] * len(routes))
+
+    def test_calls_that_fill_their_own_limit_fail(self) -> None:
+        for limit in (1, 2, 3):
+            with self.subTest(limit=limit):
+                self.check_deadlock([[f"self{limit}"] * 2] * limit)
+
+    def test_two_agents_that_wait_for_each_other_fail(self) -> None:
+        self.check_deadlock([["ping", "pong"], ["pong", "ping"]])
+
+    def test_a_wait_that_can_end_is_no_deadlock(self) -> None:
+        views = self.relays([["roomy"] * 2] * 2)
+        self.assertEqual([(view["error"], view["output"]) for view in views], [(None, 1)] * 2)
+
+
+class AbsentWorker(EngineCase):
+    @classmethod
+    def setUpClass(cls) -> None:
+        super().setUpClass()
+        cls.node.flags += ["--max-runs", "16"]
+        cls.mesh.restart(cls.nodes)
+
+    def setUp(self) -> None:
+        self.end(self.worker(ABSENT))
+        self.support = self.agent(self.model(["Here."]))
+
+    def check_first_attempts_complete(self, runs: list[str]) -> None:
+        self.addCleanup(self.end, self.worker(ABSENT))
+        views = [self.wait_run(run) for run in runs]
+        self.assertEqual([(each["output"], each["attempts"]) for each in views], [(each["input"], 1) for each in views])
+
+    def test_its_runs_leave_room_for_other_agents(self) -> None:
+        runs = [self.start(f"absent{number % 8}", str(number)) for number in range(24)]
+        self.assertEqual(self.wait_run(self.start(self.support))["output"], "Here.")
+        self.check_first_attempts_complete(runs)
+
+    def test_a_run_loses_no_attempts_while_it_waits(self) -> None:
+        run = self.start("absent0")
+        # A run fails after five lost attempts in a row, and a message is delivered three times.
+        for restarts in range(20):
+            # The node has looked at the waiting run when a later one has ended.
+            self.ask(self.support)
+            view = self.view(run)
+            self.assertEqual((view["status"], view["attempts"]), ("pending", 0), f"after {restarts} restarts: {view}")
+            self.mesh.restart(self.nodes)
+        self.check_first_attempts_complete([run])
+
+
+class ThreeNodes(EngineCase):
+    node_names = ("alpha", "beta", "gamma")
+
+    def test_the_death_of_a_worker_is_no_result(self) -> None:
+        self.end(self.worker(f"DIES = False\n{DYING}"))
+        for _ in range(2):
+            # Runs that start without a worker may execute on another node than the one to which it then connects.
+            runs = [start_run(self.nodes[number % 3], "burst", {"input": 9}) for number in range(9)]
+            dying = self.worker(f"DIES = True\n{DYING}", wait=False)
+            self.assertEqual(dying.process.wait(PATIENCE), -signal.SIGKILL, dying.text())
+            successor = self.worker(f"DIES = False\n{DYING}")
+            self.addCleanup(self.end, successor)
+            for view in map(self.wait_run, runs):
+                self.assertEqual((view["output"], [step for step in view["steps"] if step["error"]]), (300, []))
+            self.end(successor)
+
+    def test_a_thawed_node_begins_no_step(self) -> None:
+        frozen, names = self.nodes[2], [f"stale{number}" for number in range(9)]
+        self.addCleanup(self.end, self.worker(STALE, frozen))
+        runs = [start_run(self.nodes[number % 3], "locking", {"input": name}) for number, name in enumerate(names)]
+        for name in names:
+            self.wait_note(f"{name}.between")
+        self.addCleanup(self.end, self.worker(STALE))
+        frozen.process.send_signal(signal.SIGSTOP)
+        try:
+            self.open("go")
+            self.node.wait_until("the frozen node is missed", lambda: self.node.state_of(frozen.name) != "alive")
+            self.assertEqual([self.wait_run(run)["output"] for run in runs], names)
+            before = self.notes(*names)
+        finally:
+            frozen.process.send_signal(signal.SIGCONT)
+
+        def have_left() -> bool:
+            notes = [note.split(".")[1] for note in self.notes(*names)]
+            return notes.count("left") == notes.count("between")
+
+        self.node.wait_until("the stale executions have stopped", have_left)
+        late = self.notes(*names)[len(before) :]
+        self.assertEqual([note for note in late if note.endswith(("reserve", "lock"))], [])
+        self.mesh.wait_members(3)
+
+
+if __name__ == "__main__":
+    unittest.main()

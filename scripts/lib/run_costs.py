@@ -1,0 +1,80 @@
+"""What a run costs a mesh of meshlocal, by the metrics of all its nodes."""
+
+import time
+from collections.abc import Callable
+from dataclasses import astuple, dataclass
+
+from meshlocal import Node
+
+QUIET_SECONDS = 0.5
+
+
+@dataclass(frozen=True)
+class Cost:
+    turns: float
+    fsyncs: float
+    bytes_sent: float
+    """From node to node, without gossip."""
+
+    def __sub__(self, other: "Cost") -> "Cost":
+        return Cost(*(left - right for left, right in zip(astuple(self), astuple(other), strict=True)))
+
+    def __truediv__(self, count: int) -> "Cost":
+        return Cost(*(value / count for value in astuple(self)))
+
+    def __str__(self) -> str:
+        return f"{self.turns:.2f} turns, {self.fsyncs:.1f} fsyncs, {self.bytes_sent:,.0f} bytes sent"
+
+
+def total(nodes: list[Node]) -> Cost:
+    lines = [line for node in nodes for line in node.request("GET", "/metrics").body.decode().splitlines()]
+
+    def summed(metric: str) -> float:
+        values = [float(line.split()[1]) for line in lines if line.startswith(f"meshnode_{metric} ")]
+        if len(values) != len(nodes):
+            raise LookupError(f"{len(values)} of {len(nodes)} nodes report meshnode_{metric}")
+        return sum(values)
+
+    metrics = "messages_processed_total", "storage_commit_seconds_count", "stream_bytes_sent_total"
+    return Cost(*map(summed, metrics))
+
+
+def quiet_total(nodes: list[Node]) -> Cost:
+    """The total once turns and fsyncs have stopped, so that it includes what a run causes after its answer."""
+
+    def unchanged() -> Cost | None:
+        before = total(nodes)
+        time.sleep(QUIET_SECONDS)
+        after = total(nodes)
+        return after if (after.turns, after.fsyncs) == (before.turns, before.fsyncs) else None
+
+    found: Cost = nodes[0].wait_until("the mesh is quiet", unchanged)
+    return found
+
+
+def average_cost(nodes: list[Node], run: Callable[[], object], count: int) -> Cost:
+    """Of `count` runs in a row, after one that warms up."""
+    run()
+    before = quiet_total(nodes)
+    for _ in range(count):
+        run()
+    return (quiet_total(nodes) - before) / count
+
+
+def wait_leaders_spread(nodes: list[Node]) -> None:
+    """A new mesh begins with all leaders on its first node. Waits until they are spread and have stopped moving."""
+    previous: list[str] = []
+
+    def are_spread() -> bool:
+        nonlocal previous
+        partitions = nodes[0].request("GET", "/v1/partitions").json["partitions"]
+        leaders = [
+            each["node"] for partition in partitions for each in partition["replicas"] if each["role"] == "leader"
+        ]
+        share = 0.87 if len(nodes) <= 3 else 0.5
+        have_moved, previous = leaders != previous, leaders
+        return not have_moved and all(
+            leaders.count(node.name) >= share * len(partitions) / len(nodes) for node in nodes
+        )
+
+    nodes[0].wait_until("the leaders are spread", are_spread, poll=2)
