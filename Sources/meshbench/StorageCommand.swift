@@ -4,12 +4,12 @@ internal import MeshCore
 internal import MeshStorage
 
 /// `meshbench storage`: batches of log entries made durable by the storage of a node, one after the other, as a shard would
-/// hand them over. scripts/bench-storage runs it beside a bare RocksDB loop.
+/// hand them over. scripts/bench storage runs it beside a bare RocksDB loop.
 struct StorageCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "storage",
         abstract: "Measures batches of log entries made durable; prints one line of JSON.",
-        discussion: "scripts/bench-storage compares it with RocksDB alone.")
+        discussion: "scripts/bench storage compares it with RocksDB alone.")
 
     @Option(help: "A folder to work in, on the disk to measure; what it made there is removed.") var directory = "."
     @Option(help: "How long.") var seconds = 2.0

@@ -1,6 +1,6 @@
 internal import Glibc
 
-// Measures the Swift library in one process. scripts/bench-library runs it beside its peers.
+// Measures the Swift library in one process. scripts/bench library runs it beside its peers.
 // usage: meshlibbench [ROW [SECONDS]]. It prints one line for each row: the name and the operations per second.
 
 let rows: [Row] = [.tell, .ask, .chain, .fanOut, .spawn, .agentAsk, .sequence, .traverse, .stream, .run]

@@ -21,6 +21,7 @@ from typing import Any
 
 from agent_client import FINAL_EVENTS, apply
 from meshlocal import Failure, Mesh, Node
+from run_costs import wait_leaders_spread
 from streams import Script, post, scripted_model
 
 MEASUREMENT_SECONDS = 600
@@ -45,18 +46,12 @@ class Figure:
         return f"{line} target {self.target:g} {self.unit}: {'MISSED' if self.is_missed else 'met'}"
 
 
-def start_nodes(mesh: Mesh) -> list[Node]:
+def start_nodes(mesh: Mesh, count: int = 3) -> list[Node]:
     flags = ("--http", f"{mesh.address}:0")
-    nodes = [mesh.create("alpha", *flags), mesh.join("beta", *flags), mesh.join("gamma", *flags)]
+    first, *others = ["alpha", "beta", "gamma", *(f"node{number}" for number in range(4, count + 1))][:count]
+    nodes = [mesh.create(first, *flags), *(mesh.join(name, *flags) for name in others)]
     mesh.wait_replicas()
     return nodes
-
-
-def are_leaders_spread(node: Node) -> bool:
-    """Runs execute where their partitions' leaders are, and a new mesh begins with all of them on its first node."""
-    partitions = node.request("GET", "/v1/partitions").json["partitions"]
-    leaders = [replica["node"] for each in partitions for replica in each["replicas"] if replica["role"] == "leader"]
-    return all(leaders.count(name) >= len(partitions) * 0.29 for name in ("alpha", "beta", "gamma"))
 
 
 class Bench:
@@ -64,7 +59,7 @@ class Bench:
 
     def __init__(self, mesh: Mesh, model: str) -> None:
         self.model, self.nodes = model, start_nodes(mesh)
-        self.nodes[0].wait_until("the leaders are spread", lambda: are_leaders_spread(self.nodes[0]))
+        wait_leaders_spread(self.nodes)
         self.readers: list[asyncio.Task[None]] = []
         self.access = [(node.addresses["http"], (node.data / "admin.token").read_text().strip()) for node in self.nodes]
         primary = {"provider": "openai_compat", "endpoint": f"http://{model}/v1", "model": "scripted"}
@@ -144,7 +139,7 @@ async def latency(options: argparse.Namespace) -> list[Figure]:
                     later[way] += [1000 * (received - sent) for received, sent in times[1:]]
 
     figures = []
-    for name, samples, target in ("first token", first, 20), ("later token", later, 2):
+    for name, samples, target in ("first token", first, 5), ("later token", later, 2):
         direct = statistics.median(samples["direct"])
         figures.append(Figure(f"{name}, model called directly, p50", direct, "ms"))
         for way, label in ("run", "a run"), ("session", "a run in a session"):
@@ -259,7 +254,7 @@ MEASUREMENTS = {each.__name__: each for each in (latency, memory, failover, stor
 
 
 def main() -> None:
-    parser = argparse.ArgumentParser(prog="scripts/bench-agents", description=__doc__)
+    parser = argparse.ArgumentParser(prog="scripts/bench agents", description=__doc__)
     parser.add_argument("--only", choices=MEASUREMENTS, action="append", help="repeatable; default: all")
     parser.add_argument("--rounds", type=int, default=100, help="runs of the latency measurement")
     parser.add_argument("--runs", type=int, default=2000, help="concurrent runs of the memory measurement")

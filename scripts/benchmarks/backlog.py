@@ -88,7 +88,7 @@ def measure(messages: int, mailboxes: int) -> bool:
 
 
 def main() -> None:
-    parser = argparse.ArgumentParser(description=__doc__)
+    parser = argparse.ArgumentParser(prog="scripts/bench backlog", description=__doc__)
     parser.add_argument("--messages", type=int, default=1_000_000, help="of 1 KiB each")
     parser.add_argument("--mailboxes", type=int, nargs="+", default=[4, 1000], help="one measurement for each count")
     options = parser.parse_args()

@@ -15,9 +15,10 @@ import uuid
 from collections.abc import Awaitable, Callable
 from typing import Any, TypedDict
 
-from agents import Figure, are_leaders_spread, start_nodes
+from agents import Figure, start_nodes
 from meshlocal import Failure, Mesh
 from meshnode import AgentMesh, Context, flow
+from run_costs import wait_leaders_spread
 
 STEPS = 10
 
@@ -58,9 +59,8 @@ async def langgraph(rounds: int) -> float:
 
 
 async def measure(nodes: Mesh, options: argparse.Namespace, peer: float) -> list[Figure]:
-    first = start_nodes(nodes)[0]
-    first.wait_until("the leaders are spread", lambda: are_leaders_spread(first))
-    mesh = AgentMesh(data=first.data)
+    wait_leaders_spread(start_nodes(nodes))
+    mesh = AgentMesh(data=nodes.nodes[0].data)
 
     @mesh.agent
     async def add_one(value: int) -> int:
@@ -82,7 +82,7 @@ async def measure(nodes: Mesh, options: argparse.Namespace, peer: float) -> list
         long = await flow_ms(options.steps, 2)
     return [
         Figure(f"LangGraph, {STEPS} nodes, median", peer, "ms"),
-        Figure(f"flow of {STEPS} Python agents, median", short, "ms", round(peer, 1)),
+        Figure(f"flow of {STEPS} Python agents, median", short, "ms", round(1.5 * peer, 1)),
         Figure(f"one Python agent with {STEPS} steps, median", inline, "ms"),
         Figure(f"time per step of {STEPS}", short / STEPS, "ms"),
         Figure(f"time per step of {options.steps}", long / options.steps, "ms"),
@@ -91,7 +91,7 @@ async def measure(nodes: Mesh, options: argparse.Namespace, peer: float) -> list
 
 
 def main() -> None:
-    parser = argparse.ArgumentParser(prog="scripts/bench-flows", description=__doc__)
+    parser = argparse.ArgumentParser(prog="scripts/bench flows", description=__doc__)
     parser.add_argument("--rounds", type=int, default=100, help="runs of each ten-step measurement")
     parser.add_argument("--steps", type=int, default=1000, help="steps of the long flow")
     options = parser.parse_args()

@@ -67,7 +67,7 @@ def report(what: str, value: float, target: float, unit: str) -> bool:
 
 
 def main() -> int:
-    parser = argparse.ArgumentParser(description=__doc__)
+    parser = argparse.ArgumentParser(prog="scripts/bench install", description=__doc__)
     parser.add_argument("--quick", action="store_true", help="start the mesh of one node once, not nine times")
     starts = 1 if parser.parse_args().quick else 9
     packages = Path(os.environ["MESHNODE_PACKAGES"]).resolve()

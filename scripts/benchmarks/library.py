@@ -22,7 +22,7 @@ def output(*command: str) -> list[str]:
 
 
 def main() -> int:
-    parser = argparse.ArgumentParser(prog="scripts/bench-library", description=__doc__)
+    parser = argparse.ArgumentParser(prog="scripts/bench library", description=__doc__)
     parser.add_argument("--quick", action="store_true", help="one short run of each row")
     parser.add_argument("--only", action="append", choices=ACTOR_ROWS + AGENT_ROWS, help="measure only this row")
     options = parser.parse_args()
@@ -31,7 +31,7 @@ def main() -> int:
     ours = os.environ["MESHLIBBENCH"]
     programs = {"ours": [ours], "peer": [sys.executable, str(HERE / "library_peer.py")]}
     if shutil.which("escript"):
-        programs["erlang"] = ["escript", str(HERE.parent / "peers" / "actors.escript")]
+        programs["erlang"] = ["escript", str(HERE / "peers" / "actors.escript")]
     else:
         print("Erlang is not measured; install Debian's erlang-base")
 

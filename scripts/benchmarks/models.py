@@ -168,7 +168,7 @@ def affinity(bench: Bench, options: Any) -> bool:
 
 
 def main() -> int:
-    parser = argparse.ArgumentParser(description=__doc__)
+    parser = argparse.ArgumentParser(prog="scripts/bench models", description=__doc__)
     parser.add_argument("--requests", type=int, default=100, help="pairs of requests for the first token")
     parser.add_argument("--tokens", type=int, default=100, help="tokens of each answer for the speed")
     parser.add_argument("--conversations", type=int, default=9)
@@ -187,4 +187,4 @@ if __name__ == "__main__":
     try:
         sys.exit(main())
     except Failure as failure:
-        sys.exit(f"bench-models: {failure}")
+        sys.exit(f"scripts/bench models: {failure}")

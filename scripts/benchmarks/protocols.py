@@ -198,7 +198,7 @@ def measure(name: str, options: argparse.Namespace) -> list[Figure]:
 
 
 def main() -> None:
-    parser = argparse.ArgumentParser(prog="scripts/bench-protocols", description=__doc__)
+    parser = argparse.ArgumentParser(prog="scripts/bench protocols", description=__doc__)
     parser.add_argument("--only", choices=MEASUREMENTS, action="append", help="repeatable; default: all")
     parser.add_argument("--rounds", type=int, default=200, help="runs for each protocol")
     parser.add_argument("--streams", type=int, default=10_000, help="open streams")

@@ -42,7 +42,7 @@ def replace(mesh: Mesh, node: Node, seed: Node) -> float:
 
 
 def main() -> int:
-    parser = argparse.ArgumentParser(description=__doc__)
+    parser = argparse.ArgumentParser(prog="scripts/bench replace", description=__doc__)
     parser.add_argument("--rounds", type=int, default=6)
     parser.add_argument("--counters", type=int, default=1000)
     arguments = parser.parse_args()

@@ -101,7 +101,7 @@ def measure(mesh: Mesh, count: int, dimension: int, searches: int) -> float:
 
 
 def main() -> None:
-    parser = argparse.ArgumentParser(description=__doc__)
+    parser = argparse.ArgumentParser(prog="scripts/bench search", description=__doc__)
     parser.add_argument("--vectors", type=int, default=100_000)
     parser.add_argument("--dimension", type=int, default=384)
     parser.add_argument("--searches", type=int, default=100)

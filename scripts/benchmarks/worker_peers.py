@@ -1,4 +1,4 @@
-"""Measures one peer of scripts/bench-workers on a server of its own, and prints its two figures as JSON.
+"""Measures one peer of scripts/bench workers on a server of its own, and prints its figures as JSON.
 
 usage: worker_peers.py dbos-threads|dbos-async|openagentmesh SECONDS
 """
@@ -15,9 +15,10 @@ import sys
 import tempfile
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
+from typing import Any
 
 from meshlocal import wait_until
-from workloads import IN_FLIGHT, STEPS, add_one, count, measure_calls, measure_steps
+from workloads import IN_FLIGHT, STEPS, Run, add_one, count, measure_calls, measure_runs
 
 HOST = "127.0.0.1"
 
@@ -54,7 +55,7 @@ def postgres() -> Iterator[str]:
             yield url
 
 
-def measure_dbos(uses_threads: bool, seconds: float) -> tuple[float, float]:
+def measure_dbos(uses_threads: bool, seconds: float) -> list[float]:
     from dbos import DBOS
 
     def increment(value: int) -> int:
@@ -63,27 +64,40 @@ def measure_dbos(uses_threads: bool, seconds: float) -> tuple[float, float]:
     async def increment_async(value: int) -> int:
         return value + 1
 
-    step, async_step = DBOS.step()(increment), DBOS.step()(increment_async)
+    def empty(value: int = 0) -> int:
+        return value + 1
 
-    def chain() -> int:
+    async def empty_async(value: int = 0) -> int:
+        return value + 1
+
+    def chain(kind: str) -> int:
         value = 0
         for _ in range(STEPS):
-            value = step(value)
+            value = parts[kind](value)
         return value
 
-    async def chain_async() -> int:
+    async def chain_async(kind: str) -> int:
         value = 0
         for _ in range(STEPS):
-            value = await async_step(value)
+            value = await parts[kind](value)
         return value
 
-    workflow, async_workflow = DBOS.workflow()(chain), DBOS.workflow()(chain_async)
+    step, child, parent = (increment, empty, chain) if uses_threads else (increment_async, empty_async, chain_async)
+    parts: dict[str, Any] = {"step": DBOS.step()(step), "child": DBOS.workflow()(child)}
+    workflow = DBOS.workflow()(parent)
     with postgres() as url, ThreadPoolExecutor(IN_FLIGHT) as threads:
+
+        def run(function: Callable[..., Any], *arguments: str) -> Run:
+            if uses_threads:
+                return lambda: asyncio.wrap_future(threads.submit(function, *arguments))
+            return lambda: function(*arguments)
+
         DBOS(config={"name": "bench", "system_database_url": url, "enable_otlp": False, "log_level": "ERROR"})
         DBOS.launch()
         try:
-            run = (lambda: asyncio.wrap_future(threads.submit(workflow))) if uses_threads else async_workflow
-            return asyncio.run(measure_steps(run, seconds))
+            return asyncio.run(
+                measure_runs(run(parts["child"]), run(workflow, "step"), run(workflow, "child"), seconds)
+            )
         finally:
             DBOS.destroy()
 

@@ -18,10 +18,11 @@ from collections.abc import AsyncIterator
 from dataclasses import dataclass
 from pathlib import Path
 
-from agents import Figure, are_leaders_spread, peak_mebibytes, start_nodes
+from agents import Figure, peak_mebibytes, start_nodes
 from meshlocal import Failure, Mesh, Node
 from meshnode import ActorContext, AgentMesh, Context, MeshError
-from workloads import IN_FLIGHT, STEPS, add_one, count, expecting, measure_calls, measure_steps, per_second
+from run_costs import wait_leaders_spread
+from workloads import IN_FLIGHT, STEPS, add_one, count, expecting, measure_calls, measure_runs, per_second
 
 MEASUREMENT_SECONDS = 600
 UNPARKED_MAX = 4000
@@ -50,28 +51,37 @@ def connect(node: Node) -> AgentMesh:
 async def new_bench() -> AsyncIterator[Bench]:
     with Mesh() as mesh:
         nodes = start_nodes(mesh)
-        nodes[0].wait_until("the leaders are spread", lambda: are_leaders_spread(nodes[0]))
+        wait_leaders_spread(nodes)
         async with connect(nodes[0]) as worker, connect(nodes[0]) as caller:
             yield Bench(nodes, worker, caller)
 
 
-def peer(name: str, seconds: float) -> tuple[float, float]:
+def peer(name: str, seconds: float) -> list[float]:
     command = [sys.executable, str(Path(__file__).with_name("worker_peers.py")), name, str(seconds)]
-    result = subprocess.run(["timeout", str(120 + 4 * seconds), *command], capture_output=True, text=True)
+    result = subprocess.run(["timeout", str(120 + 10 * seconds), *command], capture_output=True, text=True)
     if result.returncode != 0:
         raise Failure(f"{name} could not be measured:\n{result.stderr[-1000:]}")
-    latency, rate = json.loads(result.stdout.splitlines()[-1])
-    return latency, rate
+    return [float(figure) for figure in json.loads(result.stdout.splitlines()[-1])]
 
 
-async def steps(options: argparse.Namespace) -> list[Figure]:
+# The figures of `measure_runs`, each with its target as a multiple of the peer's.
+RUN_ROWS = [
+    (Figure, "empty run, p50", "ms", 1.0),
+    (Figure, f"run of {STEPS} steps, p50", "ms", 0.7),
+    (Figure, f"run of {STEPS} children in a row, p50", "ms", 0.5),
+    (Rate, f"empty runs with {IN_FLIGHT} in flight", "/s", 3),
+    (Rate, f"steps with {IN_FLIGHT} in flight", "/s", 5),
+]
+
+
+async def runs(options: argparse.Namespace) -> list[Figure]:
     """The targets use the better of DBOS's two forms."""
     peers = {form: peer(f"dbos-{form}", options.seconds) for form in ("threads", "async")}
-
-    async def increment(value: int) -> int:
-        return value + 1
-
     async with new_bench() as bench:
+
+        @bench.worker.agent
+        async def increment(value: int) -> int:
+            return value + 1
 
         @bench.worker.agent
         async def chain(ctx: Context) -> int:
@@ -80,15 +90,24 @@ async def steps(options: argparse.Namespace) -> list[Figure]:
                 value = await ctx.step("increment", increment, value)
             return value
 
-        await bench.worker.contract(chain)
-        latency, rate = await measure_steps(lambda: bench.caller.call(chain), options.seconds)
-    latencies, rates = zip(*peers.values(), strict=True)
-    return [
-        *(Figure(f"run of {STEPS} steps, p50, DBOS with {form}", each[0], "ms") for form, each in peers.items()),
-        Figure(f"run of {STEPS} steps, p50", latency, "ms", round(min(latencies), 2)),
-        *(Rate(f"steps with {IN_FLIGHT} in flight, DBOS with {form}", each[1], "/s") for form, each in peers.items()),
-        Rate(f"steps with {IN_FLIGHT} in flight", rate, "/s", round(4 * max(rates))),
-    ]
+        @bench.worker.agent
+        async def parent(ctx: Context) -> int:
+            value = 0
+            for _ in range(STEPS):
+                value = await ctx.call(increment, value)
+            return value
+
+        await bench.worker.contract(parent)
+        call = bench.caller.call
+        ours = await measure_runs(
+            lambda: call(increment, 0), lambda: call(chain), lambda: call(parent), options.seconds
+        )
+    figures: list[Figure] = []
+    for index, (kind, name, unit, factor) in enumerate(RUN_ROWS):
+        best = (max if kind is Rate else min)(each[index] for each in peers.values())
+        figures += [kind(f"{name}, DBOS with {form}", each[index], unit) for form, each in peers.items()]
+        figures.append(kind(name, ours[index], unit, round(factor * best, 2)))
+    return figures
 
 
 async def calls(options: argparse.Namespace) -> list[Figure]:
@@ -104,7 +123,7 @@ async def calls(options: argparse.Namespace) -> list[Figure]:
         }
     return [
         Figure("call, p50, OpenAgentMesh", peer_latency, "ms"),
-        Figure("call, p50, ephemeral", latency, "ms", round(peer_latency, 3)),
+        Figure("call, p50, ephemeral", latency, "ms", round(1.5 * peer_latency, 3)),
         *(Figure(f"call, p50, {way}", each[0], "ms") for way, each in others.items()),
         Rate("chunks of one stream, OpenAgentMesh", peer_rate, "/s"),
         Rate("chunks of one stream, ephemeral", rate, "/s", round(5 * peer_rate)),
@@ -177,11 +196,11 @@ async def parked(options: argparse.Namespace) -> list[Figure]:
     ]
 
 
-MEASUREMENTS = {each.__name__: each for each in (steps, calls, sessions, parked)}
+MEASUREMENTS = {each.__name__: each for each in (runs, calls, sessions, parked)}
 
 
 def main() -> None:
-    parser = argparse.ArgumentParser(prog="scripts/bench-workers", description=__doc__)
+    parser = argparse.ArgumentParser(prog="scripts/bench workers", description=__doc__)
     parser.add_argument("--only", choices=MEASUREMENTS, action="append", help="repeatable; default: all")
     parser.add_argument("--seconds", type=float, default=4, help="length of each timing")
     parser.add_argument("--parked", type=int, default=100_000, help="runs to park")

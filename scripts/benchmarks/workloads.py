@@ -1,4 +1,4 @@
-"""The workloads that scripts/bench-workers gives to meshnode and to its peers, and how they are timed."""
+"""The workloads that scripts/bench workers gives to meshnode and to its peers, and how they are timed."""
 
 import asyncio
 import statistics
@@ -12,6 +12,7 @@ from meshlocal import Failure
 
 STEPS, IN_FLIGHT, CHUNKS = 10, 50, 1000
 Work = Callable[[], Awaitable[None]]
+Run = Callable[[], Awaitable[object]]
 
 
 class Number(BaseModel):
@@ -27,7 +28,7 @@ async def count(request: Number) -> Number:  # type: ignore[misc]  # OpenAgentMe
         yield Number(value=value)
 
 
-def expecting(expected: object, produce: Callable[[], Awaitable[object]]) -> Work:
+def expecting(expected: object, produce: Run) -> Work:
     async def work() -> None:
         if (result := await produce()) != expected:
             raise Failure(f"the result is {result!r}, not {expected!r}")
@@ -65,10 +66,14 @@ async def per_second(work: Work, seconds: float, in_flight: int = IN_FLIGHT) -> 
     return sum(counts) / (time.perf_counter() - began)
 
 
-async def measure_steps(run: Callable[[], Awaitable[object]], seconds: float) -> tuple[float, float]:
-    """The median milliseconds of a run that adds one in each step, and the steps a second with many in flight."""
-    work = expecting(STEPS, run)
-    return await median_ms(work, seconds), STEPS * await per_second(work, seconds)
+async def measure_runs(empty: Run, steps: Run, children: Run, seconds: float) -> list[float]:
+    """The median milliseconds of each kind of run, and then the empty runs and the steps a second with many in flight.
+
+    An empty run returns 1. The others add one in each of their steps or children.
+    """
+    works = expecting(1, empty), expecting(STEPS, steps), expecting(STEPS, children)
+    latencies = [await median_ms(work, seconds) for work in works]
+    return [*latencies, await per_second(works[0], seconds), STEPS * await per_second(works[1], seconds)]
 
 
 async def measure_calls(caller: Any, seconds: float, **options: str) -> tuple[float, float]:

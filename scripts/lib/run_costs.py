@@ -52,13 +52,14 @@ def quiet_total(nodes: list[Node]) -> Cost:
     return found
 
 
-def average_cost(nodes: list[Node], run: Callable[[], object], count: int) -> Cost:
+def average_cost(nodes: list[Node], run: Callable[[], object], count: int, idle_bytes_per_second: float = 0) -> Cost:
     """Of `count` runs in a row, after one that warms up."""
     run()
-    before = quiet_total(nodes)
+    before, began = quiet_total(nodes), time.monotonic()
     for _ in range(count):
         run()
-    return (quiet_total(nodes) - before) / count
+    spent = quiet_total(nodes) - before
+    return (spent - Cost(0, 0, idle_bytes_per_second * (time.monotonic() - began))) / count
 
 
 def wait_leaders_spread(nodes: list[Node]) -> None:

@@ -20,7 +20,7 @@ struct MailboxCommand: AsyncParsableCommand {
         abstract: "Measures messages to actors, made durable by one replica or by three; prints one line of JSON.",
         discussion: """
             With three replicas two daemons are started beside the node in this process, and only partitions that this \
-            node leads are used. scripts/bench-mailbox compares it with the limits of the machine and with other systems.
+            node leads are used. scripts/bench mailbox compares it with the limits of the machine and with other systems.
             """)
 
     @Option(help: "A folder to work in, on the disk to measure; what it made there is removed.") var directory = "."

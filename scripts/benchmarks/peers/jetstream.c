@@ -1,4 +1,4 @@
-// A client of JetStream, for scripts/bench-mailbox: says that it is ready, then measures once for each line on its standard input and
+// A client of JetStream, for scripts/bench mailbox: says that it is ready, then measures once for each line on its standard input and
 // prints a line of JSON.
 // build: gcc -O2 jetstream.c -o jetstream -lnats      usage: jetstream URL SECONDS BYTES REPLICAS IN_FLIGHT
 #include <nats/nats.h>
