@@ -20,7 +20,7 @@ from support import PATIENCE, Failure, Mesh, Node, Spawned, wait_until
 # isort: split
 from agent_client import FINAL_EVENTS, apply, list_runs
 
-LIMIT, BURST, REQUEST_SECONDS = 2, 3, 4
+LIMIT, BURST, REQUEST_SECONDS = 2, 3, 2
 FLOW = [{"map": "{name: input, tokens: {}}"}, *[{"flow": "link"}] * 3, {"map": "tokens"}]
 # For each agent, the ends of its steps' names, and the agents of its children.
 KINDS = {
@@ -116,17 +116,19 @@ class RunLoad:
 
     def request(self, generator: random.Random, method: str, path: str, body: Any = None, **headers: str) -> Any:
         """Repeats the request at any node until one gives an answer that is final."""
-        deadline, failure = time.monotonic() + PATIENCE, ""
+        deadline, failure, seconds = time.monotonic() + PATIENCE, "", REQUEST_SECONDS
         headers = {name.replace("_", "-"): value for name, value in headers.items()}
         while time.monotonic() < deadline:
             node = generator.choice(self.nodes)
             try:
-                response = node.request(method, path, body and json.dumps(body), headers, REQUEST_SECONDS)
+                response = node.request(method, path, body and json.dumps(body), headers, seconds)
                 if response.status not in (429, 503, 504):
                     return response
                 failure = f"{node.name} answers {response.status} {response.body!r}"
             except (OSError, http.client.HTTPException) as error:
                 failure = f"{node.name}: {error!r}"
+                # The node may be frozen, or only slow.
+                seconds += isinstance(error, TimeoutError)
             time.sleep(0.05)
         raise Failure(f"no node answers {method} {path}; {failure}")
 
