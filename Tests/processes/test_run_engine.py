@@ -66,13 +66,11 @@ async def relay(plan: dict, ctx: Context) -> int:
 YIELDING = """
 for wait in ("person", "sleep", "child"):
     mesh.agent(f"yields.{wait}", max_concurrency=1)(perform)
-for limit in (1, 2):
-    mesh.agent(f"recursive{limit}", max_concurrency=limit)(relay)
 """
 HOLDING = """
 mesh.agent("holds", max_concurrency=1, hold_slot=True)(perform)
 for name, limit in {"self1": 1, "self2": 2, "self3": 3, "roomy": 3, "ping": 1, "pong": 1}.items():
-    mesh.agent(name, max_concurrency=limit, hold_slot=True)(relay)
+    mesh.agent(name, max_concurrency=limit)(relay)
 """
 ABSENT = """
 for number in range(8):
@@ -181,21 +179,21 @@ class WaitingGivesUpItsPlace(EngineCase):
     def test_a_run_that_waits_for_a_person(self) -> None:
         self.check_wait("person", "question")
 
-    def test_a_run_that_waits_for_a_child(self) -> None:
-        self.check_wait("child", "agent")
-
-    def test_a_run_that_sleeps(self) -> None:
+    def test_a_run_that_sleeps_for_long(self) -> None:
+        self.open("awake")
         sleeping = self.start("yields.sleep", {"name": "long", "wait": "sleep", "seconds": 3600})
         self.wait_step(sleeping, "sleep", has_ended=False)
-        # This sleep outlasts the 2 s after which a run parks.
-        self.check_wait("sleep", "sleep", seconds=5)
+        self.assertEqual(self.ask("yields.sleep", {"name": "awake"})["output"], "awake")
         self.assertEqual(self.cancel(sleeping)["status"], "canceled")
 
-    def test_an_agent_calls_itself_at_any_limit(self) -> None:
-        for limit in (1, 2):
-            with self.subTest(limit=limit):
-                views = self.relays([[f"recursive{limit}"] * 2] * limit)
-                self.assertEqual([(view["error"], view["output"]) for view in views], [(None, 1)] * limit)
+    def test_a_run_keeps_its_place_while_its_child_works(self) -> None:
+        self.open("next")
+        parent = self.start("yields.child", {"name": "parent", "wait": "child"})
+        self.node.wait_until("the parent parks", lambda: "parked" in (self.view(parent)["waiting_for"] or ""))
+        following = self.start("yields.child", {"name": "next"})
+        self.open("parent")
+        self.wait_run(following)
+        self.assertEqual(self.notes("parent", "next"), ["parent.begin", "parent.end", "next.begin", "next.end"])
 
 
 class HoldSlot(EngineCase):

@@ -70,11 +70,13 @@ struct WaitGraph: Equatable {
         let gated = cycle.indices.filter { cycle[$0].node.gate != nil }
         guard let first = gated.max(by: { (cycle[$0].node.created, cycle[$0].id) < (cycle[$1].node.created, cycle[$1].id) })
         else { return nil }
-        let links = (cycle[first...] + cycle[..<first]).map { id, node in
-            "\(node.agent) (run \(id.prefix(8))) waits for " + (node.gate.map { "\($0), held by" } ?? "its child")
+        let runs = cycle[first...] + cycle[...first]
+        let names = runs.map { "\($0.node.agent) (run \($0.id.prefix(8)))" }
+        let waits = zip(runs, names.dropFirst()).map { run, next in
+            "waits for " + (run.node.gate.map { "\($0), held by " } ?? "its child ") + next
         }
         let error = AgentError(
-            "deadlock", "this wait can never end: \(links.prefix(20).joined(separator: " ")) this run",
+            "deadlock", "this wait can never end: \(names[0]) \(waits.prefix(20).joined(separator: ", which "))",
             hint: "raise max_concurrency, call an agent without that limit, or give the child another session")
         return (cycle[first].id, error)
     }
