@@ -1,4 +1,5 @@
 internal import MeshCore
+internal import Synchronization
 
 /// What is written: all that waits becomes one record of the journal, then all who wait are told.
 ///
@@ -8,8 +9,11 @@ final class Committer {
         case batch(StorageBatch, done: @Sendable () -> Void)
         case groups([GroupJob], done: @Sendable ([GroupAnswer]) -> Void)
         case recover(done: @Sendable (Result<[RecoveredGroup], StorageError>) -> Void)
-        /// The states have just been flushed, so the entries that they were made from can go.
-        case dropLogs(done: @Sendable () -> Void)
+        /// The states have just been flushed, so the entries that they were made from can go. The others move to the
+        /// tables, which then have everything up to the record that `done` is told.
+        case dropLogs(done: @Sendable (UInt64) -> Void)
+        /// Table files have everything up to this record.
+        case shrinkJournal(through: UInt64, done: @Sendable () -> Void)
         case copy(String, done: @Sendable (Result<Void, StorageError>) -> Void)
     }
 
@@ -48,6 +52,7 @@ final class Committer {
     private let node: NodeID
     private let tailBytesMax: Int
     private let readers: GroupReaders
+    private let activity: WriteActivity
     private let metrics = CommitMetrics()
     private let journal: Journal
     private let limits: Limits
@@ -67,8 +72,9 @@ final class Committer {
 
     init(
         _ database: Database, _ found: FoundJournal, node: NodeID, tailBytesMax: Int, limits: Limits,
-        readers: GroupReaders
+        readers: GroupReaders, activity: WriteActivity
     ) {
+        self.activity = activity
         self.database = database
         self.node = node
         self.tailBytesMax = tailBytesMax
@@ -78,7 +84,7 @@ final class Committer {
         self.found = found.last
         self.filed = (self.journal.last, self.journal.last)
         self.flusher = Flusher(database)
-        self.writer = GroupWriter(database, self.journal, recentBytesMax: limits.recentBytes)
+        self.writer = GroupWriter(database, self.journal, activity.deletions, recentBytesMax: limits.recentBytes)
     }
 
     /// Leaves everything in table files, and a last record that says so. If that fails, the next start has more to do.
@@ -107,8 +113,18 @@ final class Committer {
                 self.commit()
                 done(attempt { () throws(StorageError) in try self.recover() })
             case .dropLogs(let done):
+                self.commit()
                 self.writer.flushed(0)
-                self.barriers.append(done)
+                self.writer.showAll()
+                done(self.journal.last)
+            case .shrinkJournal(let record, let done):
+                self.commit()
+                self.writer.record()
+                self.writer.show()
+                self.filed = (max(self.filed.states, record), max(self.filed.others, record))
+                self.journal.release(through: record)
+                self.writer.shrinkJournal()
+                done()
             case .copy(let folder, let done):
                 self.commit()
                 self.writer.showAll()
@@ -164,6 +180,7 @@ final class Committer {
         let ended = ContinuousClock.now
         for delivery in deliveries where !delivery.synced.isEmpty { delivery.done(delivery.synced) }
         if self.journal.last > last {
+            self.activity.journalBytes.store(self.journal.writtenBytes, ordering: .relaxed)
             self.metrics.record(ended - started, batches: deliveries.count + barriers.count)
         }
         let tails = self.writer.takeTails()

@@ -126,6 +126,25 @@ internal import MeshCore
         }
     }
 
+    /// About what the keys from `first` up to `end` take in table files, deleted or not.
+    func fileBytes(of family: Family, from first: [UInt8], to end: [UInt8]) -> Int {
+        var bytes: UInt64 = 0
+        var failure: UnsafeMutablePointer<CChar>?
+        unsafe first.withCharacters { first in
+            unsafe end.withCharacters { end in
+                unsafe rocksdb_approximate_sizes_cf(
+                    self.handle, self.families[family], 1, [first.baseAddress], [first.count], [end.baseAddress],
+                    [end.count], &bytes, &failure)
+            }
+        }
+        // Without an estimate nothing is compacted, which is safe.
+        unsafe rocksdb_free(failure)
+        return Int(clamping: bytes)
+    }
+
+    /// After a compaction the cached blocks are of files that are gone.
+    func emptyCache() { self.options.emptyCache() }
+
     /// Failed flushes and compactions since the database was opened.
     var backgroundErrors: UInt64 {
         var count: UInt64 = 0

@@ -61,6 +61,12 @@ internal import MeshCore
 
     subscript(family: Family) -> OpaquePointer { unsafe family == .groupLog ? self.log : self.pointer }
 
+    func emptyCache() {
+        let capacity = unsafe rocksdb_cache_get_capacity(self.cache)
+        unsafe rocksdb_cache_set_capacity(self.cache, 0)
+        unsafe rocksdb_cache_set_capacity(self.cache, capacity)
+    }
+
     private static func tableOptions(_ cache: OpaquePointer) -> OpaquePointer {
         let table: OpaquePointer = unsafe rocksdb_block_based_options_create()
         unsafe rocksdb_block_based_options_set_block_cache(table, cache)

@@ -30,6 +30,7 @@ struct GroupWriter: ~Copyable {
 
     let database: Database
     private let journal: Journal
+    private let deletions: Deletions
     private let recentBytesMax: Int
     /// What has to be durable before anybody is told: the next record of the journal.
     private var changes = Changes()
@@ -45,7 +46,8 @@ struct GroupWriter: ~Copyable {
     private(set) var bytesToRepeat = 0
 
     /// - Parameter recentBytesMax: entries go to a table when the journal has got so much since.
-    init(_ database: Database, _ journal: Journal, recentBytesMax: Int) {
+    init(_ database: Database, _ journal: Journal, _ deletions: Deletions, recentBytesMax: Int) {
+        self.deletions = deletions
         self.database = database
         self.journal = journal
         self.recentBytesMax = recentBytesMax
@@ -106,6 +108,13 @@ struct GroupWriter: ~Copyable {
         guard !self.changes.isEmpty else { return }
         demand { () throws(StorageError) in try self.journal.append(self.changes.bytes) }
         self.bytesToRepeat += self.changes.byteCount
+    }
+
+    /// Nothing may be gathered at the moment.
+    mutating func shrinkJournal() {
+        precondition(self.changes.isEmpty, "the journal's next record is being gathered")
+        demand { () throws(StorageError) in try self.journal.shrink() }
+        self.recent.end([], at: self.journal.writtenBytes)
     }
 
     /// From now on every read of a table finds what was gathered. All of it must have been recorded: tables are not to be ahead of
@@ -238,6 +247,7 @@ struct GroupWriter: ~Copyable {
         self.damaged[group] = nil
         let (first, end) = (GroupKeys.prefix(group), GroupKeys.end(group))
         for family in [Family.replicas, .groupLog, .groupState] { self.changes.delete(family, from: first, to: end) }
+        for family in [Family.groupLog, .groupState] { self.deletions.note(family, first) }
         self.put(.removed, group) {
             $0.write(incarnation.counter)
             $0.write(incarnation.id)
@@ -338,9 +348,11 @@ struct GroupWriter: ~Copyable {
             case .delete(let key):
                 place.append(contentsOf: key)
                 self.states.delete(.groupState, place)
+                self.deletions.note(.groupState, place)
             case .deletePrefix(let prefix):
                 place.append(contentsOf: prefix)
                 self.states.delete(.groupState, from: place, to: GroupKeys.successor(of: place))
+                self.deletions.note(.groupState, place)
             }
         }
         replica.record.applied = applied
@@ -366,6 +378,7 @@ struct GroupWriter: ~Copyable {
         self.changes.delete(
             .groupLog, from: GroupKeys.entry(group, replica.record.base.index + 1),
             to: GroupKeys.entry(group, index + 1))
+        self.deletions.note(.groupLog, GroupKeys.entry(group, replica.record.base.index + 1))
         replica.record.base = base
         replica.record.baseReplicas = replica.record.history.version(at: index)
         replica.record.history.drop(through: index)
@@ -440,6 +453,7 @@ struct GroupWriter: ~Copyable {
         self.writeOutStates()
         self.deleteState(group, replica.record.generation)
         self.changes.delete(.groupLog, from: GroupKeys.prefix(group), to: GroupKeys.end(group))
+        self.deletions.note(.groupLog, GroupKeys.prefix(group))
         replica.record.base = place
         replica.record.baseReplicas = replicas
         replica.record.generation = replica.incoming
@@ -455,6 +469,7 @@ struct GroupWriter: ~Copyable {
     private mutating func deleteState(_ group: GroupID, _ generation: StateGeneration) {
         let first = GroupKeys.state(group, generation)
         self.changes.delete(.groupState, from: first, to: GroupKeys.successor(of: first))
+        self.deletions.note(.groupState, first)
     }
 
     private mutating func put(_ field: ReplicaField, _ group: GroupID, _ write: (inout WireWriter) -> Void) {

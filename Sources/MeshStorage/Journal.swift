@@ -92,15 +92,25 @@ final class Journal {
         self.told = self.needed
     }
 
+    /// Writes an empty record to a new segment, and deletes the segments that a start does not need by that record.
+    func shrink() throws(StorageError) {
+        self.closeSegment()
+        self.removeSurplus(keeping: 0)
+        try self.append([])
+        self.removeSurplus(keeping: 0)
+    }
+
+    private func closeSegment() {
+        guard let open = self.open.take() else { return }
+        close(open.descriptor)
+        self.segments.append(open.segment)
+    }
+
     /// The segment that is being written, or the next one if that is full.
     private func openSegment() throws(StorageError) -> Open {
-        if let open = self.open {
-            if open.segment.byteCount < self.segmentBytes { return open }
-            close(open.descriptor)
-            self.segments.append(open.segment)
-            self.open = nil
-        }
-        self.removeSurplus()
+        if let open = self.open, open.segment.byteCount < self.segmentBytes { return open }
+        self.closeSegment()
+        self.removeSurplus(keeping: Self.freeMax)
         let free = self.segments.firstIndex { $0.last < self.told }
         let slot = free.map { self.segments.remove(at: $0).slot } ?? (self.segments.map(\.slot).max() ?? -1) + 1
         let path = JournalFormat.path(of: slot, in: self.folder)
@@ -117,8 +127,8 @@ final class Journal {
     }
 
     /// Gives back to the disk what a slow flush had made necessary.
-    private func removeSurplus() {
-        for segment in self.segments.filter({ $0.last < self.told }).dropFirst(Self.freeMax) {
+    private func removeSurplus(keeping count: Int) {
+        for segment in self.segments.filter({ $0.last < self.told }).dropFirst(count) {
             unsafe unlink(JournalFormat.path(of: segment.slot, in: self.folder))
             self.segments.removeAll { $0.slot == segment.slot }
         }

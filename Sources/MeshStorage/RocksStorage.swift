@@ -1,4 +1,5 @@
 public import MeshCore
+internal import Synchronization
 
 /// The storage of a node: one RocksDB and its journal behind both ports, with group commit.
 ///
@@ -9,6 +10,7 @@ public final class RocksStorage: Storage {
     private let writer: Worker<Committer.Job>
     private let readers: GroupReaders
     private let reclaimer: Reclaimer
+    private let activity: WriteActivity
     private let mayLend: Bool
 
     /// Opens or creates the database in a folder and makes sure that it belongs to `node`.
@@ -34,16 +36,19 @@ public final class RocksStorage: Storage {
         let limits = Committer.Limits(
             repeatedBytes: journalBytes / 4, recentBytes: journalBytes / 2, journalBytes: journalBytes)
         let readers = GroupReaders(database)
+        let activity = WriteActivity()
         self.readers = readers
+        self.activity = activity
         self.mayLend = mayLend
         self.writer = Worker(
             name: "storage-write",
             making: {
                 let committer = Committer(
-                    database, journal, node: node, tailBytesMax: tailBytesMax, limits: limits, readers: readers)
+                    database, journal, node: node, tailBytesMax: tailBytesMax, limits: limits, readers: readers,
+                    activity: activity)
                 return { committer.work($0) }
             })
-        self.reclaimer = Reclaimer(database, writer: self.writer)
+        self.reclaimer = Reclaimer(database, writer: self.writer, activity: activity)
     }
 
     deinit { self.close() }
@@ -77,11 +82,18 @@ public final class RocksStorage: Storage {
         if !self.writer.submit(.copy(folder, done: done)) { done(.failure(Self.closed)) }
     }
 
-    /// The size of the table files of logs and states.
-    public var tableBytes: Int { self.reclaimer.fileBytes }
+    /// Written to the journal since the start.
+    public var writtenBytes: Int { self.activity.journalBytes.load(ordering: .relaxed) }
 
-    /// Starts to rewrite those files without what was deleted. That needs free space for what remains.
-    public func reclaimSpace() { self.reclaimer.begin() }
+    /// Empties the memtables and the journal, and rewrites the table files without what was deleted, as far as that is
+    /// worth its cost. One call at a time.
+    ///
+    /// - Parameters:
+    ///   - isQuiet: little is being written, so a smaller gain is worth it.
+    ///   - freeBytes: of the disk. A compaction needs room for what remains.
+    public func reclaimSpace(isQuiet: Bool, freeBytes: Int, done: @escaping @Sendable (_ hasReclaimed: Bool) -> Void) {
+        self.reclaimer.begin(Reclaimer.Request(isQuiet: isQuiet, freeBytes: freeBytes, done: done))
+    }
 
     /// Finishes what was begun and closes the database. A batch that comes later is dropped and never reported as
     /// durable, as if the process had ended before it. Blocks; not to be called from a callback.

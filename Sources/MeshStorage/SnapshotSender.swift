@@ -23,15 +23,11 @@ final class SnapshotSender {
     }
 
     private static let bookmarksMax = 16
-    /// An iterator holds the files and the memory of the moment it began, also what has been compacted since.
-    private static let iteratorBytesMax = 1 << 20
 
     let place: ChainedPosition
     private let group: GroupID
     private let prefix: [UInt8]
     private let database: Database
-    private var iterator: DatabaseIterator
-    private var iteratorBytes = 0
     private let snapshot: DatabaseSnapshot
     private var cursor = Cursor()
     /// The key that the iterator stands on, if it is the one after the cursor.
@@ -47,19 +43,21 @@ final class SnapshotSender {
         self.group = group
         self.prefix = GroupKeys.state(group, applied.generation)
         self.database = database
-        self.iterator = database.iterator(.groupState, at: snapshot)
         self.snapshot = snapshot
     }
 
     func chunk(at offset: UInt64, bytesMax: Int) throws(StorageError) -> (bytes: [UInt8], isLast: Bool) {
-        try self.rewind(to: offset)
+        // An iterator holds files, memtables and read buffers, and a backup has a sender for every group.
+        let iterator = self.database.iterator(.groupState, at: self.snapshot)
+        self.standsOn = nil
+        try self.rewind(to: offset, iterator)
         if self.bookmarks.count == Self.bookmarksMax { self.bookmarks.removeFirst() }
         self.bookmarks.append(self.cursor)
         var bytes: [UInt8] = []
         while !self.cursor.isAtEnd {
             if self.cursor.rest.isEmpty {
                 let before = self.cursor
-                let part = try self.nextPart()
+                let part = try self.nextPart(iterator)
                 // Chunks end between entries where they can, so that a bookmark need not hold half of one.
                 guard bytes.isEmpty || bytes.count + part.count <= bytesMax else {
                     self.cursor = before
@@ -74,23 +72,19 @@ final class SnapshotSender {
             if bytes.count >= bytesMax { break }
         }
         self.cursor.offset = offset + UInt64(bytes.count)
-        self.iteratorBytes += bytes.count
-        if self.iteratorBytes >= Self.iteratorBytesMax {
-            self.iterator = self.database.iterator(.groupState, at: self.snapshot)
-            self.standsOn = nil
-            self.iteratorBytes = 0
-        }
+        // An empty slice would keep its whole entry in memory.
+        if self.cursor.rest.isEmpty { self.cursor.rest = [] }
         return (bytes, self.cursor.isAtEnd)
     }
 
     /// Goes to an offset: on from here, from a bookmark, or from the beginning.
-    private func rewind(to offset: UInt64) throws(StorageError) {
+    private func rewind(to offset: UInt64, _ iterator: borrowing DatabaseIterator) throws(StorageError) {
         guard offset != self.cursor.offset else { return }
         while let last = self.bookmarks.last, last.offset > offset { self.bookmarks.removeLast() }
         self.cursor = self.bookmarks.popLast() ?? Cursor()
         self.standsOn = nil
         while self.cursor.offset < offset, !self.cursor.isAtEnd {
-            if self.cursor.rest.isEmpty { self.cursor.rest = try self.nextPart()[...] }
+            if self.cursor.rest.isEmpty { self.cursor.rest = try self.nextPart(iterator)[...] }
             let skipped = min(self.cursor.rest.count, Int(clamping: offset - self.cursor.offset))
             self.cursor.rest = self.cursor.rest.dropFirst(skipped)
             self.cursor.offset += UInt64(skipped)
@@ -98,7 +92,7 @@ final class SnapshotSender {
     }
 
     /// The header, an entry or the end.
-    private func nextPart() throws(StorageError) -> [UInt8] {
+    private func nextPart(_ iterator: borrowing DatabaseIterator) throws(StorageError) -> [UInt8] {
         switch self.cursor.next {
         case .nothing: return []
         case .header:
@@ -107,23 +101,23 @@ final class SnapshotSender {
             self.cursor.next = .key(self.prefix)
             return header
         case .key(let key):
-            if self.standsOn != key { self.iterator.seek(key) }
-            guard try self.iterator.isValid(), self.iterator.keyStarts(with: self.prefix) else {
+            if self.standsOn != key { iterator.seek(key) }
+            guard try iterator.isValid(), iterator.keyStarts(with: self.prefix) else {
                 self.cursor.next = .nothing
                 return SnapshotFraming.end(entries: self.cursor.entries, hash: self.cursor.hash)
             }
             let part = SnapshotFraming.entry(
-                key: self.iterator.copyKey(dropping: self.prefix.count), value: self.iterator.copyValue())
+                key: iterator.copyKey(dropping: self.prefix.count), value: iterator.copyValue())
             self.cursor.hash = xxHash64(part.raw, seed: self.cursor.hash)
             self.cursor.entries += 1
-            try self.advance()
+            try self.advance(iterator)
             return part
         }
     }
 
-    private func advance() throws(StorageError) {
-        self.iterator.next()
-        let key = try self.iterator.isValid() ? self.iterator.copyKey() : GroupKeys.end(self.group)
+    private func advance(_ iterator: borrowing DatabaseIterator) throws(StorageError) {
+        iterator.next()
+        let key = try iterator.isValid() ? iterator.copyKey() : GroupKeys.end(self.group)
         self.standsOn = key
         self.cursor.next = .key(key)
     }

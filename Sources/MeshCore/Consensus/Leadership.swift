@@ -85,6 +85,8 @@ struct Progress: Sendable {
     /// When the latest message that it acknowledged was sent. Leases count from here.
     var renewedAt: Instant?
     var heardAt: Instant
+    /// How long its latest answer to an append took.
+    var roundTrip = Duration.zero
     var applied: LogIndex = 0
     var commitSent: LogIndex = 0
     var isShort = false
@@ -211,13 +213,16 @@ extension Raft {
     private mutating func lookAfter(_ place: Int, at now: Instant, into effects: inout Effects) {
         guard let progress = self.leadership?.followers[place], progress.asleepSince == nil else { return }
         if self.owesCommit(to: progress) { return self.confirm(place, at: now, into: &effects) }
+        // Repeating what only waits in a queue would make that queue longer.
+        let wait = min(progress.roundTrip * 2, self.settings.resendAfterMax)
+        let resendAfter = max(self.settings.resendAfter * self.slowness, wait)
         if case .replicate = progress.mode, progress.inFlight.isEmpty,
             progress.applied < self.log.last.index || progress.isShort || progress.isDoubted,
-            progress.confirmedAt + self.settings.resendAfter <= now
+            progress.confirmedAt + resendAfter <= now
         {
             return self.confirm(place, at: now, into: &effects)
         }
-        guard progress.sentAt + self.settings.resendAfter <= now else { return }
+        guard progress.sentAt + resendAfter <= now else { return }
         switch progress.mode {
         case .probe: self.leadership?.followers[place].isProbing = false
         case .replicate where !progress.inFlight.isEmpty:

@@ -85,6 +85,7 @@ public struct NodeHeartbeats: Sendable {
         var latest = Instant(nanoseconds: 0)
         var heardAt: Instant
         var isSilent = false
+        var slowness = 1
     }
 
     private let interval: Duration
@@ -106,7 +107,7 @@ public struct NodeHeartbeats: Sendable {
 
     public var nextWake: Instant {
         self.peers.reduce(.distantFuture) { next, peer in
-            min(next, peer.beatAt, peer.isSilent ? .distantFuture : peer.heardAt + self.silence)
+            min(next, peer.beatAt, peer.isSilent ? .distantFuture : peer.heardAt + self.silence * peer.slowness)
         }
     }
 
@@ -125,7 +126,9 @@ public struct NodeHeartbeats: Sendable {
     public mutating func fallenSilent(at now: Instant) -> [NodeID] {
         var silent: [NodeID] = []
         for place in self.peers.indices
-        where !self.peers[place].isSilent && self.peers[place].heardAt + self.silence <= now {
+        where !self.peers[place].isSilent
+            && self.peers[place].heardAt + self.silence * self.peers[place].slowness <= now
+        {
             self.peers[place].isSilent = true
             silent.append(self.peers[place].id)
         }
@@ -152,6 +155,12 @@ public struct NodeHeartbeats: Sendable {
         else { return false }
         self.peers[place].beatAt = now + self.interval + self.interval / 8
         return true
+    }
+
+    /// That node counts as silent only after `slowness` times the usual silence.
+    public mutating func setSlowness(_ slowness: Int, of id: NodeID) {
+        guard let place = self.peers.firstIndex(where: { $0.id == id }) else { return }
+        self.peers[place].slowness = slowness
     }
 
     /// The next heartbeat to that node goes out at once.

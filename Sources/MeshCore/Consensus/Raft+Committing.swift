@@ -118,10 +118,22 @@ extension Raft {
                 limit = min(limit, position.index)
             }
         }
-        guard self.isWorthDropping(through: limit) else { return }
-        self.log.drop(through: limit)
-        self.history.drop(through: limit)
-        effects.list.append(.dropLog(through: limit))
+        if self.isWorthDropping(through: limit) { self.drop(through: limit, into: &effects) }
+    }
+
+    /// Every replica has applied the whole log, and no further entry may come to make a drop worthwhile.
+    mutating func dropIdleLog(into effects: inout Effects) {
+        let limit = min(self.applied, self.log.durable)
+        guard self.log.bytes >= self.settings.idleLogBytesMax, limit > self.log.base.index, !self.isReplacing else {
+            return
+        }
+        self.drop(through: limit, into: &effects)
+    }
+
+    private mutating func drop(through index: LogIndex, into effects: inout Effects) {
+        self.log.drop(through: index)
+        self.history.drop(through: index)
+        effects.list.append(.dropLog(through: index))
     }
 
     /// A drop costs the disk the same however little goes.

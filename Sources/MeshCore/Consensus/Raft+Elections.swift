@@ -36,12 +36,21 @@ extension Raft {
         // Nobody to wait for: a lone voter only outlasts what it may have promised in its last life.
         if self.replicas.voters == [self.id], self.renewedAt == nil {
             self.electionAt = now + self.settings.stickiness
+            self.electionSlowness = nil
             return
         }
         let range = self.settings.electionTimeout
         let width = UInt64((range.upperBound - range.lowerBound).nanoseconds)
         let extra = Duration.nanoseconds(Int64(self.random.next(upperBound: width + 1)))
         self.electionAt = now + (range.lowerBound + extra) * self.slowness
+        self.electionSlowness = self.slowness
+    }
+
+    /// A node often learns that it is slow only when its timers fire late, before it has read what its leader sent.
+    mutating func stretchElectionTimer() {
+        guard let allowed = self.electionSlowness, allowed < self.slowness else { return }
+        self.electionAt = self.electionAt + self.settings.electionTimeout.lowerBound * (self.slowness - allowed)
+        self.electionSlowness = self.slowness
     }
 
     /// Until then this voter may have promised somebody not to elect another: for L after a heartbeat that it acknowledged, and

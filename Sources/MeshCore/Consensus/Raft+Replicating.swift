@@ -173,6 +173,7 @@ extension Raft {
         guard response.applied <= self.log.last.index else { return effects.refuse(.impossibleIndex) }
         let progress = leadership.followers[place]
         self.renewed(place, stamp: response.stamp, at: now)
+        self.leadership?.followers[place].roundTrip = now - min(max(response.stamp, leadership.since), now)
         if response.isShort, !progress.isShort {
             // It lacks what it acknowledged, so nothing is known of it any more.
             self.leadership?.followers[place].match = 0

@@ -47,6 +47,7 @@ extension Raft {
         self.isAsleep = false
         let free = max(self.renewedAt ?? self.startedAt, self.startedAt) + self.settings.stickiness
         self.electionAt = min(self.electionAt, max(now, free) + self.courtesy(self.settings.hintSpread))
+        self.electionSlowness = nil
     }
 
     private func place(on node: NodeID) -> Int? { self.leadership?.followers.firstIndex { $0.id.node == node } }
@@ -156,7 +157,7 @@ extension Raft {
         else { return }
         guard !leadership.followers.isEmpty else {
             self.leadership?.isResting = true
-            return
+            return self.dropIdleLog(into: &effects)
         }
         let index = self.log.last.index
         let isDone = leadership.followers.allSatisfy { progress in
@@ -164,6 +165,7 @@ extension Raft {
             return progress.applied == index && !progress.isShort && self.replicas.contains(progress.id)
         }
         guard isDone else { return }
+        self.dropIdleLog(into: &effects)
         for progress in leadership.followers where progress.asleepSince == nil {
             self.send(.sleep(Sleep(index: index, stamp: now)), to: progress.id, into: &effects)
         }
@@ -181,6 +183,7 @@ extension Raft {
         }
         self.isAsleep = true
         self.log.forgetPayloads(through: self.applied)
+        self.dropIdleLog(into: &effects)
         self.send(.sleepResponse(sleep), to: leader, into: &effects)
     }
 

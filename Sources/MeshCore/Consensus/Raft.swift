@@ -104,7 +104,7 @@ public struct Raft: Sendable {
     /// The boot of this process.
     public let life: UInt64
     public let settings: RaftSettings
-    /// Raised while this node is slow, so that it does not blame others (Lifeguard's local health, 1 is healthy).
+    /// Multiplies the timeouts while this node or a peer is slow (Lifeguard's local health, 1 is healthy).
     public var slowness = 1
 
     // Persistent state (Figure 3.1).
@@ -148,6 +148,8 @@ public struct Raft: Sendable {
     /// The last heartbeat that this replica acknowledged, or its grant to be silent for.
     var renewedAt: Instant?
     var electionAt: Instant
+    /// The slowness that `electionAt` allows for; nil if no slowness postpones it, as after a leader's end.
+    var electionSlowness: Int?
     var random: RandomSource
 
     var campaign: Campaign?
@@ -215,7 +217,8 @@ public struct Raft: Sendable {
         if self.leadership != nil {
             self.tickIfDue(at: now, into: &effects)
         } else if self.electionAt <= now, !self.isAsleep {
-            self.electionTimedOut(at: now, into: &effects)
+            self.stretchElectionTimer()
+            if self.electionAt <= now { self.electionTimedOut(at: now, into: &effects) }
         }
     }
 

@@ -15,6 +15,8 @@ public struct RaftSettings: Sendable {
     public var hurry: ClosedRange<Duration> = .milliseconds(30)...(.seconds(10))
     /// Nothing heard of what was sent: send it again.
     public var resendAfter = Duration.milliseconds(200)
+    /// The longest wait for a follower whose answers have been slow.
+    public var resendAfterMax = Duration.seconds(2)
     /// So long it becomes for a chunk of a snapshot, which the other disk has to take first.
     public var chunkResendMax = Duration.seconds(3)
     /// For the own disk to open a snapshot or to read a chunk.
@@ -52,6 +54,8 @@ public struct RaftSettings: Sendable {
     public var dropEntriesMin: UInt64 = 1_024
     /// Well below what the disk keeps of logs in its journal alone: the sooner an entry is dropped, the less has to be moved from there.
     public var dropBytesMin = 4 << 20
+    /// A group drops a log of this size when it falls asleep.
+    public var idleLogBytesMax = 16 << 10
     /// A learner that lacks at most so many entries has caught up.
     public var promotionGapMax: UInt64 = 64
 

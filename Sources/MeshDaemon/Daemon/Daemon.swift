@@ -112,6 +112,7 @@ package struct Daemon: Sendable {
             local: mesh.identity.id, boot: mesh.boot.epoch, placement: Placement(cluster: mesh.cluster),
             founders: mesh.founders, executors: self.loops.executors, seed: randomUInt64(), clock: settings.moment)
         partitions.replicas = configuration.replicas
+        partitions.heartbeatExecutor = self.loops.heartbeats
         if let memory = MemoryReading().room { partitions.fit(memory: memory.totalBytes) }
         self.storage = try RocksStorage(
             directory: folder.database, node: mesh.identity.id, memory: configuration.memory.bytes,

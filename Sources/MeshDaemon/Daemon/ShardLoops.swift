@@ -4,7 +4,7 @@ internal import NIOCore
 internal import NIOPosix
 internal import Synchronization
 
-/// The event loops on which the shards of the node run: one for the meta group and the heartbeats, and some for partitions.
+/// The event loops on which the shards of the node run: one for the heartbeats, one for the meta group, and some for partitions.
 final class ShardLoops: Sendable {
     /// Partitions cost most where they wait for the disk, which is one.
     private static let shardsMax = 4
@@ -12,13 +12,14 @@ final class ShardLoops: Sendable {
     private let group: MultiThreadedEventLoopGroup
     private let loops: [LoopExecutor]
 
-    var executors: [any ShardExecutor] { self.loops }
+    var executors: [any ShardExecutor] { Array(self.loops.dropFirst()) }
+    var heartbeats: any ShardExecutor { self.loops[0] }
 
     init() {
         let shards = min(Self.shardsMax, max(1, System.coreCount - 1))
-        let group = MultiThreadedEventLoopGroup(numberOfThreads: shards + 1)
+        let group = MultiThreadedEventLoopGroup(numberOfThreads: shards + 2)
         self.group = group
-        self.loops = (0...shards).map { _ in LoopExecutor(loop: group.next()) }
+        self.loops = (0..<shards + 2).map { _ in LoopExecutor(loop: group.next()) }
     }
 
     func close() async {

@@ -79,11 +79,6 @@ extension Runtime: ActorAdministration {
         }
     }
 
-    /// The bytes of waiting and delayed messages in all replicas on this node.
-    public var backlogBytes: Int {
-        self.partitions.sumOverReplicas { Int(clamping: $0.totals.messageBytes + $0.totals.timerBytes) }
-    }
-
     private func refuseDataOfSystemActor(at path: ActorPath) throws(MeshError) {
         guard let kind = self.installed.kind(at: path) else { return }
         throw MeshError(

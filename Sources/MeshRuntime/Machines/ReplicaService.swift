@@ -46,6 +46,9 @@ struct ReplicaService: MeshService {
             guard case .snapshot(.chunkRead(_, _, _, let bytes, let isLast))? = answers.first?.result else {
                 throw MeshError(.unavailable, "the snapshot of \(snapshot.group) cannot be read any more")
             }
+            if isLast {
+                node.storage.perform([GroupJob(snapshot.group, .snapshot(.close(to: .reader(of: backup))))]) { _ in }
+            }
             return [isLast ? 1 : 0] + bytes
         case .keep(let backup, let snapshots):
             _ = await node.storage.answers(to: snapshots.map { $0.read(backup, at: 0, bytesMax: 1) })

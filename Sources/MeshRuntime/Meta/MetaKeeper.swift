@@ -31,6 +31,8 @@ public struct MetaKeeper: Sendable {
     private struct Report: Sendable {
         var group: GroupReport
         var at: Instant
+        /// Its leader no longer reports it, and no other does yet.
+        var isVacant = false
     }
 
     private let local: NodeID
@@ -44,6 +46,8 @@ public struct MetaKeeper: Sendable {
     private var missing: [NodeID: Instant] = [:]
     /// Members that are down, and whose name a new node has taken.
     private var superseded: Set<NodeID> = []
+    /// Members that were suspected or dead at some time.
+    private var missed: Set<NodeID> = []
     public private(set) var heirs: [Partition: ReplicaID] = [:]
     /// Partitions with fewer replicas than are asked for, for people.
     public private(set) var short: [Partition: Int] = [:]
@@ -53,8 +57,8 @@ public struct MetaKeeper: Sendable {
     private var settledAt: LogIndex?
     /// Partitions that will be moved later, for want of room or of a quorum.
     private var waiting: Set<Partition> = []
-    /// When partitions were last given replicas that they lacked.
-    private(set) var grewAt: Instant?
+    /// When partitions were last given replicas that they lacked, or a new batch of handovers was planned.
+    private(set) var batchAt: Instant?
     /// The latest plan moves replicas and adds no missing one, so nothing waits for it.
     private(set) var isOnlyMoving = false
     /// Since when the leaders of these partitions have been asked to hand over.
@@ -69,7 +73,11 @@ public struct MetaKeeper: Sendable {
         self.replicas = replicas
     }
 
-    public mutating func received(_ reports: [GroupReport], at now: Instant) {
+    /// - Parameter node: leads these partitions, and no others.
+    public mutating func received(_ reports: [GroupReport], from node: NodeID? = nil, at now: Instant) {
+        for (partition, report) in self.reports where report.group.leader.node == node {
+            self.reports[partition]?.isVacant = true
+        }
         for report in reports where Int(report.partition.index) < self.placement.partitions {
             self.reports[report.partition] = Report(group: report, at: now)
         }
@@ -100,7 +108,7 @@ public struct MetaKeeper: Sendable {
         }
         let plan = self.plan(self.view(state, members, at: now))
         self.short = plan.short
-        self.heirs = [:]
+        let formerHeirs = exchange(&self.heirs, with: [:])
         for step in plan.steps {
             if case .transfer(let heir) = step.action { self.heirs[step.partition] = heir }
         }
@@ -112,7 +120,7 @@ public struct MetaKeeper: Sendable {
             duties.commands = [.place(plan.changes, expects: state.version)]
         }
         let grows = plan.changes.contains { $0.reason == .missing || $0.reason <= .dead }
-        if grows { self.grewAt = now }
+        if grows || (!self.heirs.isEmpty && self.heirs != formerHeirs) { self.batchAt = now }
         self.isOnlyMoving = !grows && !plan.changes.isEmpty
         return duties
     }
@@ -268,6 +276,7 @@ public struct MetaKeeper: Sendable {
             self.missing[member.id] = now
         }
         for node in known { self.missing[node] = nil }
+        self.missed = self.missed.intersection(known).union(members.filter { !$0.isAlive }.map(\.id))
     }
 
     /// Few handovers are ordered at a time, so those that are declined must make room for others.
@@ -294,6 +303,8 @@ public struct MetaKeeper: Sendable {
 
     private func view(_ state: MetaState, _ members: [MeshMember], at now: Instant) -> PlacementView {
         let known = Dictionary(members.map { ($0.id, $0) }) { first, _ in first }
+        // On an overloaded mesh elections take seconds, and further handovers would leave ever more without a leader.
+        let isElecting = self.reports.values.contains { $0.isVacant && now < $0.at + Self.reportsCountFor }
         var view = state.placementView(at: now) { admitted in
             let member = known[admitted.id]
             return (
@@ -305,12 +316,14 @@ public struct MetaKeeper: Sendable {
                 var group = PlacementView.Group(
                     partition: partition, replicas: report.replicas, leader: report.leader,
                     caughtUp: report.caughtUp, byteCount: Int(clamping: report.byteCount))
-                group.isBusy = self.busyUntil[partition] != nil
+                group.isBusy = isElecting || self.busyUntil[partition] != nil
                 return group
             }
         }
         for place in view.members.indices {
-            view.members[place].isSuperseded = self.superseded.contains(view.members[place].id)
+            let id = view.members[place].id
+            view.members[place].isSuperseded = self.superseded.contains(id)
+            view.members[place].isNew = known[id]?.boot == 1 && !self.missed.contains(id)
         }
         return view
     }

@@ -38,9 +38,9 @@ public struct PlacementController: Sendable {
     }
 
     public static let interval = Duration.milliseconds(500)
-    /// The interval while missing replicas are added, and how long it lasts after the latest batch.
-    private static let growthInterval = Duration.milliseconds(50)
-    private static let growthLasts = Duration.milliseconds(500)
+    /// The interval while missing replicas are added or leaders hand over, and how long it lasts after the latest batch.
+    private static let batchInterval = Duration.milliseconds(50)
+    private static let batchLasts = Duration.milliseconds(500)
     /// Reports go out so often though nothing has changed.
     private static let reportInterval = Duration.seconds(10)
     /// An election is over sooner, and its outcome known.
@@ -60,6 +60,9 @@ public struct PlacementController: Sendable {
     private var proposal: UInt64?
     private var lastProposal: UInt64 = 0
     private var reported: [GroupReport] = []
+    /// The partitions that were led here at the last look, and when they last changed.
+    private var led: [Partition] = []
+    private var ledChangedAt: Instant?
     private var reportAt = Instant(nanoseconds: 0)
     /// Of each partition, as the leader of the group said last.
     private(set) var replicasWanted: Int?
@@ -80,7 +83,8 @@ public struct PlacementController: Sendable {
     /// The time until the next look. The planner moves a small batch of partitions at a time, so the next batch should
     /// start as soon as one is done. A mesh too busy to finish a batch quickly gets the normal interval.
     func interval(at now: Instant) -> Duration {
-        self.keeper.grewAt.map { now < $0 + Self.growthLasts } == true ? Self.growthInterval : Self.interval
+        let isRecent = { (instant: Instant?) in instant.map { now < $0 + Self.batchLasts } ?? false }
+        return isRecent(self.keeper.batchAt) || isRecent(self.ledChangedAt) ? Self.batchInterval : Self.interval
     }
 
     /// For so long that it is no election.
@@ -98,6 +102,8 @@ public struct PlacementController: Sendable {
         switch input {
         case .look(let reports, let authority):
             if self.leader != nil || self.ledAt == nil { self.ledAt = moment.now }
+            let led = reports.map(\.partition)
+            if led != self.led { (self.led, self.ledChangedAt) = (led, moment.now) }
             self.forgetOrders(besides: reports, into: &effects)
             guard self.isLeading, let authority else { return self.report(reports, at: moment.now, into: &effects) }
             self.keep(reports, authority, at: moment, into: &effects)
@@ -127,7 +133,7 @@ public struct PlacementController: Sendable {
             }
             // Only of what the sender itself leads.
             let own = reports.filter { $0.leader.node == node }
-            self.keeper.received(own, at: now)
+            self.keeper.received(own, from: node, at: now)
             let orders = self.keeper.orders(for: own, meta)
             effects.append(.send(.orders(orders, replicas: meta.settings.replicas), to: node))
         case .orders(let orders, let replicas) where !self.isLeading:
@@ -155,7 +161,7 @@ public struct PlacementController: Sendable {
         _ reports: [GroupReport], _ authority: Authority, at moment: Moment, into effects: inout [Effect]
     ) {
         let meta = authority.state
-        self.keeper.received(reports, at: moment.now)
+        self.keeper.received(reports, from: self.local, at: moment.now)
         var duties = self.keeper.duties(
             meta, members: self.membersToPlanFor, voters: authority.voters.map(\.node), at: moment.now)
         if !authority.unlogged.isEmpty { duties.commands.append(.adopt(authority.unlogged)) }

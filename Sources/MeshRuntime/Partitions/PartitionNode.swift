@@ -17,6 +17,8 @@ public final class PartitionNode: Sendable {
         public var replicas = MeshSettings().replicas
         /// One for the meta group and the heartbeats, and one for each shard of partitions.
         public var executors: [any ShardExecutor]
+        /// Takes the heartbeats off the first executor, where they would wait for the planner and the shards' locks.
+        public var heartbeatExecutor: (any ShardExecutor)?
         public var clock: @Sendable () -> Moment
         public var seed: UInt64
         public var shard = ShardSettings()
@@ -118,7 +120,8 @@ public final class PartitionNode: Sendable {
         self.heartbeats = HeartbeatDriver(
             HeartbeatHub(
                 boot: configuration.boot, shards: (0...count).map(ShardID.init), shardOf: shardOf),
-            executor: configuration.executors[0], network: network, clock: configuration.clock
+            executor: configuration.heartbeatExecutor.map { HandoffExecutor($0) } ?? configuration.executors[0],
+            network: network, clock: configuration.clock
         ) { shard, questions in
             if shard.number == 0 {
                 metaDriver.submit(.heartbeats(questions), here: true)

@@ -54,17 +54,27 @@ public final class HandoffExecutor: ShardExecutor {
             return true
         }
         guard isFree else { return self.execute(work) }
-        self.perform(work)
-        self.work()
+        if self.perform(work) { self.work(isGuest: true) } else { self.leave() }
     }
 
     /// A few pieces of what waits. The loop, which has others to run as well, does the rest.
-    private func work() {
+    ///
+    /// - Parameter isGuest: the thread has work of its own, such as heartbeats, so it leaves after a long piece.
+    private func work(isGuest: Bool = false) {
         for _ in 0..<Self.visitMax {
             guard let next = self.takeNext() else { return }
-            self.perform(next)
+            if !self.perform(next), isGuest { return self.leave() }
         }
         self.loop.execute { self.work() }
+    }
+
+    /// Hands what waits to the loop.
+    private func leave() {
+        let isLeft = self.state.withLock { state in
+            state.isBusy = !state.waiting.isEmpty
+            return state.isBusy
+        }
+        if isLeft { self.loop.execute { self.work() } }
     }
 
     /// Nil: nothing is left, and the next to bring work is free to do it.
@@ -76,11 +86,13 @@ public final class HandoffExecutor: ShardExecutor {
         }
     }
 
-    private func perform(_ work: () -> Void) {
+    /// False if it took long.
+    private func perform(_ work: () -> Void) -> Bool {
         let start = self.clock()
         work()
         let took = min((self.clock() - start).nanoseconds, Self.countedMax)
         // One that took long does not say much, and a few do.
         self.state.withLock { $0.usual += (took - $0.usual) / 8 }
+        return took < Self.countedMax
     }
 }

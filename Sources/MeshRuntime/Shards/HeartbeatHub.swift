@@ -24,11 +24,28 @@ public enum HeartbeatQuestion: Sendable {
     case answered(by: NodeID, stamp: Instant, [GroupID], [HeartbeatAnswer.Deposition], sleepersAgree: Bool?)
     /// Nothing was heard from that node for too long.
     case silent(NodeID)
+    /// Timeouts that concern that node are stretched by this factor from now on.
+    case slowness(Int, of: NodeID)
+
+    /// Whether a shard that has not got to `earlier` yet may skip it for this one.
+    func supersedes(_ earlier: HeartbeatQuestion) -> Bool {
+        switch (self, earlier) {
+        case (.contribute(let node, _), .contribute(let other, _)),
+            (.renew(let node, _, _, _), .renew(let other, _, _, _)),
+            (.answered(let node, _, _, _, _), .answered(let other, _, _, _, _)),
+            (.disagree(let node), .disagree(let other)), (.silent(let node), .silent(let other)),
+            (.slowness(_, let node), .slowness(_, let other)):
+            node == other
+        default: false
+        }
+    }
 }
 
 /// What a shard tells the heartbeats of its node.
 public enum HeartbeatAnswerOfShard: Sendable {
-    case contribution(to: NodeID, stamp: Instant, awake: [LeaderClaim], asleep: ClaimHash)
+    /// `asleep` is the hash of `sleeping`.
+    case contribution(
+        to: NodeID, stamp: Instant, awake: [LeaderClaim], asleep: ClaimHash, sleeping: [LeaderClaim] = [])
     case renewal(
         by: NodeID, stamp: Instant, renewed: [GroupID], deposed: [HeartbeatAnswer.Deposition], asleep: ClaimHash)
     /// The nodes that have replicas of the shard's groups.
@@ -65,8 +82,8 @@ public struct HeartbeatTurn: Sendable {
 
 /// The heartbeats of a node: one message per pair of nodes and interval for all groups of all shards.
 ///
-/// Each shard is asked for its part and has a short time to answer; a shard that is silent is left out, and so are its
-/// groups. A value like the rest: the driver carries questions to shards and frames to nodes.
+/// Each shard is asked for its part and has a short time to answer; for a busy shard its previous claims are repeated.
+/// Delays of either node stretch the timeouts. A value like the rest: the driver carries questions to shards and frames to nodes.
 public struct HeartbeatHub: Sendable {
     public enum Input: Sendable {
         case wake
@@ -96,6 +113,9 @@ public struct HeartbeatHub: Sendable {
 
     /// How long a shard may take over its part.
     static let patience = Duration.milliseconds(30)
+    /// How long an answer waits for a shard. A late answer tells the leader that this node is slow; an incomplete one
+    /// would tell it that its groups have no follower here.
+    private static let answerPatience = Duration.seconds(2)
     /// Rounds under way and heartbeats not answered; of a peer that never answers the oldest go first.
     private static let roundsMax = 4_096
 
@@ -108,6 +128,7 @@ public struct HeartbeatHub: Sendable {
     private var sent: [(node: NodeID, stamp: Instant, sleeping: [ShardID])] = []
     private var neighbours: [ShardID: [NodeID]] = [:]
     private var disagreeing: Set<NodeID> = []
+    private var peers: [NodeID: HeartbeatPeer] = [:]
 
     public init(boot: UInt64, shards: [ShardID], shardOf: @escaping @Sendable (GroupID) -> ShardID) {
         self.boot = boot
@@ -125,8 +146,9 @@ public struct HeartbeatHub: Sendable {
         case .frame(let bytes, let node): self.receive(bytes, from: node, at: moment, into: &effects)
         case .shard(let shard, .neighbours(let nodes)):
             self.neighbours[shard] = nodes
-            self.beats.follow(Set(self.shards.flatMap { self.neighbours[$0] ?? [] }).sorted(), at: moment.now)
-        case .shard(let shard, .contribution(let node, let stamp, let awake, let asleep)):
+            self.follow(Set(self.shards.flatMap { self.neighbours[$0] ?? [] }), at: moment, into: &effects)
+        case .shard(let shard, .contribution(let node, let stamp, let awake, let asleep, let sleeping)):
+            self.peers[node]?.keep(awake: awake, sleeping: sleeping, of: shard, at: moment.now)
             self.answered(shard, node, stamp, isOurs: true, at: moment, into: &effects) { round in
                 for claim in awake { round.heartbeat.add(claim, isAsleep: false) }
                 round.asleep.add(asleep)
@@ -141,7 +163,31 @@ public struct HeartbeatHub: Sendable {
         }
     }
 
+    private mutating func follow(_ nodes: Set<NodeID>, at moment: Moment, into effects: inout [Effect]) {
+        self.beats.follow(nodes.sorted(), at: moment.now)
+        for node in self.peers.keys.sorted() where !nodes.contains(node) {
+            guard self.peers.removeValue(forKey: node)?.toldFactor != 1 else { continue }
+            for shard in self.shards { effects.append(.ask(shard, .slowness(1, of: node))) }
+        }
+        for node in nodes where self.peers[node] == nil { self.peers[node] = HeartbeatPeer() }
+    }
+
+    /// Passes a change of that node's slowness on.
+    private mutating func tellSlowness(of node: NodeID, at moment: Moment, into effects: inout [Effect]) {
+        guard let factor = self.peers[node]?.slowness.factor(at: moment.now), factor != self.peers[node]?.toldFactor
+        else { return }
+        self.peers[node]?.toldFactor = factor
+        self.beats.setSlowness(factor, of: node)
+        for shard in self.shards { effects.append(.ask(shard, .slowness(factor, of: node))) }
+    }
+
     private mutating func wake(at moment: Moment, into effects: inout [Effect]) {
+        // A node that wakes late has not read its streams either, so it must not blame its peers.
+        let late = moment.now - min(self.beats.nextWake, moment.now)
+        for node in self.peers.keys.sorted() {
+            self.peers[node]?.noteDelay(late, at: moment.now)
+            self.tellSlowness(of: node, at: moment, into: &effects)
+        }
         for node in self.beats.fallenSilent(at: moment.now) {
             for shard in self.shards(sharingWith: node) { effects.append(.ask(shard, .silent(node))) }
         }
@@ -165,9 +211,10 @@ public struct HeartbeatHub: Sendable {
     private mutating func begin(
         _ node: NodeID, _ heartbeat: Heartbeat, of shards: [ShardID], answer: HeartbeatAnswer?, at moment: Moment
     ) {
+        let patience = answer == nil || shards.isEmpty ? Self.patience : Self.answerPatience
         self.rounds.append(
             Round(
-                node: node, stamp: heartbeat.stamp, deadline: moment.now + Self.patience, waiting: shards,
+                node: node, stamp: heartbeat.stamp, deadline: moment.now + patience, waiting: shards,
                 heartbeat: heartbeat, answer: answer))
         if self.rounds.count > Self.roundsMax { self.rounds.removeFirst() }
     }
@@ -180,20 +227,29 @@ public struct HeartbeatHub: Sendable {
             $0.node == node && $0.stamp == stamp && ($0.answer == nil) == isOurs
         }
         // Too late, and left out.
-        guard let place, let index = self.rounds[place].waiting.firstIndex(of: shard) else { return }
-        self.rounds[place].waiting.remove(at: index)
-        self.rounds[place].hasContributors = true
-        body(&self.rounds[place])
-        if self.rounds[place].waiting.isEmpty {
-            self.conclude(self.rounds.remove(at: place), at: moment, into: &effects)
+        guard let place else { return }
+        // A busy shard skips to the latest heartbeat. What it renews now, it renews after the earlier ones were sent too.
+        var complete: [Int] = []
+        for index in (isOurs ? place : 0)...place
+        where self.rounds[index].node == node && (self.rounds[index].answer == nil) == isOurs {
+            guard let waiting = self.rounds[index].waiting.firstIndex(of: shard) else { continue }
+            self.rounds[index].waiting.remove(at: waiting)
+            self.rounds[index].hasContributors = true
+            body(&self.rounds[index])
+            if self.rounds[index].waiting.isEmpty { complete.append(index) }
         }
+        let finished = complete.reversed().map { self.rounds.remove(at: $0) }
+        if let latest = finished.first { self.conclude(latest, at: moment, into: &effects) }
     }
 
     private mutating func conclude(_ round: Round, at moment: Moment, into effects: inout [Effect]) {
         guard var answer = round.answer else {
-            // Nobody answered: this node does not know what it leads, and says nothing.
-            guard round.hasContributors else { return }
+            let repeated = round.waiting.compactMap { self.peers[round.node]?.claims(of: $0, at: moment.now) }
+            // All shards hang: this node does not know what it leads, and says nothing.
+            guard round.hasContributors || !repeated.isEmpty else { return }
             var heartbeat = round.heartbeat
+            // By name, because a group may have woken since.
+            for claim in repeated.joined() { heartbeat.add(claim, isAsleep: false) }
             heartbeat.asleep = round.asleep
             self.sent.append((round.node, round.stamp, round.sleeping))
             if self.sent.count > Self.roundsMax { self.sent.removeFirst() }
@@ -221,6 +277,7 @@ public struct HeartbeatHub: Sendable {
         switch frame {
         case .beat(let heartbeat, let boot, let wall):
             guard self.beats.accept(heartbeat, from: node, boot: boot, at: moment.now) else { return }
+            self.noteHeartbeat(of: node, boot: boot, at: moment, into: &effects)
             var claims: [ShardID: [LeaderClaim]] = [:]
             for claim in heartbeat.awake { claims[self.shardOf(claim.group), default: []].append(claim) }
             // A group of which the shard has not yet said whose it is may be among the claims.
@@ -238,11 +295,24 @@ public struct HeartbeatHub: Sendable {
         }
     }
 
+    /// A node that sends heartbeats and owes answers is alive, and its shards are busy.
+    private mutating func noteHeartbeat(of node: NodeID, boot: UInt64, at moment: Moment, into effects: inout [Effect])
+    {
+        self.peers[node]?.heard(boot: boot, at: moment.now)
+        let since = self.peers[node]?.upSince ?? moment.now
+        if let oldest = self.sent.first(where: { $0.node == node && $0.stamp >= since }) {
+            self.peers[node]?.waited(since: oldest.stamp, at: moment.now)
+        }
+        self.tellSlowness(of: node, at: moment, into: &effects)
+    }
+
     private mutating func receive(
         _ answer: HeartbeatAnswer, from node: NodeID, at moment: Moment, into effects: inout [Effect]
     ) {
         guard let place = self.sent.firstIndex(where: { $0.node == node && $0.stamp == answer.stamp }) else { return }
         let sleeping = self.sent.remove(at: place).sleeping
+        self.peers[node]?.waited(since: answer.stamp, at: moment.now)
+        self.tellSlowness(of: node, at: moment, into: &effects)
         // Earlier ones are not answered any more, or too late to matter.
         self.sent.removeAll { $0.node == node && $0.stamp < answer.stamp }
         var renewed: [ShardID: [GroupID]] = [:]

@@ -6,6 +6,8 @@ struct Neighbourhood {
     private var counts: [NodeID: Int] = [:]
     private var hasChanged = false
 
+    func nodes(of group: GroupID) -> [NodeID] { self.groups[group] ?? [] }
+
     /// nil: as before.
     mutating func note(_ nodes: [NodeID]?, of group: GroupID) {
         guard let nodes else { return }

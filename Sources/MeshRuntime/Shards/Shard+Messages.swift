@@ -34,6 +34,7 @@ extension Shard {
             }
         case .answered(let node, let stamp, let renewed, let deposed, let sleepersAgree):
             self.answered(node, stamp, renewed, deposed, sleepersAgree: sleepersAgree, at: moment)
+        case .slowness(let factor, let node): self.slowPeers[node] = factor > 1 ? factor : nil
         case .silent(let node):
             for group in self.groups {
                 self.visit(group, at: moment) { $0.step(.peer(.silent(node)), at: moment, into: &$1) }
@@ -45,10 +46,13 @@ extension Shard {
         let claims = self.sleepers.claims(on: node) { claims in
             for group in self.groups {
                 guard let (claim, isAsleep) = self.replicas[group]?.values.claim(on: node) else { continue }
-                if isAsleep { claims.asleep.add(claim) } else { claims.awake.append(claim) }
+                if isAsleep { claims.sleeping.append(claim) } else { claims.awake.append(claim) }
             }
+            for claim in claims.sleeping { claims.asleep.add(claim) }
         }
-        self.turn.heartbeats.append(.contribution(to: node, stamp: stamp, awake: claims.awake, asleep: claims.asleep))
+        self.turn.heartbeats.append(
+            .contribution(to: node, stamp: stamp, awake: claims.awake, asleep: claims.asleep, sleeping: claims.sleeping)
+        )
     }
 
     /// In one step: what is renewed here counts from now, whatever the other shards say.

@@ -4,6 +4,8 @@ public import MeshCore
 struct GroupWake: Sendable {
     var group: GroupID
     var due: Instant
+    /// When it could be woken at the earliest: `due` may have passed already when it is noted.
+    var expected: Instant
 }
 
 /// Runs the replicas of this node that belong to one core: steps them, and gathers what they want done.
@@ -66,6 +68,11 @@ public final class Shard<Lead: GroupLead> {
     var gathering: [GroupID] = []
     var neighbours = Neighbourhood()
     var sleepers = Sleepers()
+    /// By how late this shard's timers fire, and the factor that follows from it.
+    private var slowness = Slowness()
+    private var ownFactor = 1
+    /// The factors of the nodes whose heartbeats are late.
+    var slowPeers: [NodeID: Int] = [:]
     /// The node ends. What it held is on the disk and not here, so that it must not be taken for new.
     private(set) var isStopped = false
     public var observer: (any ShardObserver)?
@@ -83,6 +90,7 @@ public final class Shard<Lead: GroupLead> {
     // MARK: Stepping
 
     public func step(_ input: Input, at moment: Moment) {
+        if self.ownFactor > 1 { self.ownFactor = self.slowness.factor(at: moment.now) }
         switch input {
         case .messages(let messages, let node):
             for message in messages { self.receive(message, from: node, at: moment) }
@@ -141,6 +149,9 @@ public final class Shard<Lead: GroupLead> {
         guard let next = self.wakes.nextDue, next <= moment.now else { return }
         var due: [GroupWake] = []
         while let wake = self.wakes.popDue(at: moment.now) { due.append(wake) }
+        let expected = due.reduce(moment.now) { min($0, $1.expected) }
+        self.slowness.note(moment.now - expected, at: moment.now)
+        self.ownFactor = self.slowness.factor(at: moment.now)
         for wake in due {
             // Of several moments noted for a group only the latest note counts.
             guard let replica = self.replicas[wake.group], replica.armedAt == wake.due else { continue }
@@ -154,6 +165,7 @@ public final class Shard<Lead: GroupLead> {
         _ group: GroupID, at moment: Moment, _ body: (GroupReplica<Lead>, inout Turn) -> Void
     ) {
         guard let replica = self.replicas[group] else { return }
+        replica.raft.slowness = self.slowness(of: replica)
         self.sleepers.wake(&replica.raft)
         body(replica, &self.turn)
         if replica.ending != nil { return self.end(group, at: moment) }
@@ -162,14 +174,23 @@ public final class Shard<Lead: GroupLead> {
             self.gathering.append(group)
         }
         self.neighbours.note(replica.updatedNeighbours(), of: group)
-        self.arm(replica)
+        self.arm(replica, at: moment)
     }
 
-    private func arm(_ replica: GroupReplica<Lead>) {
+    /// A follower waits for its leader, and any other replica for all of its peers.
+    private func slowness(of replica: GroupReplica<Lead>) -> Int {
+        guard !self.slowPeers.isEmpty else { return self.ownFactor }
+        if let leader = replica.neighboursOf.leader, leader != self.node {
+            return max(self.ownFactor, self.slowPeers[leader] ?? 1)
+        }
+        return self.neighbours.nodes(of: replica.group).reduce(self.ownFactor) { max($0, self.slowPeers[$1] ?? 1) }
+    }
+
+    private func arm(_ replica: GroupReplica<Lead>, at moment: Moment) {
         let due = replica.nextWake
         guard due < replica.armedAt else { return }
         replica.armedAt = due
-        self.wakes.add(GroupWake(group: replica.group, due: due), due: due)
+        self.wakes.add(GroupWake(group: replica.group, due: due, expected: max(due, moment.now)), due: due)
     }
 
     // MARK: Commands

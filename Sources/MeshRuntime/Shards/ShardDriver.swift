@@ -20,6 +20,7 @@ public final class ShardDriver<Lead: GroupLead>: Sendable {
 
     private struct Inbox: Sendable {
         var inputs: [Input] = []
+        var urgent = UrgentInputs<Lead.Request>()
         var messages = 0
         var messageBytes = 0
         var requests = 0
@@ -87,10 +88,13 @@ public final class ShardDriver<Lead: GroupLead>: Sendable {
     /// no more of them than the shard has asked for.
     private func submit(_ input: Input, isOwed: Bool, here: Bool = false) -> Offer {
         let offer = self.inbox.withLock { inbox -> (Offer, mustSchedule: Bool) in
-            guard !inbox.isClosed,
-                isOwed || self.limits.admit(input, &inbox.messages, &inbox.messageBytes, &inbox.requests)
-            else { return (.full, false) }
-            inbox.inputs.append(input)
+            guard !inbox.isClosed else { return (.full, false) }
+            if let input = inbox.urgent.extract(from: input) {
+                guard isOwed || self.limits.admit(input, &inbox.messages, &inbox.messageBytes, &inbox.requests) else {
+                    return (.full, false)
+                }
+                inbox.inputs.append(input)
+            }
             defer { inbox.isScheduled = true }
             return (.taken, !inbox.isScheduled)
         }
@@ -151,12 +155,18 @@ public final class ShardDriver<Lead: GroupLead>: Sendable {
     private func takeTurn() {
         let (turn, isLeft) = self.owned.withLock { owned in
             // What waits in the inbox is limited, so it stays there until its turn has come.
-            let (inputs, isLeft) = self.takeInbox(if: owned.waiting.isEmpty)
+            let (urgent, inputs, isLeft) = self.takeInbox(if: owned.waiting.isEmpty)
             owned.waiting.append(contentsOf: inputs)
             // Sampled after the inputs were taken from their queue.
             let moment = self.clock()
+            for input in urgent { owned.shard.step(input, at: moment) }
+            // The queue gets as much time as they took, or a starved node would do nothing but answer heartbeats.
+            let fairEnd =
+                urgent.isEmpty || owned.waiting.isEmpty ? nil : moment.now + (self.clock().now - moment.now) * 2
             var weight = 0
-            while weight < Self.turnWeightMax, let input = owned.waiting.popFirst() {
+            while weight < Self.turnWeightMax || fairEnd.map({ self.clock().now < $0 }) == true,
+                let input = owned.waiting.popFirst()
+            {
                 weight += input.weight
                 owned.shard.step(input, at: moment)
             }
@@ -173,15 +183,16 @@ public final class ShardDriver<Lead: GroupLead>: Sendable {
         if isLeft { self.schedule() }
     }
 
-    private func takeInbox(if isWanted: Bool) -> ([Input], isLeft: Bool) {
+    private func takeInbox(if isWanted: Bool) -> (urgent: [Input], [Input], isLeft: Bool) {
         self.inbox.withLock { inbox in
             inbox.isScheduled = false
-            guard isWanted else { return ([], !inbox.inputs.isEmpty) }
+            let urgent = inbox.urgent.take()
+            guard isWanted else { return (urgent, [], !inbox.inputs.isEmpty) }
             let inputs = inbox.inputs
             let isClosed = inbox.isClosed
             inbox = Inbox()
             inbox.isClosed = isClosed
-            return (inputs, false)
+            return (urgent, inputs, false)
         }
     }
 
@@ -272,7 +283,6 @@ extension ShardInput {
         switch self {
         case .messages(let messages, _): messages.count
         case .answers(let answers): answers.count
-        case .heartbeats(let questions): questions.count
         default: 1
         }
     }

@@ -9,6 +9,7 @@ struct Sleepers {
     /// What is led here with a replica on a node.
     struct Claims {
         var awake: [LeaderClaim] = []
+        var sleeping: [LeaderClaim] = []
         var asleep = ClaimHash()
     }
 

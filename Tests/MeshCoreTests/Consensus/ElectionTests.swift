@@ -233,6 +233,22 @@ struct ElectionTests {
         #expect(group.sent(2).map(\.granted) == [true])
     }
 
+    @Test(
+        "a follower that turns out to be slow waits longer, unless its leader's stream has ended",
+        arguments: [false, true])
+    func slowFollower(isSuspected: Bool) {
+        var group = TestGroup(3)
+        group.elect(0)
+        if isSuspected { group.step(1, .peer(.suspected(TestGroup.node(0)))) }
+        group.pass(.seconds(1))
+        group.rafts[1].slowness = 3
+        group.step(1, .wake)
+        #expect(group.rafts[1].role == (isSuspected ? .preCandidate : .follower))
+        group.pass(.seconds(1))
+        group.step(1, .wake)
+        #expect(group.rafts[1].role == .preCandidate)
+    }
+
     @Test("a learner never campaigns: what it asks changes nobody's term and makes it no leader")
     func learner() {
         var group = TestGroup(3, learners: 1)

@@ -19,6 +19,25 @@ struct ReplicationTests {
         }
     }
 
+    @Test("is sent again to a slow follower only after twice the time of its last answer")
+    func slowFollower() {
+        var group = TestGroup(2)
+        group.elect(0)
+        group.propose(0)
+        group.pass(.milliseconds(300))
+        group.settle()
+        group.cut = [1]
+        group.propose(0)
+        group.clear()
+        let repeats = {
+            group.sent(0).count { if case .append(let append) = $0.body { !append.entries.isEmpty } else { false } }
+        }
+        group.run(for: .milliseconds(550))
+        #expect(repeats() == 0)
+        group.run(for: .milliseconds(170))
+        #expect(repeats() == 1)
+    }
+
     @Test("a follower acknowledges an entry when it is durable, and not before")
     func acknowledgement() {
         var group = TestGroup(3)

@@ -240,6 +240,28 @@ private func cluster(
         #expect(spread().allSatisfy { (28...36).contains($0) }, "\(spread())")
     }
 
+    @Test("a new mesh spreads its leaders over all members at once, also those that come after the third")
+    func forming() {
+        var cluster = cluster(3, partitions: 64)
+        for place in cluster.nodes.indices {
+            cluster.nodes[place].member.health = .alive(since: cluster.now)
+            cluster.nodes[place].member.isNew = true
+        }
+        _ = cluster.settle()
+        for member in cluster.members {
+            let led = cluster.groups.filter { $0.leader?.node == member.id }
+            #expect((19...24).contains(led.count))
+            #expect(Set(led.map { $0.partition.index % 2 }) == [0, 1], "shards would be idle")
+        }
+        for number in [8, 9] {
+            var member = PlannedCluster.member(number)
+            (member.health, member.isNew) = (.alive(since: cluster.now), true)
+            cluster.admit(member)
+        }
+        #expect(cluster.settle() < 30)
+        #expect(cluster.members.allSatisfy { (11...15).contains(cluster.led(by: $0.id)) })
+    }
+
     @Test("a member whose disk is nearly full leads nothing, keeps its replicas, and leads again when it has room")
     func full() {
         var cluster = cluster(4, partitions: 64)

@@ -98,6 +98,30 @@ private struct Mesh {
         #expect(duties.commands.isEmpty)
     }
 
+    @Test("gives leaderships to new members at once, and to restarted ones after ten seconds", arguments: [1, 2])
+    func spreads(boot: UInt64) {
+        var mesh = Mesh(members: 3)
+        for place in mesh.members.indices { mesh.members[place].boot = boot }
+        mesh.settle()
+        #expect(Set(mesh.keeper.heirs.values.map(\.node)) == (boot == 1 ? [Mesh.node(2), Mesh.node(3)] : []))
+        mesh.now = mesh.now + .seconds(10)
+        mesh.look()
+        #expect(Set(mesh.keeper.heirs.values.map(\.node)) == [Mesh.node(2), Mesh.node(3)])
+    }
+
+    @Test("orders no handover for balance while a partition is between two leaders") func waitsForElection() {
+        var mesh = Mesh(members: 3)
+        for place in mesh.members.indices { mesh.members[place].boot = 1 }
+        mesh.settle()
+        #expect(!mesh.keeper.heirs.isEmpty)
+        mesh.keeper.received([], from: Mesh.node(1), at: mesh.now)
+        mesh.look()
+        #expect(mesh.keeper.heirs.isEmpty)
+        mesh.report()
+        mesh.look()
+        #expect(!mesh.keeper.heirs.isEmpty)
+    }
+
     @Test(
         "keeps the meta group's voters odd, and at most five",
         arguments: [(1, 1), (2, 2), (3, 3), (4, 3), (5, 5), (9, 5)])

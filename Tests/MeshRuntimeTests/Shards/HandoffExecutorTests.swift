@@ -50,6 +50,19 @@ struct HandoffExecutorTests {
         #expect(self.done.all == Array(0...20))
     }
 
+    @Test("lets whoever brought work go after a long piece")
+    func leaves() {
+        let executor = HandoffExecutor(self.loop, clock: self.time.now)
+        executor.executeHere(
+            self.work(1) {
+                executor.execute(self.work(2) { self.time.pass(.seconds(1)) })
+                executor.execute(self.work(3))
+            })
+        #expect(self.done.all == [1, 2])
+        self.loop.run()
+        #expect(self.done.all == [1, 2, 3])
+    }
+
     @Test("leaves work to the loop while it takes long, which one piece alone does not show")
     func long() {
         let executor = HandoffExecutor(self.loop, clock: self.time.now)

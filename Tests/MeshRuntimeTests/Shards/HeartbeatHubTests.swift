@@ -86,6 +86,50 @@ struct HeartbeatHubTests {
         #expect(told == [ShardID(1): true])
     }
 
+    @Test("name what a busy shard claimed last, also what slept")
+    func busyShard() throws {
+        var bench = self.bench()
+        _ = bench.step(.wake)
+        let part = HeartbeatAnswerOfShard.contribution(
+            to: Self.other, stamp: bench.now, awake: [self.claim(2)], asleep: self.hash(4), sleeping: [self.claim(4)])
+        _ = bench.step(.shard(ShardID(1), part))
+        var effects: [HeartbeatHub.Effect] = []
+        for wait in [31, 169, 31] {
+            bench.now = bench.now + .milliseconds(wait)
+            effects = bench.step(.wake)
+        }
+        guard case .beat(let heartbeat, _, _)? = try self.sent(effects) else {
+            Issue.record("no heartbeat")
+            return
+        }
+        #expect(heartbeat.awake == [self.claim(2), self.claim(4)])
+        #expect(heartbeat.asleep == ClaimHash())
+    }
+
+    @Test("answer the latest heartbeat that every shard has reached, though they skip different ones")
+    func skipped() throws {
+        var bench = self.bench()
+        let stamps = [50, 60, 70].map { Instant(nanoseconds: $0) }
+        for stamp in stamps {
+            _ = bench.step(
+                .frame(HeartbeatFrame.beat(Heartbeat(stamp: stamp), boot: 1, wall: 9).encoded(), from: Self.other))
+        }
+        var effects: [HeartbeatHub.Effect] = []
+        for (shard, stamp) in zip(Self.shards, stamps.dropFirst()) {
+            let renewed = [GroupID(UInt32(shard.number))]
+            effects += bench.step(
+                .shard(
+                    shard, .renewal(by: Self.other, stamp: stamp, renewed: renewed, deposed: [], asleep: ClaimHash())))
+        }
+        guard case .answer(let answer)? = try self.sent(effects) else {
+            Issue.record("no answer")
+            return
+        }
+        #expect(effects.count == 1)
+        #expect(answer.stamp == stamps[1])
+        #expect(answer.renewed == [GroupID(1), GroupID(2)])
+    }
+
     @Test("do not ask a shard that shares no group with the other node")
     func strangers() throws {
         var bench = self.bench()
@@ -124,7 +168,7 @@ struct HeartbeatHubTests {
                         deposed: [],
                         asleep: self.hash(UInt32(shard.number) + 10))))
         }
-        bench.now = bench.now + .milliseconds(31)
+        bench.now = bench.now + .seconds(2)
         effects += bench.step(.wake)
         guard case .answer(let answer)? = try self.sent(effects) else { return nil }
         return answer

@@ -53,6 +53,39 @@ struct ShardDriverLimitsTests {
         #expect(storage.created == 101)
     }
 
+    @Test("does not hold up heartbeats and votes, and only the latest heartbeat of a node is worked on")
+    func urgent() {
+        let (executor, peer, incarnation) = (HandExecutor(), ShardMesh.node(1), GroupIncarnation(counter: 1, id: 1))
+        let renewals = Mutex<[UInt64]>([])
+        let driver = Driver(
+            {
+                Shard(
+                    node: ShardMesh.node(0), life: 1, settings: ShardSettings(),
+                    makers: .init(state: { _ in TallyState() }, lead: { _, _ in CommandLead() }), seed: 1)
+            }, executor: executor, storage: SilentStorage(), network: NoNetwork(), service: FloodingService(GroupID(1)),
+            clock: { Moment(now: Instant(nanoseconds: 1_000_000_000), wall: 1) },
+            heartbeats: { part in
+                if case .renewal(_, let stamp, _, _, _) = part { renewals.withLock { $0.append(stamp.nanoseconds) } }
+            })
+        for id in 100..<1_100 as Range<UInt64> { driver.submit(.request(GroupID(1), .command(id, []))) }
+        executor.runOnce()
+        for stamp in 1...3 as ClosedRange<UInt64> {
+            driver.submit(.heartbeats([.renew(by: peer, stamp: Instant(nanoseconds: stamp), [], wall: 1)]))
+        }
+        let request = VoteRequest(isPreVote: true, isTransfer: false, term: 1, last: .zero, round: 1, vouchedLife: 0)
+        let messages = [.timeoutNow, .voteRequest(request)].map { (body: RaftMessage.Body) in
+            RaftMessage(
+                group: GroupID(1), incarnation: incarnation, from: ReplicaID(node: peer, addedAt: 0),
+                to: ReplicaID(node: ShardMesh.node(0), addedAt: 0), term: 1, body: body)
+        }
+        driver.submit(.messages(messages, from: peer))
+        executor.runOnce()
+        #expect(renewals.withLock { $0 } == [3])
+        #expect(driver.inspect { $0.counters.messagesReceived } == 1)
+        executor.run()
+        #expect(driver.inspect { $0.counters.messagesReceived } == 2)
+    }
+
     @Test("hears of damage that somebody finds who reads beside it")
     func damageBeside() {
         let (group, executor) = (GroupID(1), HandExecutor())

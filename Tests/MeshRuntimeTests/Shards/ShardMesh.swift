@@ -15,6 +15,10 @@ struct ShardMesh {
         var results: [UInt64: GroupCommandResult] = [:]
         var strays = 0
         var framesSent = 0
+        /// Of all groups.
+        var roleChanges = 0
+        /// What waits while the shard is in a long turn; nil while it is not.
+        var backlog: [TallyShard.Input]?
     }
 
     var nodes: [Node] = []
@@ -60,14 +64,29 @@ struct ShardMesh {
     }
 
     mutating func step(_ index: Int, _ inputs: TallyShard.Input...) {
+        guard self.nodes[index].backlog == nil else {
+            self.nodes[index].backlog? += inputs
+            return
+        }
         for input in inputs { self.nodes[index].shard.step(input, at: self.moment) }
         self.finish(index)
+    }
+
+    /// These shards take no turn for so long, while the heartbeats of their nodes go on.
+    mutating func occupy(_ indices: [Int], for duration: Duration) {
+        for index in indices { self.nodes[index].backlog = [] }
+        self.pass(duration)
+        for index in indices {
+            for input in self.nodes[index].backlog.take() ?? [] { self.nodes[index].shard.step(input, at: self.moment) }
+            self.finish(index)
+        }
     }
 
     private mutating func finish(_ index: Int) {
         let turn = self.nodes[index].shard.finish(at: self.moment)
         self.nodes[index].outputs += turn.outputs.map(\.output)
         for (id, result) in turn.results { self.nodes[index].results[id] = result }
+        self.nodes[index].roleChanges += turn.roles.count
         self.nodes[index].strays += turn.strays.count
         for part in turn.heartbeats { self.stepHub(index, .shard(ShardID(1), part)) }
         let answers = self.nodes[index].disk.perform(turn.jobs)
@@ -104,7 +123,9 @@ struct ShardMesh {
         while self.now < end {
             self.now = self.now + .milliseconds(10)
             for index in self.nodes.indices {
-                if self.nodes[index].shard.nextWake <= self.now { self.step(index, .wake) }
+                if self.nodes[index].backlog == nil, self.nodes[index].shard.nextWake <= self.now {
+                    self.step(index, .wake)
+                }
                 if self.nodes[index].hub.nextWake <= self.now { self.stepHub(index, .wake) }
             }
         }

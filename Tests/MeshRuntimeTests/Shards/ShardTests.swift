@@ -61,6 +61,21 @@ struct ShardTests {
         #expect(shard.takeOutputs().count == 1)
     }
 
+    @Test("drops the log of a group that falls asleep, unless it is short", arguments: [1, 3])
+    func idleLog(count: Int) {
+        var mesh = self.grown(count)
+        let isEmpty = { (node: ShardMesh.Node) in node.shard.raft(of: Self.group)?.log.isEmpty }
+        #expect(mesh.nodes.allSatisfy { isEmpty($0) == false })
+        mesh.step(0, self.add(5, id: 10), .request(Self.group, .command(11, [UInt8](repeating: 0, count: 20_000))))
+        mesh.pass(.seconds(2))
+        #expect(mesh.nodes.allSatisfy { isEmpty($0) == true })
+        for index in mesh.nodes.indices { mesh.restart(index) }
+        mesh.pass(.seconds(2))
+        let leader = mesh.leader(of: Self.group) ?? 0
+        mesh.step(leader, self.add(2, id: 12))
+        #expect(mesh.sum(12, on: leader) == 7)
+    }
+
     @Test("creates a group once")
     func createdOnce() {
         var mesh = self.founded(1)

@@ -23,7 +23,7 @@ struct Arrangement {
     /// May get more.
     private let receives: [Bool]
     /// Takes some from others. Who has just come gets only what is missing somewhere: a node that is tried out for a moment would
-    /// leave partitions behind that lack a replica.
+    /// leave partitions behind that lack a replica. In a mesh's first minute everybody has just come, and nobody waits.
     private let relieves: [Bool]
     private let size: Int
     /// For each member that has been a taker: the partitions that are not moving, the nearest in its ring first. Planning
@@ -40,7 +40,8 @@ struct Arrangement {
         self.zones = view.members.map { member in names.firstIndex(of: member.zone) ?? 0 }
         self.stays = view.members.map { !$0.isDraining && !view.isLost($0) }
         self.receives = view.members.map { !$0.isDraining && $0.isAlive }
-        self.relieves = view.members.map { !$0.isDraining && view.isAlive($0, for: Self.settling) }
+        let isForming = view.members.allSatisfy { $0.isNew && !view.isAlive($0, for: Self.settling) }
+        self.relieves = view.members.map { !$0.isDraining && view.isAlive($0, for: isForming ? .zero : Self.settling) }
         self.size = view.size
         let places = Dictionary(uniqueKeysWithValues: view.members.enumerated().map { ($1.id, $0) })
         self.holders = view.groups.map { group in

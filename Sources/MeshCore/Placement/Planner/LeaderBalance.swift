@@ -10,10 +10,17 @@ struct LeaderBalance {
     /// Those that have all they want and nothing to do.
     private let groups: [PlacementView.Group]
     private let places: [NodeID: Int]
+    /// How long a new member waits: only for missing replicas, which handovers would delay.
+    private let settlingOfNew: Duration
 
     init(_ view: PlacementView) {
         self.view = view
-        self.groups = view.groups.filter { !$0.isMoving && $0.leader != nil }
+        let size = view.size
+        self.settlingOfNew = view.groups.contains { $0.replicas.voters.count < size } ? .seconds(60) : .zero
+        // Shuffled: in the order of their numbers, two heirs would get the even and the odd partitions. That number also
+        // chooses a partition's shard and its first candidate in an election.
+        var random = RandomSource(seed: 1)
+        self.groups = view.groups.shuffled(using: &random).filter { !$0.isMoving && $0.leader != nil }
         self.places = Dictionary(uniqueKeysWithValues: view.members.enumerated().map { ($1.id, $0) })
     }
 
@@ -49,7 +56,7 @@ struct LeaderBalance {
     }
 
     private func canLead(_ member: PlacementView.Member) -> Bool {
-        !member.shallNotLead && self.view.isAlive(member, for: Self.settling)
+        !member.shallNotLead && self.view.isAlive(member, for: member.isNew ? self.settlingOfNew : Self.settling)
     }
 }
 

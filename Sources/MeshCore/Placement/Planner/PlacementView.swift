@@ -23,6 +23,8 @@ public struct PlacementView: Sendable {
         public var isFull: Bool
         /// A new node has taken its name, so nothing waits for it to come back.
         public var isSuperseded = false
+        /// It runs for the first time and has never been missed, so nothing suggests that it comes and goes.
+        public var isNew = false
 
         public init(
             id: NodeID, zone: String = "", weight: Int = Self.weightDefault, health: Health, isDraining: Bool = false,

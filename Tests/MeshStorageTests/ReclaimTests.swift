@@ -1,0 +1,85 @@
+import Foundation
+import MeshCore
+import MeshStorage
+import Testing
+
+@Suite("Reclaiming space") struct ReclaimTests {
+    private static let group = GroupID(3)
+
+    private func reclaim(_ storage: RocksStorage, isQuiet: Bool = true, freeBytes: Int = .max) async -> Bool {
+        await withCheckedContinuation { continuation in
+            storage.reclaimSpace(isQuiet: isQuiet, freeBytes: freeBytes) { continuation.resume(returning: $0) }
+        }
+    }
+
+    private func mebibytes(in folder: String) throws -> Int {
+        let sizes = try FileManager.default.contentsOfDirectory(atPath: folder).map { name in
+            (try? FileManager.default.attributesOfItem(atPath: folder + "/" + name))?[.size] as? Int ?? 0
+        }
+        return sizes.reduce(0, +) >> 20
+    }
+
+    private func key(_ number: Int) -> [UInt8] { [1, UInt8(number >> 8), UInt8(number & 0xFF), 0] }
+
+    /// 20 MiB that do not compress, in the state and again in the log, which is then dropped.
+    private func fill(_ storage: RocksStorage, values count: Int) async throws {
+        var random = RandomSource(seed: 1)
+        var noise = WireWriter()
+        for _ in 0..<1 << 14 { noise.write(random.next()) }
+        let payload = Array([[UInt8]](repeating: noise.bytes, count: 8).joined())
+        let size = (20 << 20) / count
+        _ = try await storage.recover()
+        await storage.perform(Self.group, .create(.fresh(Self.group)))
+        for index in 1...20 as ClosedRange<LogIndex> {
+            await storage.perform(Self.group, write(index, [entry(index, payload)]))
+        }
+        let puts = (0..<count).map { number -> StateBatch.Change in
+            let start = number * size % (noise.bytes.count - size + 1)
+            return .put(key: self.key(number), value: Array(noise.bytes[start..<start + size]))
+        }
+        await storage.perform(Self.group, apply(20, puts), .dropLog(through: 20))
+    }
+
+    @Test(
+        "leaves only what is live, also of more deletions than are sampled, and a kill then loses nothing",
+        arguments: [160, 10_240])
+    func deleted(values: Int) async throws {
+        try await withFolder { folder in
+            let storage = try RocksStorage(directory: folder + "/db", node: thisNode)
+            defer { storage.close() }
+            try await self.fill(storage, values: values)
+            #expect(await self.reclaim(storage, isQuiet: false) == false)
+            #expect(await self.reclaim(storage))
+            #expect(try 19...21 ~= self.mebibytes(in: folder + "/db"), "the log and the journal are gone")
+            #expect(await self.reclaim(storage) == false)
+
+            let deletes = (0..<values).filter { $0 % 10 != 0 }.map { StateBatch.Change.delete(key: self.key($0)) }
+            await storage.perform(Self.group, write(21, [entry(21)]), apply(21, deletes))
+            #expect(await self.reclaim(storage, freeBytes: 0) == false)
+            #expect(await self.reclaim(storage))
+            #expect(try self.mebibytes(in: folder + "/db") == 2)
+
+            await storage.perform(Self.group, write(22, [entry(22)]))
+            try copyAsKilled(folder + "/db", to: folder + "/copy")
+            let survivor = try RocksStorage(directory: folder + "/copy", node: thisNode)
+            defer { survivor.close() }
+            let replica = try #require(await survivor.recover().first?.replica)
+            #expect(replica.applied == 21)
+            #expect(replica.lost == nil)
+            #expect(await survivor.load(Self.group, 21...22) == [entry(21), entry(22)])
+            #expect(await survivor.state(Self.group)?.count == values / 10)
+        }
+    }
+
+    @Test("does not rewrite the tables for a small gain")
+    func little() async throws {
+        try await withFolder { folder in
+            let storage = try RocksStorage(directory: folder + "/db", node: thisNode)
+            defer { storage.close() }
+            try await self.fill(storage, values: 160)
+            #expect(await self.reclaim(storage))
+            await storage.perform(Self.group, write(21, [entry(21)]), apply(21, [.deletePrefix([1, 0, 5])]))
+            #expect(await self.reclaim(storage) == false)
+        }
+    }
+}
