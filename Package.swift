@@ -94,9 +94,9 @@ let programs: [Target] = [
     program(
         "meshnode",
         [
-            "MeshRuns",
+            "MeshRuns", "MeshSupport", "MeshClient",
             "MeshCore", "MeshAPI", "MeshDocuments", "MeshTransport", "MeshStorage", "MeshWorkers", "MeshGateway",
-            "MeshAgents", "MeshServing", "MeshDaemon", arguments, signals, httpClient, subprocess, systemPackage,
+            "MeshAgents", "MeshServing", "MeshDaemon", arguments, signals, http1, subprocess, systemPackage,
             logging, tls,
         ] + nio, linking: daemonRuntime),
     program("meshlibbench", ["MeshActors", "Mesh"]),
@@ -120,7 +120,7 @@ let programs: [Target] = [
         "meshnode",
         [
             "meshnode", "MeshDaemon", "MeshAgents", "MeshAPI", "MeshDocuments", "MeshCore", "MeshStorage",
-            "MeshTransport",
+            "MeshTransport", "MeshClient", "MeshSupport",
             arguments, logging, subprocess,
         ]),
 ]
@@ -183,18 +183,20 @@ let package = Package(
         .target(name: "CMallocCounter"),
 
         module("MeshCore", collections),
+        module("MeshSupport"),
+        module("MeshClient", ["MeshSupport", httpClient, http1, tls] + nio),
         module("MeshTransport", ["MeshCore", "CDatagrams", "CSodium", "CLZ4", logging, metrics] + nio),
         module("MeshStorage", ["MeshCore", "CRocksDB", logging, metrics] + collections),
         module("MeshAPI", ["MeshCore", logging] + collections),
         module("MeshDocuments", ["MeshAPI", "MeshCore", "CYAML", "CPCRE2"]),
         module("MeshRuntime", ["MeshAPI", "MeshCore", logging, metrics] + collections),
         module("MeshWorkers", ["MeshAPI", "MeshCore", logging, subprocess, systemPackage] + collections),
-        module("MeshModels", ["MeshAPI", "MeshCore", "MeshDocuments", httpClient, http1] + nio),
+        module("MeshModels", ["MeshAPI", "MeshCore", "MeshDocuments", "MeshSupport", httpClient, http1] + nio),
         module("MeshRuns", ["MeshAPI", "MeshCore", "MeshDocuments"]),
         module(
             "MeshAgents",
             [
-                "MeshRuns",
+                "MeshRuns", "MeshSupport",
                 "MeshCore", "MeshAPI", "MeshDocuments", "MeshModels", "MeshWorkers", "CSodium", httpClient, http1,
                 logging, metrics,
             ] + collections + nio),
@@ -202,7 +204,7 @@ let package = Package(
             "MeshGateway",
             [
                 "MeshServing", "MeshAgents", "MeshModels", "MeshWorkers", "MeshAPI", "MeshCore", "CSodium", httpClient,
-                tls, jwt, logging, metrics, "COpenAPI", "MeshDocuments",
+                tls, jwt, logging, metrics, "COpenAPI", "MeshDocuments", "MeshSupport",
             ] + http + nio, resources: [.embedInCode("Dashboard/Files")]),
         module(
             "MeshServing",
@@ -210,16 +212,17 @@ let package = Package(
                 "MeshCore", "MeshAPI", "MeshDocuments", "MeshModels", "MeshWorkers", "CSodium", httpClient, http1,
                 logging, metrics, systemPackage,
             ] + nio, resources: [.embedInCode("Replicas/onnx_server.py")]),
-        module("MeshActors", [logging, lifecycle] + collections),
+        module("MeshActors", ["MeshSupport", logging, lifecycle] + collections),
         module(
             "Mesh",
             [
                 "MeshActors", "MeshRuns", "MeshAPI", "MeshCore", "MeshDocuments", http1, tls, logging, lifecycle,
-                .product(name: "NIOWebSocket", package: "swift-nio"),
+                "MeshSupport", "MeshClient", .product(name: "NIOWebSocket", package: "swift-nio"),
             ] + nio),
         module("MeshSimulation", ["MeshAPI", "MeshCore", "MeshRuntime"] + collections),
 
         tests("MeshCore", ["MeshCore"]),
+        tests("MeshSupport", ["MeshSupport"]),
         tests("MeshActors", ["MeshActors", logging]),
         tests("MeshTransport", ["MeshTransport", "MeshCore", logging] + nio),
         tests("MeshStorage", ["MeshStorage", "MeshCore"]),

@@ -116,7 +116,7 @@ import Testing
     func widestWorkflow() throws {
         let steps = (0..<32).map { "{name: s\($0), agent: echo, when: '{{ true }}'}" }.joined(separator: ", ")
         let spec = try Self.spec("steps: [{name: all, when: '{{ true }}', parallel: [\(steps)]}]", kind: "Workflow")
-        #expect(spec.flow.callees == ["echo"])
+        #expect(spec.callees == ["echo"])
     }
 
     @Test("the checker finds missing agents, contracts that do not fit, and loops without an end")
@@ -135,7 +135,7 @@ import Testing
     @Test("a tool node calls an agent, unless a built-in of its name works without a config")
     func toolNodes() throws {
         let spec = try Self.spec("flow: [{tool: datetime_now}, {tool: read_file}, {tool: web_search}]")
-        #expect(spec.flow.callees == ["read_file", "web_search"])
+        #expect(spec.callees == ["read_file", "web_search"])
         #expect(FlowChecker.problems(of: spec, among: [:], callees: [:]).count == 2)
     }
 
@@ -201,5 +201,12 @@ private struct FlowGenerator {
             .mixture([Flow.Layer(proposers: [first, second], aggregator: .expression("succeeded | sum"))]),
         ]
         return flows[self.next(flows.count)]
+    }
+}
+
+extension Flow {
+    fileprivate static func expression(_ source: String) -> Flow {
+        guard let expression = try? FlowExpression(parsing: source) else { preconditionFailure("invalid: \(source)") }
+        return .map(expression)
     }
 }

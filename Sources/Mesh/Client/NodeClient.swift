@@ -1,8 +1,7 @@
 internal import FoundationEssentials
 public import MeshAPI
+internal import MeshClient
 public import MeshRuns
-internal import NIOCore
-internal import NIOHTTP1
 internal import Synchronization
 
 /// Calls, streams and resumes the agents of a mesh, in whatever language they are written.
@@ -18,17 +17,19 @@ public final class NodeClient: Sendable {
     /// How long a mesh may be unavailable, such as during an election, before a request fails.
     private static let retryTime = Duration.seconds(30)
 
-    private let addresses: [NodeAddress]
+    private let nodes: [NodeAPI]
     private let current = Atomic(0)
 
-    /// Creates a client. It connects only when it is used.
-    public init(nodes: Nodes = .environment) throws(AgentError) { self.addresses = try nodes.resolve() }
+    /// Creates a client. It connects only when it is used, and reuses its connections.
+    public init(nodes: Nodes = .environment) throws(AgentError) {
+        self.nodes = try nodes.resolve().map { NodeAPI($0, connectTimeout: .seconds(5)) }
+    }
 
     /// The cards of the mesh's agents and flows, by name.
     public var agents: [String: AgentCard] {
         get async throws {
             var cards: [String: AgentCard] = [:]
-            for contract in try await self.send(.init(path: "/v1/agents"))["agents"]?.array ?? [] {
+            for contract in try await self.send(.init("GET", "/v1/agents"))["agents"]?.array ?? [] {
                 cards[contract["name"]?.text ?? ""] = AgentCard(
                     description: contract["description"]?.string ?? "",
                     tags: contract["tags"]?.array?.map(\.text) ?? [],
@@ -72,9 +73,9 @@ public final class NodeClient: Sendable {
     /// Returns the id of the run.
     func start(_ agent: String, body: [String: JSONValue], key: String?) async throws -> String {
         try AgentTable.check(name: agent)
-        let request = Connection.Request(
-            method: .POST, path: "/v1/agents/\(agent)/run",
-            headers: [("Prefer", "respond-async"), try Self.idempotency(key)], body: .object(body))
+        let request = NodeAPI.Request(
+            post: .object(body), to: "/v1/agents/\(agent)/run",
+            headers: [("Prefer", "respond-async"), try Self.idempotency(key)])
         guard let id = try await self.send(request)["id"]?.string else {
             throw AgentError("invalid_response", "the node's response has no run")
         }
@@ -83,32 +84,39 @@ public final class NodeClient: Sendable {
 
     // MARK: Requests
 
-    func send(_ request: Connection.Request, isRepeatable: Bool = true) async throws -> JSONValue {
-        try await self.retrying(request, isRepeatable: isRepeatable) { try await $0.json(startingWith: $0.response()) }
+    /// `patience` is how long the node may take on purpose.
+    func send(_ request: NodeAPI.Request, isRepeatable: Bool = true, patience: Duration = .zero) async throws
+        -> JSONValue
+    {
+        try await self.retrying(isRepeatable: isRepeatable) { node in
+            let body = try await node.send(request, timeout: patience + NodeAPI.silenceDefault).body
+            guard let json = try? JSON.decode(JSONValue.self, from: body) else {
+                throw AgentError("invalid_response", "the response of \(node.address.description) is not JSON")
+            }
+            return json
+        }
     }
 
     /// Unless `waitsForNodes` is set, it fails at once when no node can be reached.
     func retrying<Value>(
-        _ request: Connection.Request, isRepeatable: Bool = true, waitsForNodes: Bool = false,
-        _ read: (Connection) async throws -> Value
+        isRepeatable: Bool = true, waitsForNodes: Bool = false, _ ask: (NodeAPI) async throws -> Value
     ) async throws -> Value {
         let deadline = ContinuousClock.now + Self.retryTime
         var (failures, unreachable) = (0, 0)
         while true {
             let index = self.current.load(ordering: .relaxed)
-            var wasSent = false
-            do {
-                let connection = try await Connection(to: self.addresses[index], request)
-                wasSent = true
-                return try await read(connection)
-            } catch let error as AgentError where [Connection.failed, "unavailable", "overloaded"].contains(error.code)
-            {
-                self.current.store((index + 1) % self.addresses.count, ordering: .relaxed)
+            do { return try await ask(self.nodes[index]) } catch let failure as NodeFailure {
+                let error = AgentError(failure, at: self.nodes[index].address)
+                guard [AgentError.connectionFailed, "unavailable", "overloaded"].contains(error.code) else {
+                    throw error
+                }
+                self.current.store((index + 1) % self.nodes.count, ordering: .relaxed)
+                let wasSent = if case .unreachable = failure { false } else { true }
                 failures += 1
                 if !wasSent { unreachable += 1 }
-                let isHopeless = !waitsForNodes && unreachable == failures && failures >= self.addresses.count
+                let isHopeless = !waitsForNodes && unreachable == failures && failures >= self.nodes.count
                 guard .now < deadline, !isHopeless, isRepeatable || !wasSent else { throw error }
-                try await Task.sleep(for: reconnectPause(failures: failures, nodes: self.addresses.count))
+                try await Task.sleep(for: reconnectPause(failures: failures, nodes: self.nodes.count))
             }
         }
     }
@@ -120,13 +128,16 @@ public final class NodeClient: Sendable {
         }
         return ("Idempotency-Key", key)
     }
+}
 
-    /// A text as one segment of a URL's path.
-    static func segment(_ text: String) -> String {
-        text.utf8.map { byte in
-            let character = Character(UnicodeScalar(byte))
-            let isPlain = character.isASCII && (character.isLetter || character.isNumber || "-._~".contains(character))
-            return isPlain ? String(character) : (byte < 16 ? "%0" : "%") + String(byte, radix: 16, uppercase: true)
-        }.joined()
+extension NodeAPI.Request {
+    init(post body: JSONValue, to path: String, headers: [(String, String)] = []) {
+        self.init("POST", path, headers: headers + [("Content-Type", "application/json")], body: JSON.encode(body))
     }
+}
+
+/// The pause before another connection, after so many failures in a row among so many nodes.
+func reconnectPause(failures: Int, nodes: Int) -> Duration {
+    guard failures > 0, failures.isMultiple(of: nodes) else { return .zero }
+    return .milliseconds(min(2_000, 50 << min(failures / nodes, 6))) * Double.random(in: 0.75...1)
 }

@@ -1,5 +1,6 @@
 internal import FoundationEssentials
 internal import MeshAPI
+internal import MeshClient
 internal import NIOSSL
 
 /// The nodes that a client or a worker talks to. When one fails, it tries the next.
@@ -55,48 +56,24 @@ public struct Nodes: Sendable {
         guard self.tokens.joined().utf8.allSatisfy({ 0x21..<0x7F ~= $0 }) else {
             throw AgentError("invalid_argument", "the token contains characters that are not printable ASCII")
         }
-        let tls = self.addresses.contains { $0.hasPrefix("https://") } ? try self.tlsContext() : nil
+        let roots = self.addresses.contains { $0.hasPrefix("https://") } ? try self.trustRoots() : nil
         var resolved: [NodeAddress] = []
         for (index, text) in self.addresses.enumerated() {
             let token = self.tokens.isEmpty ? nil : self.tokens[index % self.tokens.count]
-            resolved.append(try NodeAddress(text, token: token, tls: tls))
+            resolved.append(NodeAddress(try Self.place(text), description: text, token: token, trustRoots: roots))
         }
         return resolved
     }
 
-    private func tlsContext() throws(AgentError) -> NIOSSLContext {
-        var configuration = TLSConfiguration.makeClientConfiguration()
-        do {
-            if let file = self.certificateFile {
-                configuration.trustRoots = .certificates(try NIOSSLCertificate.fromPEMFile(file))
-            }
-            return try NIOSSLContext(configuration: configuration)
-        } catch {
-            throw AgentError(
-                "invalid_argument", "cannot read the certificates in \(self.certificateFile ?? "the system"): \(error)")
+    private func trustRoots() throws(AgentError) -> [NIOSSLCertificate]? {
+        guard let file = self.certificateFile else { return nil }
+        do { return try NIOSSLCertificate.fromPEMFile(file) } catch {
+            throw AgentError("invalid_argument", "cannot read the certificates in \(file): \(error)")
         }
     }
-}
 
-/// One node, and the token that it gets.
-struct NodeAddress: Sendable {
-    enum Place {
-        case socket(String)
-        case host(String, port: Int, tls: NIOSSLContext?)
-    }
-
-    let text: String
-    let place: Place
-    /// The value of the `Host` header.
-    let authority: String
-    let token: String?
-
-    fileprivate init(_ text: String, token: String?, tls: NIOSSLContext?) throws(AgentError) {
-        (self.text, self.token) = (text, token)
-        if text.hasPrefix("unix:") {
-            (self.place, self.authority) = (.socket(String(text.dropFirst(5))), "node")
-            return
-        }
+    private static func place(_ text: String) throws(AgentError) -> NodeAddress.Place {
+        if text.hasPrefix("unix:") { return .socket(String(text.dropFirst(5))) }
         guard let url = URLComponents(string: text), ["http", "https"].contains(url.scheme), let host = url.host,
             !host.isEmpty, ["", "/"].contains(url.path), url.user == nil, url.query == nil, url.fragment == nil,
             1...65_535 ~= url.port ?? 1
@@ -105,8 +82,6 @@ struct NodeAddress: Sendable {
                 "invalid_argument", "'\(text.prefix(200))' is not the address of a node",
                 hint: "write it as http://HOST:PORT, https://HOST:PORT or unix:PATH")
         }
-        let port = url.port ?? 7_950
-        self.place = .host(host.filter { !"[]".contains($0) }, port: port, tls: url.scheme == "https" ? tls : nil)
-        self.authority = "\(host):\(port)"
+        return .host(host.filter { !"[]".contains($0) }, port: url.port ?? 7_950, isTLS: url.scheme == "https")
     }
 }

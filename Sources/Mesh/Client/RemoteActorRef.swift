@@ -1,7 +1,7 @@
 internal import MeshAPI
 public import MeshActors
+internal import MeshClient
 internal import MeshRuns
-internal import NIOHTTP1
 
 extension NodeClient {
     /// The virtual actor of `type` on the mesh, with one key for each placeholder of its path.
@@ -27,13 +27,13 @@ public struct RemoteActorRef<Actor: VirtualActor>: Sendable {
     public func ask(_ message: Actor.Message, timeout: Duration = .seconds(30)) async throws -> Actor.Reply {
         var request = try self.request("call", message)
         request.headers.append(("Meshnode-Deadline-Ms", "\(timeout.timerMilliseconds)"))
-        request.silenceMax += .milliseconds(timeout.timerMilliseconds)
-        return try convert(await self.client.send(request), code: "invalid_output", as: "the reply of \(self.path)")
+        let reply = try await self.client.send(request, patience: .milliseconds(timeout.timerMilliseconds))
+        return try convert(reply, code: "invalid_output", as: "the reply of \(self.path)")
     }
 
-    private func request(_ verb: String, _ message: Actor.Message) throws -> Connection.Request {
-        Connection.Request(
-            method: .POST, path: "/v1/\(verb)\(self.path)", headers: [try NodeClient.idempotency(nil)],
-            body: try JSONValue(message, as: "the message to \(self.path)"))
+    private func request(_ verb: String, _ message: Actor.Message) throws -> NodeAPI.Request {
+        NodeAPI.Request(
+            post: try JSONValue(message, as: "the message to \(self.path)"), to: "/v1/\(verb)\(self.path)",
+            headers: [try NodeClient.idempotency(nil)])
     }
 }

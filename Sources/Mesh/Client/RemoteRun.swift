@@ -1,7 +1,7 @@
 internal import MeshAPI
+internal import MeshClient
 internal import MeshRuns
-internal import NIOCore
-internal import NIOHTTP1
+internal import MeshSupport
 
 /// A run on a mesh (docs/reference/agent-api.md).
 struct RemoteRun: RunHandle {
@@ -9,7 +9,7 @@ struct RemoteRun: RunHandle {
     let cursor: String?
     let client: NodeClient
 
-    fileprivate var path: String { "/v1/runs/" + NodeClient.segment(self.id) }
+    fileprivate var path: String { "/v1/runs/" + percentEncoded(self.id) }
 
     func events() -> any EventSource { RemoteEvents(run: self, cursor: self.cursor) }
 
@@ -25,11 +25,11 @@ struct RemoteRun: RunHandle {
             var questions: [Question]
         }
         let state: State = try convert(
-            await self.client.send(.init(path: self.path)), code: "invalid_response", as: "the run")
+            await self.client.send(.init("GET", self.path)), code: "invalid_response", as: "the run")
         return (state.status, state.questions)
     }
 
-    func abort() async throws { _ = try await self.client.send(.init(method: .POST, path: self.path + "/cancel")) }
+    func abort() async throws { _ = try await self.client.send(.init("POST", self.path + "/cancel")) }
 
     /// Without an id, a repeat could answer the run's next question.
     func resume(_ answer: Answer, question: String?) async throws {
@@ -38,7 +38,7 @@ struct RemoteRun: RunHandle {
             body[name] = text.map(JSONValue.string)
         }
         _ = try await self.client.send(
-            .init(method: .POST, path: self.path + "/resume", body: .object(body)), isRepeatable: question != nil)
+            .init(post: .object(body), to: self.path + "/resume"), isRepeatable: question != nil)
     }
 
     /// Nil unless the JSON is that of a run that has ended.
@@ -57,10 +57,7 @@ private struct RemoteEvents: EventSource {
     let run: RemoteRun
     var cursor: String?
     private(set) var outcome: Result<JSONValue, AgentError>?
-    private var connection: Connection?
-    /// The line that has not ended, and the fields of the event that has not.
-    private var line: [UInt8] = []
-    private var fields: [String: String] = [:]
+    private var connection: (events: NodeEvents, address: NodeAddress)?
     private var hasConnected = false
     /// The cursor that the connection began after.
     private var firstCursor: String?
@@ -69,64 +66,53 @@ private struct RemoteEvents: EventSource {
 
     mutating func take() async throws -> [AgentEvent] {
         while true {
-            if let outcome = self.outcome { return try outcome.map { _ in [] }.get() }
+            if let outcome = self.outcome {
+                // The node ends the stream next, and only a connection that has seen the end is reused.
+                _ = try? await self.connection?.events.next()
+                self.connection = nil
+                return try outcome.map { _ in [] }.get()
+            }
             var events: [AgentEvent] = []
-            for buffer in try await self.read() { try self.parse(buffer, into: &events) }
+            for event in try await self.read() { if let event = try self.convert(event) { events.append(event) } }
             if !events.isEmpty { return events }
         }
     }
 
-    private mutating func read() async throws -> [ByteBuffer] {
-        guard let connection = self.connection else { return try await self.connect() }
+    private mutating func read() async throws -> [EventParser.Event] {
+        var connection = if let connection = self.connection.take() { connection } else { try await self.connect() }
         do {
-            let buffers = try await connection.take()
-            if !buffers.isEmpty { return buffers }
+            if let events = try await connection.events.next() {
+                self.connection = connection
+                if !connection.events.position.isEmpty { self.cursor = connection.events.position }
+                return events
+            }
             // No events follow the run's last one.
             if self.cursor == self.firstCursor {
-                self.outcome = self.run.outcome(of: try await self.run.client.send(.init(path: self.run.path)))
+                self.outcome = self.run.outcome(of: try await self.run.client.send(.init("GET", self.run.path)))
             }
-        } catch let error as AgentError where error.code == Connection.failed {}
-        (self.connection, self.line, self.fields) = (nil, [], [:])
+        } catch let failure as NodeFailure {
+            let error = AgentError(failure, at: connection.address)
+            guard error.code == AgentError.connectionFailed else { throw error }
+        } catch let error as AgentError where error.code == AgentError.connectionFailed {}
         if self.outcome == nil { try await Task.sleep(for: .milliseconds(100)) }
         return []
     }
 
-    private mutating func connect() async throws -> [ByteBuffer] {
-        guard self.cursor?.utf8.allSatisfy({ 0x20..<0x7F ~= $0 }) != false else {
+    private mutating func connect() async throws -> (events: NodeEvents, address: NodeAddress) {
+        let (path, position) = (self.run.path + "/events", self.cursor ?? "")
+        guard position.utf8.allSatisfy({ 0x20..<0x7F ~= $0 }) else {
             throw AgentError("invalid_argument", "the cursor is not that of an event")
         }
-        let headers = [("Accept", "text/event-stream")] + (self.cursor.map { [("Last-Event-ID", $0)] } ?? [])
-        let request = Connection.Request(path: self.run.path + "/events", headers: headers)
-        let (connection, start) = try await self.run.client.retrying(request, waitsForNodes: self.hasConnected) {
-            ($0, try await $0.response())
+        let connection = try await self.run.client.retrying(waitsForNodes: self.hasConnected) {
+            (try await $0.events(path, after: position), $0.address)
         }
-        (self.connection, self.hasConnected, self.firstCursor) = (connection, true, self.cursor)
-        return start
+        (self.hasConnected, self.firstCursor) = (true, self.cursor)
+        return connection
     }
 
-    /// A node writes each field of an event in one line, as `NAME: VALUE`.
-    private mutating func parse(_ buffer: ByteBuffer, into events: inout [AgentEvent]) throws {
-        let pieces = buffer.readableBytesView.split(separator: 0x0A, omittingEmptySubsequences: false)
-        for (index, piece) in pieces.enumerated() {
-            self.line += piece
-            guard self.line.count <= Connection.messageBytesMax else {
-                throw AgentError("too_large", "an event is too large")
-            }
-            guard index < pieces.count - 1 else { return }
-            let line = exchange(&self.line, with: [])
-            if line.isEmpty, let event = try self.endEvent() { events.append(event) }
-            guard let colon = line.firstIndex(of: UInt8(ascii: ":")) else { continue }
-            let name = String(decoding: line[..<colon], as: UTF8.self)
-            guard ["id", "event", "data"].contains(name) else { continue }
-            self.fields[name] = String(decoding: line[(colon + 1)...].drop { $0 == 0x20 }, as: UTF8.self)
-        }
-    }
-
-    private mutating func endEvent() throws -> AgentEvent? {
-        let fields = exchange(&self.fields, with: [:])
-        self.cursor = fields["id"] ?? self.cursor
-        guard let kind = fields["event"].flatMap(AgentEvent.Kind.init), let text = fields["data"] else { return nil }
-        guard let body = try? JSON.decode(JSONValue.self, from: text.utf8), let id = body["run"]?.string else {
+    private mutating func convert(_ event: EventParser.Event) throws -> AgentEvent? {
+        guard let kind = AgentEvent.Kind(rawValue: event.kind) else { return nil }
+        guard let body = try? JSON.decode(JSONValue.self, from: event.data), let id = body["run"]?.string else {
             throw AgentError("invalid_response", "the node sent an event without a run")
         }
         let data = body["data"] ?? .null
@@ -145,7 +131,7 @@ private struct RemoteEvents: EventSource {
             run: id, agent: body["agent"]?.string ?? "", parentRun: body["parent_run"]?.string,
             parentAgent: body["parent_agent"]?.string)
         return AgentEvent(
-            kind: kind, step: body["step"]?.string, cursor: self.cursor, origin: origin,
+            kind: kind, step: body["step"]?.string, cursor: event.id.isEmpty ? nil : event.id, origin: origin,
             payload: payload ?? JSONValue.null)
     }
 }

@@ -1,6 +1,7 @@
 internal import Logging
 internal import MeshAPI
 internal import MeshRuns
+internal import MeshSupport
 internal import Synchronization
 
 /// A run in this process. Steps and children are plain calls, and values keep their types.

@@ -75,19 +75,3 @@ extension AgentError {
 
     static func aborted(_ id: String) -> AgentError { AgentError("canceled", "the run \(id) was aborted") }
 }
-
-/// Cancels `body` after `timeout`, and throws `error` once it has ended.
-func withTimeout<Value: Sendable>(
-    _ timeout: Duration, throwing error: AgentError, _ body: @escaping @Sendable () async throws -> Value
-) async throws -> Value {
-    try await withThrowingTaskGroup(of: Value.self) { group in
-        group.addTask { try await body() }
-        group.addTask {
-            try await Task.sleep(for: .milliseconds(timeout.timerMilliseconds))
-            throw error
-        }
-        defer { group.cancelAll() }
-        guard let value = try await group.next() else { throw error }
-        return value
-    }
-}

@@ -2,6 +2,7 @@ internal import FoundationEssentials
 public import Logging
 internal import MeshAPI
 public import MeshActors
+internal import MeshClient
 internal import MeshRuns
 public import ServiceLifecycle
 

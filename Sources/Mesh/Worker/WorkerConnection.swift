@@ -1,5 +1,6 @@
 internal import Logging
 internal import MeshAPI
+internal import MeshClient
 internal import NIOCore
 internal import ServiceLifecycle
 internal import Synchronization
@@ -32,13 +33,13 @@ final class WorkerConnection: Sendable {
         var hasEnded = false
     }
 
-    private let connection: Connection
+    private let connection: WebSocket
     private let writer: FrameWriter
     private let setup: WorkerSetup
     private let endings: Inbox<Ending>
     private let state = Mutex(State())
 
-    private init(_ connection: Connection, _ setup: WorkerSetup, _ endings: Inbox<Ending>) {
+    private init(_ connection: WebSocket, _ setup: WorkerSetup, _ endings: Inbox<Ending>) {
         (self.connection, self.writer) = (connection, FrameWriter(connection.channel))
         (self.setup, self.endings) = (setup, endings)
     }
@@ -47,14 +48,11 @@ final class WorkerConnection: Sendable {
     static func serve(_ address: NodeAddress, after pause: Duration, _ setup: WorkerSetup, _ endings: Inbox<Ending>)
         async
     {
-        let connection: Connection
+        let connection: WebSocket
         do {
             connection = try await cancelWhenGracefulShutdown {
                 try await Task.sleep(for: pause)
-                let connection = try await Connection(
-                    to: address, .init(path: "/v1/workers/connect", isWebSocket: true))
-                _ = try await connection.response()
-                return connection
+                return try await WebSocket(to: address, path: "/v1/workers/connect")
             }
         } catch { return endings.add(Ending(reason: AgentError(thrown: error))) }
         let worker = WorkerConnection(connection, setup, endings)
@@ -72,12 +70,11 @@ final class WorkerConnection: Sendable {
             if self.state.withLock({ $0.welcomed == nil }) { self.connection.close() }
         }
         do {
-            while case let messages = try await self.connection.take(), !messages.isEmpty {
-                for line in messages.flatMap({ $0.readableBytesView.split(separator: 0x0A) }) {
+            while true {
+                for line in try await self.connection.take().flatMap({ $0.readableBytesView.split(separator: 0x0A) }) {
                     try self.handle(Array(line))
                 }
             }
-            self.end(AgentError(Connection.failed, "\(self.connection.address.text) does not take workers"))
         } catch { self.end(AgentError(thrown: error)) }
         unwelcome.cancel()
         self.connection.close()
@@ -112,7 +109,9 @@ final class WorkerConnection: Sendable {
             let names = (self.setup.agents.keys.sorted() + self.setup.actors.keys.sorted()).joined(separator: ", ")
             self.setup.logger.info("serving \(names) through the node \(frame["node"]?.text ?? "")")
         case "drain":
-            self.end(AgentError(Connection.failed, "the node at \(self.connection.address.text) is going away"))
+            self.end(
+                AgentError(
+                    AgentError.connectionFailed, "the node at \(self.connection.address.description) is going away"))
             self.drain()
         case "error":
             self.end(AgentError(json: frame["error"] ?? .null), isFinal: frame["retry"] != true)

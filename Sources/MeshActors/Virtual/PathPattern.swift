@@ -1,3 +1,5 @@
+internal import MeshSupport
+
 /// A pattern such as `/carts/{user}`, with the spelling and limits of paths on a mesh.
 struct PathPattern: Sendable {
     private let text: String
@@ -10,7 +12,7 @@ struct PathPattern: Sendable {
         self.segments = parts.map { $0.count > 2 && $0.first == "{" && $0.last == "}" ? nil : $0 }
         let literals = self.segments.compactMap(\.self)
         guard text.first == "/", parts.count <= 8, parts.first != "meshnode",
-            literals.allSatisfy({ !$0.isEmpty && $0.utf8.allSatisfy(Self.isUnreserved) })
+            literals.allSatisfy({ !$0.isEmpty && $0.utf8.allSatisfy(isUnreserved) })
         else {
             throw ActorError(
                 .invalidArgument, path: text,
@@ -30,7 +32,7 @@ struct PathPattern: Sendable {
         guard keys.count == expected else {
             throw ActorError(.invalidArgument, path: self.text, "expected \(expected) keys, but got \(keys.count)")
         }
-        var encoded = keys.map(Self.encode)[...]
+        var encoded = keys.map(percentEncoded)[...]
         let fits = encoded.allSatisfy { (1...128).contains($0.utf8.count) }
         let path = self.segments.map { "/" + ($0.map(String.init) ?? encoded.removeFirst()) }.joined()
         guard fits, path.utf8.count <= 512 else {
@@ -63,34 +65,7 @@ struct PathPattern: Sendable {
         _ = try Self(String(repeating: "/{key}", count: keys.count)).path(for: keys.compactMap(\.self))
     }
 
-    private static func isUnreserved(_ byte: UInt8) -> Bool {
-        switch Unicode.Scalar(byte) {
-        case "a"..."z", "A"..."Z", "0"..."9", ".", "_", "~", "-": true
-        default: false
-        }
-    }
-
-    private static func encode(_ key: String) -> String {
-        if key.utf8.allSatisfy(self.isUnreserved) { return key }
-        return key.utf8.map { byte in
-            self.isUnreserved(byte)
-                ? String(Unicode.Scalar(byte)) : (byte < 16 ? "%0" : "%") + String(byte, radix: 16, uppercase: true)
-        }.joined()
-    }
-
     private static func decode(_ segment: Substring) -> String? {
-        var bytes: [UInt8] = []
-        var rest = Array(segment.utf8)[...]
-        while let byte = rest.popFirst() {
-            guard byte == UInt8(ascii: "%") else {
-                bytes.append(byte)
-                continue
-            }
-            guard let high = rest.popFirst().flatMap({ Character(Unicode.Scalar($0)).hexDigitValue }),
-                let low = rest.popFirst().flatMap({ Character(Unicode.Scalar($0)).hexDigitValue })
-            else { return nil }
-            bytes.append(UInt8(high << 4 | low))
-        }
-        return String(decoding: bytes, as: UTF8.self)
+        percentDecodedBytes(segment).map { String(decoding: $0, as: UTF8.self) }
     }
 }

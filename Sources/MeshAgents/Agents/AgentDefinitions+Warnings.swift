@@ -20,7 +20,7 @@ extension AgentDefinitions {
             if let chain = spec?.chain, self.isDeeper(chain, than: chain.depthMax, among: known) {
                 warnings.append("its chain is deeper than spec.chain.max_depth, and runs to its end all the same")
             }
-            let callees = spec?.callees ?? flow?.flow.callees ?? []
+            let callees = spec?.callees ?? flow?.callees ?? []
             return warnings
                 + callees.filter { known[AgentCatalog.key(of: $0)] == nil }.map {
                     "it calls the agent '\($0)', which does not exist; such a call fails until that agent is applied"
@@ -49,6 +49,6 @@ extension AgentSpec {
     }
 
     var callees: [String] {
-        self.tools.compactMap(\.agent) + (self.chain?.flow.callees ?? []) + self.guardrails.classifiers
+        self.tools.compactMap(\.agent) + (self.chain?.workflow.callees ?? []) + self.guardrails.classifiers
     }
 }

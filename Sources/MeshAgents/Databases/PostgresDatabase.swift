@@ -1,6 +1,7 @@
 internal import MeshAPI
 internal import MeshDocuments
 internal import MeshModels
+internal import MeshSupport
 
 /// Where a PostgreSQL database is, as a definition says it.
 struct PostgresDatabase: Sendable {

@@ -10,7 +10,8 @@ extension AgentService {
             throw MeshError(
                 .notFound, "there is no workflow '\(name.prefix(64))'", hint: "GET /v1/workflows lists them")
         }
-        let steps = (spec.workflow?.steps ?? []).map { step -> JSONValue in
+        let written: [WorkflowStep] = if case .workflow(let workflow) = spec.body { workflow.steps } else { [] }
+        let steps = written.map { step -> JSONValue in
             ["name": .string(step.name), "type": .string(step.type)]
         }
         let timeout = spec.timeout.map { JSONValue.integer(Int($0.components.seconds)) }
@@ -43,7 +44,7 @@ extension AgentService {
         var (links, visited) = ([JSONValue](), Set([name]))
         func add(_ parent: Chain, via: JSONValue, depth: Int) {
             for link in parent.links {
-                let (agent, when) = (link.step.name, link.step.when.map { JSONValue.string($0.source) })
+                let (agent, when) = (link.step.name, link.when.map(JSONValue.string))
                 links.append([
                     "agent": .string(agent), "depth": .integer(depth), "via": via, "when": when ?? .null,
                     "default": .bool(link.isDefault),

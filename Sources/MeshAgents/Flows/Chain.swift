@@ -7,26 +7,28 @@ struct Chain: Sendable, Decodable {
         var step: WorkflowStep
         var isDefault: Bool
 
+        /// The source of its condition.
+        var when: String? { if case .template(let template) = self.step.when { template.source } else { nil } }
+
         init(from decoder: any Decoder) throws {
             let fields = try FieldReader(decoder)
-            self.step = try WorkflowStep(name: fields.agentName("agent"), fields, input: "{{ output.answer }}")
+            var call = try WorkflowStep.AgentCall(fields, input: "{{ output.answer }}")
+            self.step = try WorkflowStep(name: call.name, .agent(call), fields)
             self.isDefault = try fields.optional("default") ?? false
             guard !self.isDefault || self.step.when == nil else {
                 throw fields.error("when", "cannot be combined with 'default'")
             }
-            guard !["stop", "fail", "continue"].contains(self.step.onError ?? "stop") else { return }
-            // The agent that `on_error` names gets the same input.
-            let calls = self.step.action.parts
-            let call = self.step.retry.map { Flow.retry(calls[1], $0) } ?? calls[1]
-            let guarded = Flow.fallback(call, to: .subflow(try fields.agentName("on_error")))
-            (self.step.action, self.step.retry, self.step.onError) = (.steps([calls[0], guarded, calls[2]]), nil, nil)
+            // In a link, `on_error` names an agent and not a step.
+            guard case .goto = self.step.onError else { return }
+            call.fallback = (try fields.agentName("on_error"), self.step.retry)
+            self.step = WorkflowStep(name: call.name, action: .agent(call), when: self.step.when)
         }
     }
 
     let mode: String
     let depthMax: Int
     let links: [Link]
-    let flow: Flow
+    let workflow: Workflow
 
     init(from decoder: any Decoder) throws {
         let fields = try FieldReader(decoder)
@@ -38,35 +40,23 @@ struct Chain: Sendable, Decodable {
         else { throw fields.error("on_complete", "must list 1 to 32 different agents, with at most one default") }
 
         var steps = self.links.filter { !$0.isDefault }.map(\.step)
-        let matched = steps.filter { $0.when != nil }.map { "when['\($0.name)'] or " }.joined()
+        let conditional = steps.filter { $0.when != nil }.map(\.name)
+        // No agent can have this name.
         if self.mode == "parallel", !steps.isEmpty {
-            var group = WorkflowStep(parallel: steps)
-            group.runInParallel()
-            steps = [group]
+            steps = [WorkflowStep(name: "_parallel", action: .parallel(steps))]
         }
         if var step = self.links.first(where: \.isDefault)?.step {
-            step.when = try FlowExpression(parsing: "not (\(matched)false)")
+            step.when = .noneMatched(conditional)
             steps.append(step)
         }
-        self.flow = Workflow(steps: steps).flow(from: "input")
+        self.workflow = Workflow(steps: steps)
     }
 
     func run(after output: JSONValue, in run: RunContext) async throws {
-        let interpreter = FlowInterpreter()
-        let answer = try await interpreter.run(WorkflowStep.answer, output, in: run)
-        let start: JSONValue = [
-            "trigger": ["query": .string(run.input.text)], "output": answer,
-            "steps": .object([run.agent: ["output": answer]]),
-        ]
-        try await Workflow.record(interpreter.run(self.flow, start, in: run), mode: self.mode, in: run)
-    }
-}
-
-extension WorkflowStep {
-    /// No agent can have this name.
-    fileprivate init(parallel: [WorkflowStep]) {
-        self.name = "_parallel"
-        self.action = .steps([])
-        self.parallel = parallel
+        let answer = try WorkflowStep.answer(output)
+        let state = Workflow.State(
+            start: ["trigger": ["query": .string(run.input.text)], "output": answer],
+            steps: [run.agent: ["output": answer]])
+        _ = try await self.workflow.run(from: state, mode: self.mode, in: run) { try await $2.call($0, $1) }
     }
 }

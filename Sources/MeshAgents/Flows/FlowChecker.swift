@@ -14,8 +14,13 @@ public struct FlowChecker {
         of spec: FlowSpec, among contracts: [String: AgentContract], callees: [String: [String]]
     ) -> [String] {
         var checker = FlowChecker(contracts: contracts)
-        let output = checker.output(of: spec.flow, given: spec.contract.inputSchema)
-        if spec.workflow == nil { checker.check(output, fits: spec.contract.outputSchema, as: "its output") }
+        switch spec.body {
+        case .flow(let flow):
+            let output = checker.output(of: flow, given: spec.contract.inputSchema)
+            checker.check(output, fits: spec.contract.outputSchema, as: "its output")
+        case .workflow(let workflow):
+            for call in workflow.calls { _ = checker.output(of: call.callee, given: call.input) }
+        }
         if let cycle = AgentDefinitions.cycle(through: spec.contract.name, in: callees) {
             checker.problems.append(
                 "it calls itself, which only a limit of 16 levels ends: \(cycle.joined(separator: " -> "))")

@@ -12,7 +12,11 @@ public struct FlowGraph {
 
     public init(_ spec: FlowSpec) {
         let start = self.node("input", after: [])
-        let ends = spec.workflow.map { self.add($0, after: start) } ?? self.add(spec.flow, after: start)
+        let ends =
+            switch spec.body {
+            case .flow(let flow): self.add(flow, after: start)
+            case .workflow(let workflow): self.add(workflow, after: start)
+            }
         _ = self.node("output", after: ends)
     }
 
@@ -118,11 +122,10 @@ public struct FlowGraph {
         }
     }
 
-    /// A workflow is drawn as its author wrote it, and not as the loop that runs it.
     private mutating func add(_ workflow: Workflow, after start: [Exit]) -> [Exit] {
         let first = self.labels.count
         for step in workflow.steps {
-            let own = step.parallel.isEmpty ? step.action.firstStep : nil
+            let own = step.parallel.isEmpty ? step.firstStep : nil
             _ = self.node("\(step.name) (\(step.type))", step: own, after: [])
         }
         let jumpTargets = Set(workflow.steps.flatMap(\.targets))
@@ -130,9 +133,7 @@ public struct FlowGraph {
         for (index, step) in workflow.steps.enumerated() {
             self.connect(exits, to: first + index)
             exits = [(first + index, "")]
-            let jumps: [(String?, String)] =
-                step.targets.map { ($0, "goto") } + [(step.onError, "error"), (step.onReject, "reject")]
-            for (target, label) in jumps {
+            for (target, label) in step.jumps {
                 guard let position = workflow.steps.firstIndex(where: { $0.name == target }) else { continue }
                 self.connect([(first + index, label)], to: first + position)
             }
@@ -141,7 +142,7 @@ public struct FlowGraph {
             }
             if !step.parallel.isEmpty {
                 exits = step.parallel.flatMap {
-                    self.node($0.name, step: $0.action.firstStep, after: [(first + index, "")])
+                    self.node($0.name, step: $0.firstStep, after: [(first + index, "")])
                 }
             }
         }
@@ -165,8 +166,18 @@ extension Flow {
         default: nil
         }
     }
+}
 
-    fileprivate var firstStep: JSONValue? { self.step ?? self.parts.compactMap(\.firstStep).first }
+extension WorkflowStep {
+    fileprivate var firstStep: JSONValue? {
+        switch self.action {
+        case .agent(let call): ["name": .string(call.name)]
+        case .tool(let name, _): ["name": .string(name)]
+        case .wait, .approval: ["kind": "question"]
+        case .switch: nil
+        case .parallel(let steps): steps.sorted { $0.name < $1.name }.compactMap(\.firstStep).first
+        }
+    }
 }
 
 extension Flow.Predicate {

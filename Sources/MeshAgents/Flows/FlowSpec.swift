@@ -5,18 +5,32 @@ internal import MeshModels
 
 /// A definition of `kind: Flow`, or Astromesh's `kind: Workflow`.
 public struct FlowSpec: Sendable, Decodable {
+    enum Body: Sendable {
+        case flow(Flow)
+        case workflow(Workflow)
+    }
+
     public static let kind = "Flow"
     public static let workflowKind = "Workflow"
 
     public var contract: AgentContract
-    public var flow: Flow
+    var body: Body
     var inputSchema: JSONSchema?
     var outputSchema: JSONSchema?
     var timeout: Duration?
     var concurrencyMax: Int?
     var holdsSlot = false
-    /// Of a workflow: what `flow` was made from.
-    var workflow: Workflow?
+
+    /// Nil for a workflow.
+    public var flow: Flow? { if case .flow(let flow) = self.body { flow } else { nil } }
+
+    /// The names of the agents and flows that it calls, sorted.
+    public var callees: [String] {
+        switch self.body {
+        case .flow(let flow): flow.callees
+        case .workflow(let workflow): workflow.callees
+        }
+    }
 
     public init(from decoder: any Decoder) throws {
         let top = try FieldReader(decoder)
@@ -33,12 +47,10 @@ public struct FlowSpec: Sendable, Decodable {
         self.contract.description = try spec.optional("description") ?? summary ?? ""
         self.timeout = try spec.duration("timeout_seconds", in: .milliseconds(1) ... .seconds(365 * 86_400))
         if self.contract.kind == Self.workflowKind {
-            let workflow = try Workflow(spec)
-            self.workflow = workflow
-            self.flow = workflow.flow(from: "{trigger: input if input is mapping else {query: input} }")
+            self.body = .workflow(try Workflow(spec))
             self.timeout = self.timeout ?? .seconds(300)
         } else {
-            self.flow = try spec.required("flow")
+            self.body = .flow(try spec.required("flow"))
         }
         self.inputSchema = try spec.optional("input_schema", as: JSONSchema.Shorthand.self)?.schema
         self.outputSchema = try spec.optional("output_schema", as: JSONSchema.Shorthand.self)?.schema
@@ -89,8 +101,11 @@ extension Agent {
             holdsSlot: spec.holdsSlot
         ) { run in
             run.remember(ChatMessage(.user, run.input.text))
-            var output = try await FlowInterpreter(callTool: callTool).run(spec.flow, run.input, in: run)
-            if spec.workflow != nil { output = try await Workflow.output(of: output, in: run) }
+            let output =
+                switch spec.body {
+                case .flow(let flow): try await FlowInterpreter(callTool: callTool).run(flow, run.input, in: run)
+                case .workflow(let workflow): try await workflow.output(in: run, callTool: callTool)
+                }
             if let violations = spec.outputSchema?.violations(in: output), !violations.isEmpty {
                 throw AgentError(
                     "invalid_output",

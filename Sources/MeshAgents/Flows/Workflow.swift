@@ -1,91 +1,127 @@
 internal import MeshAPI
 internal import MeshDocuments
 
-/// The steps of Astromesh's `kind: Workflow`, which become a loop over a state with the name of the next step.
-///
-/// The state has `trigger`, `steps` and `when` for templates; `next`; `last`, the latest step's result; `status`;
-/// and `final`, which is set when a switch has jumped: as in Astromesh, its target is the last step to run.
+/// The steps of Astromesh's `kind: Workflow` or of a chain, and the loop that runs them.
 struct Workflow: Sendable {
+    /// Where a run of the workflow stands.
+    struct State {
+        enum Status: String { case completed, failed, expired, rejected }
+
+        /// What the run started with, such as `trigger`.
+        var start: [String: JSONValue]
+        /// The outcomes so far, by name.
+        var steps: [String: JSONValue] = [:]
+        /// For each step with a condition, whether that has held.
+        var matched: [String: JSONValue] = [:]
+        var last: WorkflowStep.Outcome?
+        var status = Status.completed
+        /// A switch has jumped. As in Astromesh, its target is the last step to run.
+        var isFinal = false
+    }
+
     /// The key of the step that records the results of all steps.
     static let summaryKey = "workflow"
     private static let stepsMax = 1_000
 
     var steps: [WorkflowStep]
 
-    func flow(from start: String) -> Flow {
-        let names = self.steps.map { "'\($0.name)'" } + ["none"]
-        var cases: [String: Flow] = [:]
-        for (index, step) in self.steps.enumerated() { cases[step.name] = Self.advance(step, to: names[index + 1]) }
-        let body = Flow.steps([
-            .branch(cases, by: try? FlowExpression(parsing: "next")),
-            .expression("{'done': input} if next is none else {'continue': input}"),
-        ])
-        return .steps([
-            .expression("(\(start)) | combine({when: {}, next: \(names[0]), final: false})"),
-            .expression("input | combine({steps: steps | default({})})"),
-            // `on_error` and `on_reject` may jump back.
-            .loop(body, iterationsMax: min(Flow.iterationsMax, 100 * self.steps.count)),
-        ])
-    }
+    var calls: [(callee: Flow, input: JSONValue)] { self.steps.sorted { $0.name < $1.name }.flatMap(\.calls) }
+    var callees: [String] { Flow.all(self.calls.map(\.callee)).callees }
 
-    /// Runs a step, stores its result, and chooses the next one.
-    private static func advance(_ step: WorkflowStep, to following: String) -> Flow {
-        let matched = ([(step, "result")] + step.parallel.map { ($0, "result.parts['\($0.name)']") })
-            .filter { $0.0.when != nil }.map { "'\($0.0.name)': not \($0.1).skipped" }
-        let stored = "'\(step.name)': {status: result.status, output: result.output, error: result.error}"
-        let store = Flow.expression(
-            """
-            state | combine({last: result, when: state.when | combine({\(matched.joined(separator: ", "))}), \
-            steps: state.steps | combine(result.parts | default({})) | combine({\(stored)})})
-            """)
-        func go(_ target: String, _ more: String = "") -> String { "{next: \(target), status: 'completed'\(more)}" }
-        func stop(_ status: String) -> String { "{next: none, status: \(status)}" }
-
-        let failure = stop("'expired' if last.code == 'question_expired' else 'failed'")
-        let onError =
-            switch step.onError {
-            case nil, "fail", "stop": failure
-            case "continue": "(\(failure) if final else \(go(following)))"
-            case let target?: "(\(failure) if final else \(go("'\(target)'")))"
-            }
-        let onward = go("none if final else \(following)")
-        let resumed = go(following, ", final: false")
-        let onSuccess =
-            switch step.type {
-            case "switch":
-                "(\(go("last.output.goto", ", final: true")) if last.output.goto and not final else \(onward))"
-            case "wait": resumed
-            case "approval":
-                "(\(resumed) if last.skipped or last.output.approved else "
-                    + (step.onReject.map { go("'\($0)'", ", final: false") } ?? stop("'rejected'")) + ")"
-            default: onward
-            }
-        return .steps([
-            .fields(["state": .steps([]), "result": step.result]), store,
-            .expression("input | combine(\(onError) if last.status == 'error' else \(onSuccess))"),
-        ])
-    }
-
-    /// Records the results of the steps in the final state, and returns the output of the last one.
-    static func output(of state: JSONValue, in run: RunContext) async throws -> JSONValue {
-        try await self.record(state, in: run)
-        switch state["status"]?.string {
-        case "completed": return state["last"]?["output"] ?? .null
-        case "rejected": throw AgentError("rejected", "an approval of the workflow was rejected")
-        default:
-            throw AgentError(state["last"]?["code"]?.string ?? "flow_failed", state["last"]?["error"]?.text ?? "")
+    /// Runs the workflow with the run's input as its trigger, and returns the output of the last step.
+    func output(in run: RunContext, callTool: @escaping FlowInterpreter.ToolCaller) async throws -> JSONValue {
+        let trigger: JSONValue = run.input.object == nil ? ["query": run.input] : run.input
+        let state = try await self.run(from: State(start: ["trigger": trigger]), in: run, callTool: callTool)
+        switch state.status {
+        case .completed: return state.last?.output ?? .null
+        case .rejected: throw AgentError("rejected", "an approval of the workflow was rejected")
+        case .failed, .expired: throw AgentError(state.last?.code ?? "flow_failed", state.last?.error ?? "")
         }
+    }
+
+    /// Runs the steps, and records their summary with a chain's `mode`.
+    func run(
+        from start: State, mode: String? = nil, in run: RunContext, callTool: @escaping FlowInterpreter.ToolCaller
+    ) async throws -> State {
+        // `on_error` and `on_reject` may jump back.
+        let limit = min(Flow.iterationsMax, 100 * self.steps.count)
+        var (state, index) = (start, 0)
+        for _ in 0..<limit {
+            let step = self.steps[index]
+            // Open runs have stored their steps under the even branches: `0/`, `2/` and so on.
+            let (branch, _) = (run.branch(), run.branch())
+            let outcome = try await step.outcome(given: state.json(before: step), in: branch, callTool: callTool)
+            try state.add(outcome, of: step)
+            guard let next = self.next(after: index, outcome, &state) else {
+                _ = try await run.step("summary", key: Self.summaryKey) { [state] _ in state.summary(mode: mode) }
+                return state
+            }
+            index = next
+        }
+        throw AgentError(
+            "max_iterations", "the workflow was not done after \(limit) steps",
+            hint: "check the steps that on_error and on_reject jump back to")
+    }
+
+    /// The index of the step that runs next, or nil at the end.
+    private func next(after index: Int, _ outcome: WorkflowStep.Outcome, _ state: inout State) -> Int? {
+        func position(_ name: String) -> Int? { self.steps.firstIndex { $0.name == name } }
+        let (step, following) = (self.steps[index], index + 1 < self.steps.count ? index + 1 : nil)
+        guard outcome.error == nil else {
+            switch state.isFinal ? .stop : step.onError {
+            case .continue: return following
+            case .goto(let target): return position(target)
+            case .stop:
+                state.status = outcome.code == "question_expired" ? .expired : .failed
+                return nil
+            }
+        }
+        switch step.action {
+        case .switch where !state.isFinal:
+            guard let target = outcome.output["goto"]?.string else { return following }
+            state.isFinal = true
+            return position(target)
+        case .approval(let approval) where !outcome.isSkipped && outcome.output["approved"] != true:
+            state.isFinal = false
+            if approval.onReject == nil { state.status = .rejected }
+            return approval.onReject.flatMap(position)
+        case .wait, .approval:
+            state.isFinal = false
+            return following
+        case .agent, .tool, .switch, .parallel: return state.isFinal ? nil : following
+        }
+    }
+}
+
+extension Workflow.State {
+    /// What the templates of a step see.
+    fileprivate func json(before step: WorkflowStep) -> JSONValue {
+        var members = self.start
+        (members["steps"], members["when"]) = (.object(self.steps), .object(self.matched))
+        (members["next"], members["final"]) = (.string(step.name), .bool(self.isFinal))
+        if let last = self.last { (members["last"], members["status"]) = (last.json, .string(self.status.rawValue)) }
+        return .object(members)
+    }
+
+    fileprivate mutating func add(_ outcome: WorkflowStep.Outcome, of step: WorkflowStep) throws {
+        self.last = outcome
+        for (name, part) in outcome.parts { self.steps[name] = part.json }
+        self.steps[step.name] = .object(outcome.summary)
+        if step.when != nil { self.matched[step.name] = .bool(!outcome.isSkipped) }
+        for part in step.parallel where part.when != nil {
+            self.matched[part.name] = .bool(outcome.parts[part.name]?.isSkipped != true)
+        }
+        try JSONValue.object(self.steps).checkSize(as: "the output of the workflow's steps")
     }
 
     /// Outputs that are too large to record together are left out; the children's runs have them.
-    static func record(_ state: JSONValue, mode: String? = nil, in run: RunContext) async throws {
-        var summary: [String: JSONValue] = ["status": state["status"] ?? .null, "steps": state["steps"] ?? [:]]
+    fileprivate func summary(mode: String?) -> JSONValue {
+        var summary: [String: JSONValue] = ["status": .string(self.status.rawValue), "steps": .object(self.steps)]
         summary["mode"] = mode.map(JSONValue.string)
         if (try? JSONValue.object(summary).checkSize(as: "")) == nil {
-            let steps = state["steps"]?.object ?? [:]
-            summary["steps"] = .object(steps.mapValues { ["status": $0["status"] ?? .null, "output": .null] })
+            summary["steps"] = .object(self.steps.mapValues { ["status": $0["status"] ?? .null, "output": .null] })
         }
-        _ = try await run.step("summary", key: self.summaryKey) { _ in JSONValue.object(summary) }
+        return .object(summary)
     }
 }
 
@@ -105,8 +141,7 @@ extension Workflow {
         }
         let names = Set(self.steps.map(\.name))
         for step in self.steps {
-            let onError = ["fail", "stop", "continue"].contains(step.onError ?? "") ? nil : step.onError
-            for target in step.targets + [onError, step.onReject].compactMap(\.self) where !names.contains(target) {
+            for (target, _) in step.jumps where !names.contains(target) {
                 throw spec.error("steps", "has no step '\(target.prefix(64))', which '\(step.name)' goes to")
             }
         }

@@ -3,72 +3,105 @@ internal import MeshDocuments
 
 /// A step of an Astromesh workflow, or a link of a chain.
 struct WorkflowStep: Sendable {
-    private static let types = ["agent", "tool", "switch", "wait", "approval", "parallel"]
-    private static let durations = Duration.milliseconds(1) ... .seconds(365 * 86_400)
+    enum Action: Sendable {
+        case agent(AgentCall)
+        case tool(String, arguments: [String: Argument])
+        case `switch`([Case])
+        case wait(timeout: Duration?)
+        case approval(Approval)
+        case parallel([WorkflowStep])
+    }
+
+    struct AgentCall: Sendable {
+        var name: String
+        var input: FlowExpression
+        var timeout: Duration?
+        /// Of a link: the agent that gets the same input once the tries of `retry` have failed.
+        var fallback: (agent: String, retry: Flow.Retry?)?
+    }
+
+    enum Argument: Sendable {
+        case template(FlowExpression)
+        case constant(JSONValue)
+    }
+
+    struct Case: Sendable {
+        /// Nil for the default.
+        var when: FlowExpression?
+        var target: String
+    }
+
+    struct Approval: Sendable {
+        var prompt: FlowExpression
+        var approver: String?
+        var timeout: Duration?
+        var onReject: String?
+    }
+
+    enum Condition: Sendable {
+        case template(FlowExpression)
+        /// Of a chain's default link: the condition of none of these steps has held.
+        case noneMatched([String])
+    }
+
+    enum OnError: Equatable, Sendable {
+        case stop, `continue`
+        case goto(String)
+    }
 
     var name: String
-    var type = "agent"
-    /// From the workflow's state to the step's output.
-    var action: Flow
-    var when: FlowExpression?
+    var action: Action
+    var when: Condition?
     var retry: Flow.Retry?
-    var onError: String?
-    var onReject: String?
+    var onError = OnError.stop
+
+    /// The field of the definition that holds the action.
+    var type: String {
+        switch self.action {
+        case .agent: "agent"
+        case .tool: "tool"
+        case .switch: "switch"
+        case .wait: "wait"
+        case .approval: "approval"
+        case .parallel: "parallel"
+        }
+    }
+
+    /// The steps that it runs at once.
+    var parallel: [WorkflowStep] { if case .parallel(let steps) = self.action { steps } else { [] } }
+
     /// The steps that a switch may go to.
-    var targets: [String] = []
-    var parallel: [WorkflowStep] = []
+    var targets: [String] { if case .switch(let cases) = self.action { cases.map(\.target) } else { [] } }
 
-    /// From the workflow's state to `{status, output, error}`. It does not fail.
-    var result: Flow {
-        let finish: Flow =
-            self.parallel.isEmpty
-            ? .expression("{status: 'success', output: input, error: none}")
-            : .expression(
-                "{status: 'error' if error else 'success', output: {results: results}, error: error, parts: parts}")
-        var flow = Flow.steps([self.retry.map { Flow.retry(self.action, $0) } ?? self.action, finish])
-        if let when = self.when {
-            let skipped = Flow.expression("{status: 'skipped', output: none, error: none, skipped: true}")
-            flow = .branchOn(.expression(when), then: flow, otherwise: skipped)
+    /// Every step that it may go to, and why.
+    var jumps: [(target: String, reason: String)] {
+        var jumps = self.targets.map { ($0, "goto") }
+        if case .goto(let target) = self.onError { jumps.append((target, "error")) }
+        if case .approval(let approval) = self.action, let target = approval.onReject {
+            jumps.append((target, "reject"))
         }
-        return .recover(flow, handler: .expression("{status: 'error', output: none, error: message, code: code}"))
+        return jumps
     }
 
-    /// The fields that steps and links share, for a call of an agent.
-    init(name: String, _ fields: FieldReader, input: String) throws {
-        self.name = name
-        self.action = .steps([])
-        self.when = try fields.optional("when", as: FlowExpression.Text.self)?.expression
-        if let when = self.when, !when.source.contains("{{"), !when.source.contains("{%") {
-            fields.warn("when", "has no {{ }}, so it is text and not a condition")
+    /// The agents and tools that it calls, each with the schema of what it passes.
+    var calls: [(callee: Flow, input: JSONValue)] {
+        let text: JSONValue = ["type": "string"]
+        switch self.action {
+        case .agent(let call):
+            return [call.name, call.fallback?.agent].compactMap(\.self).map { (Flow.subflow($0), text) }
+        case .tool(let name, let arguments):
+            let properties = arguments.mapValues { argument -> JSONValue in
+                if case .template = argument { text } else { [:] }
+            }
+            return [(.tool(name), ["type": "object", "properties": .object(properties)])]
+        case .parallel(let steps): return steps.sorted { $0.name < $1.name }.flatMap(\.calls)
+        case .switch, .wait, .approval: return []
         }
-        self.retry = try fields.section("retry").map { try Flow.Retry($0, attempts: 1) }
-        self.onError = try fields.optional("on_error")
-        let timeout = try fields.duration("timeout_seconds", in: Self.durations)
-        guard try fields.has("agent") else { return }
-        let text = try fields.optional("input", as: FlowExpression.Text.self)?.expression ?? FlowExpression(text: input)
-        let agent = try fields.agentName("agent")
-        self.action = .steps([
-            .map(text), timeout == nil ? .subflow(agent) : .agent(agent, timeout: timeout), Self.answer,
-        ])
     }
-
-    /// An agent's output in the shape that Astromesh's templates expect.
-    static let answer = Flow.expression(
-        "{answer: input if input is string else input | tojson, data: none if input is string else input}")
 }
 
 extension WorkflowStep: Decodable {
-    private struct Case: Decodable {
-        var when: FlowExpression?
-        var target: String
-
-        init(from decoder: any Decoder) throws {
-            let fields = try FieldReader(decoder)
-            self.target = try fields.required("goto")
-            let isDefault = try fields.optional("default") ?? false
-            self.when = isDefault ? nil : try fields.required("when", as: FlowExpression.Text.self).expression
-        }
-    }
+    private static let types = ["agent", "tool", "switch", "wait", "approval", "parallel"]
 
     init(from decoder: any Decoder) throws {
         let fields = try FieldReader(decoder)
@@ -80,94 +113,93 @@ extension WorkflowStep: Decodable {
         guard name.isIdentifier(bytesMax: 128, punctuation: "_-. ") else {
             throw fields.error("name", "is not a valid name", hint: "use letters, digits, '_', '-', '.' and spaces")
         }
-        try self.init(name: name, fields, input: "")
-        self.type = types[0]
         try fields.ignoreUnsupported("context_transform", "strict_conditions")
-        switch self.type {
-        case "tool": self.action = .steps([try Self.arguments(fields), .tool(try fields.agentName("tool"))])
+        try self.init(name: name, Self.action(types[0], of: name, fields), fields)
+    }
+
+    /// Reads the fields that steps and links share.
+    init(name: String, _ action: Action, _ fields: FieldReader) throws {
+        let when = try fields.template("when")
+        if let when, !when.source.contains("{{"), !when.source.contains("{%") {
+            fields.warn("when", "has no {{ }}, so it is text and not a condition")
+        }
+        let onError: OnError =
+            switch try fields.optional("on_error", as: String.self) {
+            case nil, "fail", "stop": .stop
+            case "continue": .continue
+            case let target?: .goto(target)
+            }
+        self.init(
+            name: name, action: action, when: when.map(Condition.template),
+            retry: try fields.section("retry").map { try Flow.Retry($0, attempts: 1) }, onError: onError)
+    }
+
+    private static func action(_ type: String, of name: String, _ fields: FieldReader) throws -> Action {
+        if type == "agent" { return .agent(try AgentCall(fields, input: "")) }
+        if try fields.timeout() != nil { fields.warn("timeout_seconds", "is ignored in a step that calls no agent") }
+        switch type {
+        case "tool": return .tool(try fields.agentName("tool"), arguments: try self.arguments(fields))
         case "switch":
             let cases: [Case] = try fields.required("switch")
             guard cases.count <= 64 else { throw fields.error("switch", "must list at most 64 cases") }
-            self.targets = cases.map(\.target)
-            self.action = cases.reversed().reduce(Flow.expression("{goto: none}")) { rest, entry in
-                // `Workflow` refuses a target that is not the name of a step.
-                let isName = entry.target.isIdentifier(bytesMax: 128, punctuation: "_-. ")
-                let jump = Flow.expression("{goto: '\(isName ? entry.target : "")'}")
-                return entry.when.map { Flow.branchOn(.expression($0), then: jump, otherwise: rest) } ?? jump
-            }
-        case "wait", "approval": try self.readQuestion(fields.requiredSection(self.type))
+            return .switch(cases)
         case "parallel":
-            self.parallel = try fields.required("parallel")
-            guard 1...32 ~= self.parallel.count else { throw fields.error("parallel", "must list 1 to 32 steps") }
-            self.runInParallel()
-        default: break
+            let steps: [WorkflowStep] = try fields.required("parallel")
+            guard 1...32 ~= steps.count else { throw fields.error("parallel", "must list 1 to 32 steps") }
+            return .parallel(steps)
+        default:
+            let question = try fields.requiredSection(type)
+            // Not `ignoreUnsupported`, which would refuse stored definitions of `meshnode/v1`.
+            if try question.optional("resume_key", as: String.self) != nil {
+                question.warn("resume_key", "is not supported, and is ignored")
+            }
+            if type == "wait" { return .wait(timeout: try question.timeout()) }
+            return .approval(
+                Approval(
+                    prompt: try question.template("prompt") ?? FlowExpression(text: "Approve the step \(name)?"),
+                    approver: try question.optional("approver"), timeout: try question.timeout(),
+                    onReject: try question.optional("on_reject")))
         }
-    }
-
-    /// Sets the action that runs the steps of `parallel`.
-    mutating func runInParallel() {
-        let outputs = self.parallel.map { "'\($0.name)': input['\($0.name)'].output" }
-        let errors = self.parallel.filter { $0.onError != "continue" }.map { "parts['\($0.name)'].error or " }
-        self.type = "parallel"
-        self.action = .steps([
-            .fields(Dictionary(self.parallel.map { ($0.name, $0.result) }) { first, _ in first }),
-            // One expression for both would have too many tokens.
-            .expression("{parts: input, results: {\(outputs.joined(separator: ", "))} }"),
-            .expression("{parts: parts, results: results, error: \(errors.joined())none}"),
-        ])
     }
 
     /// Strings are templates, and other values are passed as they are.
-    private static func arguments(_ fields: FieldReader) throws -> Flow {
+    private static func arguments(_ fields: FieldReader) throws -> [String: Argument] {
         let values: [String: JSONValue] = try fields.optional("arguments") ?? [:]
-        guard let section = try fields.section("arguments") else { return .fields([:]) }
-        var flows: [String: Flow] = [:]
+        guard let section = try fields.section("arguments") else { return [:] }
+        var arguments: [String: Argument] = [:]
         for (key, value) in values {
             _ = try section.has(key)
-            flows[key] =
-                value.string == nil
-                ? .constant(value) : .map(try section.required(key, as: FlowExpression.Text.self).expression)
+            let template = value.string == nil ? nil : try section.template(key)
+            arguments[key] = template.map(Argument.template) ?? .constant(value)
         }
-        return .fields(flows)
-    }
-
-    /// The question's schema carries what the workflow routes show of the step.
-    private mutating func readQuestion(_ fields: FieldReader) throws {
-        let timeout = try fields.duration("timeout_seconds", in: Self.durations)
-        _ = try fields.optional("resume_key", as: String.self)
-        guard self.type == "approval" else {
-            let prompt = try FlowExpression(text: "The step \(self.name) waits for its payload.")
-            let ask = Flow.ask(prompt, schema: ["title": .string(self.name)], timeout: timeout)
-            self.action = .steps([ask, .expression("input.input")])
-            return
-        }
-        self.onReject = try fields.optional("on_reject")
-        let prompt =
-            try fields.optional("prompt", as: FlowExpression.Text.self)?.expression
-            ?? FlowExpression(text: "Approve the step \(self.name)?")
-        let approver = try fields.optional("approver", as: String.self).map(JSONValue.string) ?? .null
-        let schema: JSONValue = ["type": "boolean", "title": .string(self.name), "x-approver": approver]
-        self.action = .recover(
-            .steps([
-                .ask(prompt, schema: schema, timeout: timeout),
-                .expression("{approved: input.input, approver: by, comment: comment}"),
-            ]),
-            handler: .branchOn(
-                .expression(try FlowExpression(parsing: "code == 'question_expired'")),
-                then: .expression("{approved: false, approver: 'system:timeout', comment: none}"),
-                otherwise: .fail(try FlowExpression(text: "{{ message }}"))))
+        return arguments
     }
 }
 
-extension Flow {
-    /// A map whose source is made here from checked names, so that it always parses.
-    static func expression(_ source: String) -> Flow {
-        guard let expression = try? FlowExpression(parsing: source) else { preconditionFailure("invalid: \(source)") }
-        return .map(expression)
+extension WorkflowStep.AgentCall {
+    /// `input` is the default of that field.
+    init(_ fields: FieldReader, input: String) throws {
+        self.init(
+            name: try fields.agentName("agent"), input: try fields.template("input") ?? FlowExpression(text: input),
+            timeout: try fields.timeout())
+    }
+}
+
+extension WorkflowStep.Case: Decodable {
+    init(from decoder: any Decoder) throws {
+        let fields = try FieldReader(decoder)
+        self.target = try fields.required("goto")
+        let isDefault = try fields.optional("default") ?? false
+        self.when = isDefault ? nil : try fields.required("when", as: FlowExpression.Text.self).expression
+    }
+}
+
+extension FieldReader {
+    fileprivate func template(_ key: String) throws -> FlowExpression? {
+        try self.optional(key, as: FlowExpression.Text.self)?.expression
     }
 
-    /// Yields `value`, which need not be expressible in the template language.
-    fileprivate static func constant(_ value: JSONValue) -> Flow {
-        .loop(.expression("[{done: input[1]}, none]"), iterationsMax: 1, state: value)
+    fileprivate func timeout() throws -> Duration? {
+        try self.duration("timeout_seconds", in: .milliseconds(1) ... .seconds(365 * 86_400))
     }
 }

@@ -3,6 +3,7 @@ internal import Logging
 public import MeshAPI
 internal import MeshCore
 internal import MeshModels
+internal import MeshSupport
 internal import NIOCore
 internal import NIOHTTP1
 

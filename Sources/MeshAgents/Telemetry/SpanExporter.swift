@@ -1,6 +1,7 @@
 internal import AsyncHTTPClient
 internal import Logging
 internal import MeshModels
+internal import MeshSupport
 internal import Metrics
 internal import NIOCore
 internal import NIOHTTP1

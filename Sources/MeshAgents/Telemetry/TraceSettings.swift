@@ -1,5 +1,6 @@
 internal import MeshAPI
 internal import MeshModels
+internal import MeshSupport
 
 /// How spans are exported, from the standard `OTEL_*` variables (docs/guides/observability.md).
 public struct TraceSettings: Sendable {
@@ -118,20 +119,4 @@ private struct Variable {
 
 private func trimmed(_ text: Substring) -> String {
     String(text.drop(while: \.isWhitespace).reversed().drop(while: \.isWhitespace).reversed())
-}
-
-private func percentDecoded(_ text: String) -> String? {
-    var (bytes, rest) = ([UInt8](), Array(text.utf8)[...])
-    while let byte = rest.popFirst() {
-        guard byte == UInt8(ascii: "%") else {
-            bytes.append(byte)
-            continue
-        }
-        guard rest.count >= 2, let value = UInt8(String(decoding: rest.prefix(2), as: UTF8.self), radix: 16) else {
-            return nil
-        }
-        bytes.append(value)
-        rest.removeFirst(2)
-    }
-    return String(validating: bytes, as: UTF8.self)
 }

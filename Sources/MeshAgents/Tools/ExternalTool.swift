@@ -1,6 +1,7 @@
 public import AsyncHTTPClient
 public import MeshAPI
 internal import MeshModels
+internal import MeshSupport
 public import MeshWorkers
 
 /// A tool that acts outside the mesh.

@@ -2,6 +2,7 @@ internal import HTTPTypes
 internal import HummingbirdCore
 internal import MeshAPI
 internal import MeshCore
+internal import MeshSupport
 
 /// Definitions: list, read, apply and delete.
 struct DefinitionRoutes: RouteGroup {

@@ -1,4 +1,5 @@
 internal import MeshAPI
+internal import MeshSupport
 
 /// Counts the tokens of one request to a served model: as the engine reports them, or else by estimate.
 struct TokenMeter {
@@ -28,9 +29,10 @@ struct TokenMeter {
 
     /// Takes whole events. Engines send about one for each token.
     mutating func add(events: ArraySlice<UInt8>) {
-        for line in events.split(separator: UInt8(ascii: "\n")) where line.starts(with: "data:".utf8) {
+        var parser = EventParser(bytesMax: events.count)
+        for event in (try? parser.feed(events)) ?? [] {
             self.estimate += 1
-            if let report = try? JSON.decode(Report.self, from: line.dropFirst(5)) {
+            if let report = try? JSON.decode(Report.self, from: event.data) {
                 self.reported = report.usage.total
             }
         }

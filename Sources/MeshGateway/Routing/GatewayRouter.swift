@@ -2,6 +2,7 @@ internal import HTTPTypes
 internal import Hummingbird
 internal import MeshAgents
 internal import MeshCore
+internal import MeshSupport
 internal import NIOCore
 
 /// Hummingbird's router with the gateway's middleware and routes. It turns every request into a response.

@@ -2,6 +2,7 @@ internal import HTTPTypes
 internal import MeshAPI
 internal import MeshAgents
 internal import MeshCore
+internal import MeshSupport
 
 extension HTTPField.Name {
     static let messageID = Self("Meshnode-Message-Id") ?? .eTag

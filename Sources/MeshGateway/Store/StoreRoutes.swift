@@ -3,6 +3,7 @@ internal import HummingbirdCore
 internal import MeshAPI
 public import MeshAgents
 internal import MeshCore
+internal import MeshSupport
 internal import NIOCore
 
 /// The key-value store and the artifacts, which have the same routes below `/v1/kv` and `/v1/artifacts`.

@@ -1,4 +1,5 @@
 internal import MeshAPI
+internal import MeshSupport
 internal import NIOCore
 
 /// Reads the body of a successful response: server-sent events, lines of JSON, or one JSON document.
@@ -13,7 +14,7 @@ struct ResponseReader {
     private let provider: any Provider
     private let key: APIKey?
     private let emit: (String) -> Void
-    private var line: [UInt8] = []
+    private var lines = LineSplitter()
     /// The lines of a JSON object that spans several.
     private var pending: [UInt8] = []
     private var isEventStream: Bool?
@@ -36,31 +37,25 @@ struct ResponseReader {
     mutating func read(_ buffer: ByteBuffer) throws(ModelFailure) {
         self.bodyBytes += buffer.readableBytes
         guard self.bodyBytes <= Self.bodyBytesMax else { throw .tooLarge("\(Self.bodyBytesMax >> 20) MiB on the wire") }
-        var rest = buffer.readableBytesView
-        while !rest.isEmpty, !self.isClosed {
-            let end = rest.firstIndex(of: UInt8(ascii: "\n"))
-            self.line += rest[rest.startIndex..<(end ?? rest.endIndex)]
-            guard self.line.count + self.pending.count <= Self.eventBytesMax else {
-                throw .tooLarge("\(Self.eventBytesMax >> 20) MiB in one piece")
-            }
-            guard let end else { return }
-            rest = rest[(end + 1)..<rest.endIndex]
-            try self.endLine()
-        }
+        var rest = Array(buffer: buffer)[...]
+        while !self.isClosed, let line = try self.nextLine(in: &rest) { try self.read(line: line) }
     }
 
     /// Call at the end of the body.
     mutating func finish() throws(ModelFailure) {
-        try self.endLine()
+        try self.read(line: self.lines.takeLine())
         try self.endEvent()
         guard self.isComplete else { throw .interrupted }
     }
 
-    private mutating func endLine() throws(ModelFailure) {
-        var line = self.line[...]
-        self.line = []
-        if line.last == UInt8(ascii: "\r") { line.removeLast() }
-        if self.isEventStream == nil, line.starts(with: "\u{FEFF}".utf8) { line.removeFirst(3) }
+    private mutating func nextLine(in bytes: inout ArraySlice<UInt8>) throws(ModelFailure) -> ArraySlice<UInt8>? {
+        do { return try self.lines.next(in: &bytes, bytesMax: Self.eventBytesMax - self.pending.count) } catch {
+            throw .tooLarge("\(Self.eventBytesMax >> 20) MiB in one piece")
+        }
+    }
+
+    /// Works on lines and not on events, because servers omit blank lines and mix errors into the stream.
+    private mutating func read(line: ArraySlice<UInt8>) throws(ModelFailure) {
         guard !line.isEmpty else { return self.isEventStream == true ? try self.endEvent() : () }
         self.isEventStream =
             self.isEventStream
@@ -70,15 +65,16 @@ struct ResponseReader {
             if self.events > 0 { try self.endEvent() }
             return
         }
-        if line.starts(with: "data:".utf8) {
-            let data = line.dropFirst(5).drop { $0 == UInt8(ascii: " ") }
+        let field = EventParser.Field(line)
+        if field.name == "data" {
+            let data = field.value.drop { $0 == UInt8(ascii: " ") }
             guard data.starts(with: "[DONE]".utf8) else { return try self.add(data) }
             try self.endEvent()
             guard self.events > 0 else { throw .interrupted }
             (self.isComplete, self.isClosed) = (true, true)
-        } else if line.starts(with: "error:".utf8) {
+        } else if field.name == "error" {
             // Older versions of llama.cpp.
-            throw .reported(ServerError(body: Array(line.dropFirst(6)), key: self.key))
+            throw .reported(ServerError(body: Array(field.value), key: self.key))
         } else if line.first == UInt8(ascii: "{") {
             // An error handler that does not know that the stream has begun.
             try self.add(line)

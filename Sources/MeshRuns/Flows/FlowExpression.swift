@@ -1,4 +1,4 @@
-internal import MeshAPI
+package import MeshAPI
 public import MeshDocuments
 
 /// An expression of the template language or, if it contains `{{` or `{%`, a template that gives a string.
@@ -39,7 +39,7 @@ public struct FlowExpression: Sendable {
             ? "{{ '' }}" + self.source : self.source
     }
 
-    func value(_ variables: [String: JSONValue]) throws(AgentError) -> JSONValue {
+    package func value(_ variables: [String: JSONValue]) throws(AgentError) -> JSONValue {
         do throws(AgentError) {
             switch self.form {
             case .expression(let expression): return try expression.evaluate(variables) ?? .null
@@ -48,7 +48,7 @@ public struct FlowExpression: Sendable {
         } catch { throw self.quoted(in: error) }
     }
 
-    func holds(_ variables: [String: JSONValue]) throws(AgentError) -> Bool {
+    package func holds(_ variables: [String: JSONValue]) throws(AgentError) -> Bool {
         guard case .expression(let expression) = self.form else { return try self.value(variables).isYes }
         do { return try expression.holds(for: variables) } catch { throw self.quoted(in: error) }
     }

@@ -73,11 +73,7 @@ public struct FlowInterpreter: Sendable {
                 return try await self.run(other, next, in: run)
             }
         case .retry(let body, let retry):
-            for attempt in 0..<max(0, retry.attempts - 1) {
-                if case .success(let value) = try await self.outcome(of: body, input, in: run) { return value }
-                try await run.sleep(for: retry.delay * (retry.isExponential ? 1 << min(attempt, 20) : 1))
-            }
-            return try await self.run(body, input, in: run)
+            return try await run.retrying(retry) { try await self.run(body, input, in: run) }
         case .divert(let side, let test):
             if let test, try await !self.holds(test, input, in: run) { return input }
             _ = try await run.step("divert", input: input) {
@@ -119,14 +115,10 @@ public struct FlowInterpreter: Sendable {
         if nodes.isMultiple(of: 64) { await Task.yield() }
     }
 
-    /// The error is recorded, because which of several concurrent branches fails first may differ in a replay.
     private func outcome(of flow: FlowNode, _ input: JSONValue, in run: RunContext) async throws
         -> Result<JSONValue, AgentError>
     {
-        do { return .success(try await self.run(flow, input, in: run)) } catch let error as AgentError {
-            let caught = AgentError(error.code, String(error.message.prefix(4_096)), hint: error.hint)
-            return .failure(try await run.step("recover", name: error.code) { _ in caught }.value)
-        }
+        try await run.catching { try await self.run(flow, input, in: run) }
     }
 
     private func holds(_ test: FlowNode.Predicate, _ input: JSONValue, in run: RunContext) async throws -> Bool {
@@ -211,8 +203,26 @@ public struct FlowInterpreter: Sendable {
 }
 
 extension RunContext {
+    /// The error is recorded, because which of several concurrent branches fails first may differ in a replay.
+    package func catching<Value>(_ body: () async throws -> Value) async throws -> Result<Value, AgentError> {
+        do { return .success(try await body()) } catch let error as AgentError {
+            let caught = AgentError(error.code, String(error.message.prefix(4_096)), hint: error.hint)
+            return .failure(try await self.step("recover", name: error.code) { _ in caught }.value)
+        }
+    }
+
+    /// Without a policy, `body` has one try.
+    package func retrying<Value>(_ retry: FlowNode.Retry?, _ body: () async throws -> Value) async throws -> Value {
+        guard let retry else { return try await body() }
+        for attempt in 0..<max(0, retry.attempts - 1) {
+            if case .success(let value) = try await self.catching(body) { return value }
+            try await self.sleep(for: retry.delay * (retry.isExponential ? 1 << min(attempt, 20) : 1))
+        }
+        return try await body()
+    }
+
     /// What an expression sees. As in a prompt, the members of an input object cannot replace the built-in names.
-    fileprivate func scope(of input: JSONValue) -> [String: JSONValue] {
+    package func scope(of input: JSONValue) -> [String: JSONValue] {
         (input.object ?? [:]).merging(["input": input, "flow_input": self.input, "context": .object(self.variables)]) {
             $1
         }

@@ -1,5 +1,6 @@
 internal import MeshAPI
 internal import MeshAgents
+internal import MeshClient
 internal import MeshCore
 internal import MeshServing
 
@@ -18,7 +19,7 @@ struct DefinitionCatalog {
 
     let definitions: [DefinitionView]
 
-    init(at node: NodeClient) async throws {
+    init(at node: NodeAPI) async throws {
         do {
             self.definitions = try await node.decoded(DefinitionList.self, "/v1/definitions?kind=all").value.definitions
         } catch let failure as CommandFailure where failure.code == .invalidArgument {

@@ -1,6 +1,7 @@
-internal import AsyncHTTPClient
 internal import Glibc
 internal import MeshAPI
+internal import MeshClient
+internal import MeshSupport
 internal import NIOCore
 internal import NIOHTTP1
 internal import NIOPosix
@@ -15,16 +16,16 @@ final class MCPBridge: Sendable {
         var requests: [JSONValue: Task<Void, Never>] = [:]
     }
 
-    static let requestsMax = 128
+    private static let requestsMax = 128
     private static let lineBytesMax = 1 << 20
     /// For requests in progress when the input ends.
     private static let grace = Duration.seconds(1)
 
-    private let node: NodeClient
+    private let node: NodeAPI
     private let state = Mutex(State())
     private let output = Mutex(())
 
-    init(node: NodeClient) { self.node = node }
+    init(node: NodeAPI) { self.node = node }
 
     func run() async throws {
         var line: [UInt8] = []
@@ -123,10 +124,10 @@ final class MCPBridge: Sendable {
     }
 
     /// Returns whether the response had the request's result or error.
-    private func relay(_ response: HTTPClientResponse, to id: JSONValue?) async throws -> Bool {
+    private func relay(_ response: NodeResponse, to id: JSONValue?) async throws -> Bool {
         if let session = response.headers.first(name: "Mcp-Session-Id") { self.state.withLock { $0.session = session } }
         guard response.headers.first(name: "Content-Type") == "text/event-stream" else {
-            let body = Array(buffer: try await response.body.collect(upTo: NodeClient.answerBytesMax))
+            let body = try await response.answer().body
             guard var message = (try? JSON.decode(JSONValue.self, from: body))?.object, message["jsonrpc"] != nil else {
                 if response.status == .accepted { return false }
                 throw CommandFailure(
@@ -139,10 +140,11 @@ final class MCPBridge: Sendable {
             self.write(JSON.encode(JSONValue.object(message)))
             return true
         }
-        var parser = EventParser()
+        var stream = response.events()
         var isAnswered = false
-        for try await buffer in response.body {
-            for event in try parser.feed(buffer.readableBytesView) where !Task.isCancelled {
+        while let events = try await stream.next() {
+            // An event without data only gives the client an id.
+            for event in events where !event.data.isEmpty && !Task.isCancelled {
                 self.write(event.data)
                 isAnswered = try JSON.decode(JSONValue.self, from: event.data)["method"] == nil
             }

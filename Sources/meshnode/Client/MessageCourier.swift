@@ -1,3 +1,4 @@
+internal import MeshClient
 internal import MeshCore
 
 /// Brings one message into the mesh through whichever node answers, and does not give up before its time is over.
@@ -43,7 +44,7 @@ struct MessageCourier {
         return "cli-\(MessageID(using: &random))"
     }
 
-    func deliver(_ path: String) async throws -> NodeClient.Answer {
+    func deliver(_ path: String) async throws -> NodeAPI.Answer {
         let deadline = ContinuousClock.now + self.timeout
         var fate = Fate.refused
         var failure: CommandFailure?
@@ -75,7 +76,7 @@ struct MessageCourier {
 
     private func attempt(
         _ path: String, at address: NodeAddress, within rest: Duration, round: Int
-    ) async throws -> NodeClient.Answer {
+    ) async throws -> NodeAPI.Answer {
         var headers = self.headers
         let milliseconds = String(max(1, rest.nanoseconds / 1_000_000))
         headers.append((self.expires ? Self.life : "Meshnode-Patience-Ms", milliseconds))
@@ -83,10 +84,8 @@ struct MessageCourier {
         if self.addresses.count > 1, self.isRepeatable {
             limit = min(limit, Self.patience * (1 << min(round, Self.roundsMax)))
         }
-        return try await NodeClient.with(address) { node in
-            try await node.request(
-                self.method, path, headers: headers, body: self.body, timeout: limit, mend: "increase --timeout")
-        }
+        return try await NodeAPI(address).request(
+            self.method, path, headers: headers, body: self.body, timeout: limit, mend: "increase --timeout")
     }
 
     private func mayTryAgain(after failure: CommandFailure) -> Bool {

@@ -1,6 +1,7 @@
 internal import MeshAPI
 internal import MeshAgents
 internal import MeshCore
+internal import MeshSupport
 
 extension RunClient {
     /// Prints a run as it goes, and answers its questions with lines from `readAnswer`.

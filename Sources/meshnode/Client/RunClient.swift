@@ -2,7 +2,9 @@ internal import FoundationEssentials
 internal import Glibc
 internal import MeshAPI
 internal import MeshAgents
+internal import MeshClient
 internal import MeshCore
+internal import MeshSupport
 internal import Synchronization
 
 /// Set by the handler of SIGINT.
@@ -13,7 +15,9 @@ struct RunClient: Sendable {
     /// How long all nodes may be away before a command gives up on a run that it follows.
     private static let outageMax = Duration.seconds(60)
 
-    let addresses: [NodeAddress]
+    private let nodes: [NodeAPI]
+
+    init(addresses: [NodeAddress]) { self.nodes = addresses.map { NodeAPI($0) } }
 
     static func path(ofRun id: String) -> String { "/v1/runs/\(percentEncoded(id))" }
 
@@ -98,23 +102,19 @@ struct RunClient: Sendable {
             do {
                 var isConnected = false
                 defer { if isConnected { (wasConnected, lastContact) = (true, .now) } }
-                try await NodeClient.with(
-                    self.addresses[tries % self.addresses.count], silenceMax: NodeClient.streamSilenceMax
-                ) { node in
-                    try await node.events(
-                        Self.path(ofRun: id) + "/events", after: cursor, onConnect: { isConnected = true }
-                    ) { event in
-                        cursor = event.id
-                        guard let kind = RunEvent.Kind(rawValue: event.kind) else { return }
-                        let body = try JSON.decode(RunEvent.Body.self, from: event.data)
-                        try receive(kind, body, event.data)
-                        if body.run == id, RunStatus(rawValue: event.kind)?.isFinal == true {
-                            ended = try JSON.decode(from: JSON.encode(body.data))
-                        }
+                func onConnect() { isConnected = true }
+                let node = self.nodes[tries % self.nodes.count]
+                try await node.follow(Self.path(ofRun: id) + "/events", after: cursor, onConnect: onConnect) { event in
+                    cursor = event.id
+                    guard let kind = RunEvent.Kind(rawValue: event.kind) else { return }
+                    let body = try JSON.decode(RunEvent.Body.self, from: event.data)
+                    try receive(kind, body, event.data)
+                    if body.run == id, RunStatus(rawValue: event.kind)?.isFinal == true {
+                        ended = try JSON.decode(from: JSON.encode(body.data))
                     }
                 }
             } catch var failure as CommandFailure where failure.isAbsence || failure.code == .unavailable {
-                guard wasConnected || tries + 1 < self.addresses.count else { throw failure }
+                guard wasConnected || tries + 1 < self.nodes.count else { throw failure }
                 failure.hint = "the run goes on: 'meshnode runs watch \(id)' follows it through any node"
                 guard .now - lastContact < Self.outageMax else { throw failure }
             }
@@ -141,13 +141,13 @@ struct RunClient: Sendable {
         return try await body()
     }
 
-    func ask<Result>(_ body: (NodeClient) async throws -> Result) async throws -> Result {
-        for address in self.addresses.dropLast() {
-            do { return try await NodeClient.with(address, body) } catch let failure as CommandFailure
+    func ask<Result>(_ body: (NodeAPI) async throws -> Result) async throws -> Result {
+        for node in self.nodes.dropLast() {
+            do { return try await body(node) } catch let failure as CommandFailure
                 where failure.isAbsence || failure.isLost || failure.code == .unavailable
             {}
         }
-        return try await NodeClient.with(self.addresses[self.addresses.count - 1], body)
+        return try await body(self.nodes[self.nodes.count - 1])
     }
 }
 

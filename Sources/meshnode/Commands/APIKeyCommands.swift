@@ -3,6 +3,7 @@ internal import MeshAPI
 internal import MeshAgents
 internal import MeshDocuments
 internal import MeshGateway
+internal import MeshSupport
 
 struct APIKeyCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(

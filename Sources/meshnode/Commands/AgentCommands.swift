@@ -3,6 +3,8 @@ internal import FoundationEssentials
 internal import Glibc
 internal import MeshAPI
 internal import MeshAgents
+internal import MeshClient
+internal import MeshSupport
 
 /// What `run` and `chat` have in common.
 struct AgentOptions: ParsableArguments {

@@ -3,6 +3,7 @@ internal import FoundationEssentials
 internal import MeshAPI
 internal import MeshCore
 internal import MeshDaemon
+internal import MeshSupport
 
 struct CapabilitiesCommand: FolderCommand {
     static let configuration = CommandConfiguration(

@@ -1,5 +1,6 @@
 internal import ArgumentParser
 internal import FoundationEssentials
+internal import MeshClient
 
 /// Which node a command talks to; for every command but `start`.
 struct ClientOptions: ParsableArguments {
@@ -58,11 +59,11 @@ extension ClientCommand {
     var output: OutputOptions { self.client.output }
 
     func withNode<Result>(
-        silenceMax: Duration? = nil, _ body: (NodeClient) async throws -> Result
+        silenceMax: Duration? = NodeAPI.silenceDefault, _ body: (NodeAPI) async throws -> Result
     ) async throws -> Result {
         // Most commands are about the node that they ask: the first, if several are named.
         let address = try self.addresses()[0]
-        return try await NodeClient.with(address, silenceMax: silenceMax, body)
+        return try await body(NodeAPI(address, silenceMax: silenceMax))
     }
 
     func addresses() throws -> [NodeAddress] {

@@ -2,6 +2,7 @@ internal import ArgumentParser
 internal import FoundationEssentials
 internal import MeshAPI
 internal import MeshAgents
+internal import MeshClient
 
 // Words that only the node knows. A shell waits for them, so whatever fails completes to nothing, soon.
 
@@ -31,10 +32,8 @@ private func words<View: Decodable & Sendable>(
     do {
         let address = try NodeAddress(
             node: nil, data: nil, tokenFile: nil, environment: ProcessInfo.processInfo.environment)
-        return try await NodeClient.with(address) { node in
-            let answer = try await node.request("GET", path, timeout: .seconds(1))
-            return names(try JSONDecoder().decode(View.self, from: Data(answer.body)))
-        }
+        let answer = try await NodeAPI(address).request("GET", path, timeout: .seconds(1))
+        return names(try JSON.decode(View.self, from: answer.body))
     } catch {
         return []
     }

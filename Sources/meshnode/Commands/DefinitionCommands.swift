@@ -1,9 +1,11 @@
 internal import ArgumentParser
 internal import FoundationEssentials
 internal import MeshAPI
+internal import MeshClient
 internal import MeshCore
 internal import MeshDaemon
 internal import MeshDocuments
+internal import MeshSupport
 
 struct DefinitionList: Codable { var definitions: [DefinitionView] }
 
@@ -62,7 +64,7 @@ extension DefinitionFiles {
     }
 }
 
-extension NodeClient {
+extension NodeAPI {
     /// Applies all files or none. They are read here first, so that finding a mistake needs no node.
     func apply(
         _ files: DefinitionFiles, isDryRun: Bool = false

@@ -1,7 +1,9 @@
 internal import ArgumentParser
 internal import MeshAPI
+internal import MeshClient
 internal import MeshCore
 internal import MeshDaemon
+internal import MeshSupport
 
 struct DeleteCommand: FolderCommand {
     static let configuration = CommandConfiguration(
@@ -103,7 +105,7 @@ struct DeleteCommand: FolderCommand {
         return views
     }
 
-    private func delete(_ view: DefinitionView, at node: NodeClient) async throws -> Deleted {
+    private func delete(_ view: DefinitionView, at node: NodeAPI) async throws -> Deleted {
         var deleted = Deleted(name: view.name)
         let route = "/v1/definitions/\(percentEncoded(view.name))"
         guard view.kind == ActorDefinition.actorKind, let pattern = try? PathPattern(view.path) else {
@@ -128,7 +130,7 @@ struct DeleteCommand: FolderCommand {
 
     /// Erases `known`, and the actors that match the pattern and have no definition. Returns their number.
     private func purgeActors(
-        matching pattern: PathPattern, besides known: Set<String>, at node: NodeClient
+        matching pattern: PathPattern, besides known: Set<String>, at node: NodeAPI
     ) async throws -> Int {
         var paths = known
         do {

@@ -1,8 +1,10 @@
 internal import ArgumentParser
 internal import FoundationEssentials
 internal import MeshAPI
+internal import MeshClient
 internal import MeshCore
 internal import MeshDocuments
+internal import MeshSupport
 
 struct DrainCommand: FolderCommand {
     static let configuration = CommandConfiguration(
@@ -67,7 +69,7 @@ struct DrainCommand: FolderCommand {
         }
     }
 
-    private func name(at node: NodeClient) async throws -> String {
+    private func name(at node: NodeAPI) async throws -> String {
         if let member = self.member { return member }
         return try await node.decoded(StatusView.self, "/v1/status").value.node.id
     }

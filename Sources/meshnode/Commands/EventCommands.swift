@@ -1,6 +1,8 @@
 internal import ArgumentParser
 internal import FoundationEssentials
 internal import MeshAPI
+internal import MeshClient
+internal import MeshSupport
 
 struct EventCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
@@ -95,13 +97,13 @@ struct EventFollowCommand: FolderCommand {
     @OptionGroup var events: EventOptions
 
     func run() async throws {
-        try await self.withNode(silenceMax: NodeClient.streamSilenceMax) { node in
+        try await self.withNode { node in
             var last = ""
             var wasConnected = false
             while true {
                 do {
                     let path = "/v1/events?\(self.events.parameters.joined(separator: "&"))"
-                    try await node.events(
+                    try await node.follow(
                         path, after: last, onConnect: { wasConnected = true }, onPosition: { last = $0 }, self.show)
                     warn("the node ended the stream; reconnecting every second")
                 } catch let failure as CommandFailure where failure.isAbsence && wasConnected {
@@ -113,7 +115,7 @@ struct EventFollowCommand: FolderCommand {
     }
 
     /// Until the node answers again.
-    private func reconnect(to node: NodeClient) async throws {
+    private func reconnect(to node: NodeAPI) async throws {
         while true {
             try await Task.sleep(for: .seconds(1))
             do {

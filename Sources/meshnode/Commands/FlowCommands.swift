@@ -47,7 +47,7 @@ struct FlowValidateCommand: FolderCommand {
     func run() async throws {
         let (definitions, flows) = try self.files.read()
         var contracts = AgentDefinitions.contracts(of: definitions)
-        if flows.contains(where: { $0.flow.callees.contains { contracts[$0] == nil } }) {
+        if flows.contains(where: { $0.callees.contains { contracts[$0] == nil } }) {
             do {
                 let applied = try await self.withNode {
                     try await $0.decoded(AgentsCommand.List.self, "/v1/agents").value
@@ -59,7 +59,7 @@ struct FlowValidateCommand: FolderCommand {
                 warn("no node has listed its agents, so only those in the files count")
             }
         }
-        let callees = Dictionary(flows.map { ($0.contract.name, $0.flow.callees) }) { $1 }
+        let callees = Dictionary(flows.map { ($0.contract.name, $0.callees) }) { $1 }
         let results = flows.map { ($0.contract.name, FlowChecker.problems(of: $0, among: contracts, callees: callees)) }
         try self.output.show(["problems": Dictionary(results) { $1 }]) {
             for (name, problems) in results {
@@ -81,17 +81,28 @@ struct FlowDrawCommand: ParsableCommand {
     @Option(help: "The language of the output.") var format = Format.mermaid
 
     func run() throws {
-        let flows = try self.files.read().flows.filter { self.name == nil || $0.contract.name == self.name }
+        let files = try self.files.read()
+        let flows = files.flows.filter { self.name == nil || $0.contract.name == self.name }
         guard !flows.isEmpty else { throw CommandFailure("the files define no flow with that name", status: .usage) }
         for (index, spec) in flows.enumerated() {
             let text =
                 switch self.format {
                 case .mermaid: FlowGraph(spec).mermaid
                 case .dot: FlowGraph(spec).dot
-                case .json: spec.flow.json.json + "\n"
-                case .yaml: (index == 0 ? "" : "---\n") + (try YAMLText.converting(JSON.encode(spec.flow)))
+                case .json: try Self.json(of: spec, among: files.all).json + "\n"
+                case .yaml:
+                    (index == 0 ? "" : "---\n")
+                        + (try YAMLText.converting(JSON.encode(Self.json(of: spec, among: files.all))))
                 }
             printRaw(Array((self.format == .json || self.format == .yaml ? text : printableText(text)).utf8))
         }
+    }
+
+    /// A flow in its normal form, or a workflow's `spec`.
+    private static func json(of spec: FlowSpec, among definitions: [ActorDefinition]) throws -> JSONValue {
+        if let flow = spec.flow { return flow.json }
+        let definition = definitions.first { FlowSpec($0)?.contract.name == spec.contract.name }
+        guard case .named(_, let compiled) = definition?.handler else { return .null }
+        return try JSON.decode(JSONValue.self, from: compiled)["spec"] ?? .null
     }
 }

@@ -1,6 +1,8 @@
 internal import ArgumentParser
 internal import MeshAPI
 internal import MeshAgents
+internal import MeshClient
+internal import MeshSupport
 
 struct KVCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
@@ -51,7 +53,7 @@ struct KVListCommand: FolderCommand {
         }
     }
 
-    private func page(from: String?, limit: Int, _ node: NodeClient) async throws -> EntryList {
+    private func page(from: String?, limit: Int, _ node: NodeAPI) async throws -> EntryList {
         let parameters = query([
             "match": self.filter.pattern, "prefix": self.filter.prefix, "from": from, "limit": String(limit),
         ])
@@ -127,8 +129,8 @@ struct KVWatchCommand: FolderCommand {
     func run() async throws {
         let path = "/v1/kv" + query(["match": self.filter.pattern, "prefix": self.filter.prefix, "watch": "true"])
         var revisions: [String: Int] = [:]
-        try await self.withNode(silenceMax: NodeClient.streamSilenceMax) { node in
-            try await node.events(path) { event in
+        try await self.withNode { node in
+            try await node.follow(path) { event in
                 guard ["put", "delete"].contains(event.kind) else { return }
                 let entry = try JSON.decode(EntryView.self, from: event.data)
                 guard entry.revision > revisions[entry.key] ?? 0 else { return }

@@ -1,6 +1,7 @@
 internal import ArgumentParser
 internal import MeshAPI
 internal import MeshDocuments
+internal import MeshSupport
 
 struct KeysCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(

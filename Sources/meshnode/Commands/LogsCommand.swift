@@ -2,8 +2,10 @@ internal import ArgumentParser
 internal import FoundationEssentials
 internal import Logging
 internal import MeshAPI
+internal import MeshClient
 internal import MeshCore
 internal import MeshDocuments
+internal import MeshSupport
 
 struct LogsCommand: FolderCommand {
     static let configuration = CommandConfiguration(
@@ -73,7 +75,7 @@ struct LogsCommand: FolderCommand {
     }
 
     /// Who is asked; nil is the node itself.
-    private func members(_ node: NodeClient) async throws -> [String?] {
+    private func members(_ node: NodeAPI) async throws -> [String?] {
         // An actor may run anywhere.
         guard self.asksAll else { return [self.member] }
         struct Members: Decodable { var members: [MemberView] }
@@ -117,14 +119,14 @@ private struct LogReader {
         var next: String
     }
 
-    private let node: NodeClient
+    private let node: NodeAPI
     private let parameters: [String]
     /// Where to go on, by member as it was asked for.
     private var places: [String?: String] = [:]
     private var failing: Set<String?> = []
     private var failures: [CommandFailure] = []
 
-    init(node: NodeClient, parameters: [String]) {
+    init(node: NodeAPI, parameters: [String]) {
         self.node = node
         self.parameters = parameters
     }

@@ -11,8 +11,7 @@ struct MCPCommand: FolderCommand {
     @OptionGroup var folder: FolderOptions
 
     func run() async throws {
-        try await NodeClient.with(self.addresses()[0], connectionsMax: 2 * MCPBridge.requestsMax) {
-            try await MCPBridge(node: $0).run()
-        }
+        // A response may take as long as a run.
+        try await self.withNode(silenceMax: nil) { try await MCPBridge(node: $0).run() }
     }
 }

@@ -1,6 +1,7 @@
 public import ArgumentParser
 internal import FoundationEssentials
 public import MeshAPI
+internal import MeshClient
 public import MeshCore
 internal import MeshDocuments
 

@@ -1,6 +1,7 @@
 internal import ArgumentParser
 internal import MeshAPI
 internal import MeshServing
+internal import MeshSupport
 
 struct ModelsCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(

@@ -1,5 +1,6 @@
 internal import ArgumentParser
 internal import MeshAPI
+internal import MeshClient
 
 struct PartitionsCommand: FolderCommand {
     static let configuration = CommandConfiguration(

@@ -2,6 +2,7 @@ internal import ArgumentParser
 internal import FoundationEssentials
 internal import MeshAPI
 internal import MeshAgents
+internal import MeshSupport
 
 struct RAGCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(

@@ -1,7 +1,9 @@
 internal import ArgumentParser
 internal import FoundationEssentials
 internal import MeshAPI
+internal import MeshClient
 internal import MeshDaemon
+internal import MeshSupport
 
 /// Longer than the node's own limit for a recovery.
 private let recoveryTimeout = Duration.seconds(120)
@@ -72,7 +74,7 @@ struct BackupCommand: FolderCommand {
 
     func run() async throws {
         var result = Result(file: self.file, bytes: 0)
-        try await self.withNode(silenceMax: NodeClient.downloadSilenceMax) { node in
+        try await self.withNode(silenceMax: NodeAPI.downloadSilenceMax) { node in
             try await FileIO.create(self.file) { write in
                 try await node.download("POST", "/v1/backup") { bytes in
                     try write(bytes)

@@ -1,6 +1,7 @@
 internal import ArgumentParser
 internal import MeshAPI
 internal import MeshAgents
+internal import MeshClient
 
 struct RunsCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
@@ -40,7 +41,7 @@ struct RunsListCommand: FolderCommand {
         }
     }
 
-    private func page(after: String?, limit: Int, _ node: NodeClient) async throws -> RunList {
+    private func page(after: String?, limit: Int, _ node: NodeAPI) async throws -> RunList {
         let parameters = query([
             "agent": self.agent, "session": self.session, "status": self.status, "after": after, "limit": String(limit),
         ])

@@ -1,7 +1,9 @@
 internal import ArgumentParser
 internal import FoundationEssentials
 internal import MeshAPI
+internal import MeshClient
 internal import MeshCore
+internal import MeshSupport
 
 struct ScheduleCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(

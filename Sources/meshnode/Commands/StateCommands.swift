@@ -1,6 +1,8 @@
 internal import ArgumentParser
 internal import MeshAPI
+internal import MeshClient
 internal import MeshCore
+internal import MeshSupport
 
 struct StateCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
@@ -108,7 +110,7 @@ struct ActorSelection: ParsableArguments {
         guard self.prefix?.hasPrefix("/") ?? true else { throw ValidationError("--prefix must begin with /") }
     }
 
-    func resolve(at node: NodeClient) async throws -> [String] {
+    func resolve(at node: NodeAPI) async throws -> [String] {
         guard let prefix = self.prefix else { return try self.paths.map { try ActorPath(argument: $0).description } }
         return try await node.storedActors(prefix: prefix).map(\.path).sorted()
     }

@@ -1,7 +1,9 @@
 internal import ArgumentParser
 internal import MeshAPI
+internal import MeshClient
 internal import MeshCore
 internal import MeshDocuments
+internal import MeshSupport
 
 struct StatusCommand: FolderCommand {
     static let configuration = CommandConfiguration(
@@ -42,7 +44,7 @@ struct StatusCommand: FolderCommand {
         }
     }
 
-    private func show(_ node: NodeClient) async throws {
+    private func show(_ node: NodeAPI) async throws {
         do {
             let (view, bytes) = try await node.decoded(StatusView.self, "/v1/status")
             let text = {
@@ -162,7 +164,7 @@ struct LeaveCommand: FolderCommand {
         try await self.withNode { node in
             _ = try await node.request(
                 "POST", "/v1/leave?force=\(self.force)&timeout_ms=\(patience.nanoseconds / 1_000_000)",
-                timeout: patience + NodeClient.timeoutDefault)
+                timeout: patience + NodeAPI.timeoutDefault)
             try await self.waitForEnd(of: node)
             try self.output.show(["state": "left"]) {
                 printLine("left the mesh")
@@ -171,7 +173,7 @@ struct LeaveCommand: FolderCommand {
     }
 
     /// The daemon lets turns in flight end and tells the members before it goes.
-    private func waitForEnd(of node: NodeClient) async throws {
+    private func waitForEnd(of node: NodeAPI) async throws {
         let deadline = ContinuousClock.now + Self.patience
         while ContinuousClock.now < deadline {
             do { _ = try await node.request("GET", "/healthz") } catch let failure as CommandFailure {

@@ -1,5 +1,6 @@
 internal import FoundationEssentials
 internal import Glibc
+internal import MeshClient
 internal import MeshDaemon
 internal import MeshGateway
 internal import MeshTransport
@@ -81,11 +82,9 @@ final class DevMesh: Sendable {
     }
 
     /// Talks to a node, by default to the first one that is running.
-    func withClient<Result>(of node: DevNode? = nil, _ body: (NodeClient) async throws -> Result) async throws -> Result
-    {
+    func withClient<Result>(of node: DevNode? = nil, _ body: (NodeAPI) async throws -> Result) async throws -> Result {
         let node = node ?? self.nodes.first(where: \.isListening) ?? self.nodes[0]
-        return try await NodeClient.with(
-            NodeAddress(node: nil, data: node.directory, tokenFile: nil, environment: [:]), body)
+        return try await body(NodeAPI(NodeAddress(node: nil, data: node.directory, tokenFile: nil, environment: [:])))
     }
 
     private func supervise(_ node: DevNode) async throws {

@@ -1,5 +1,7 @@
 import Foundation
 import Glibc
+import MeshClient
+import MeshSupport
 import Synchronization
 import Testing
 
@@ -23,24 +25,41 @@ struct NodeClientTests {
         Issue.record("the event was never heard")
     }
 
+    @Test("requests and finished streams reuse their connections")
+    func reuse() async throws {
+        let server = try FixedAnswer("HTTP/1.1 200 OK\r\ncontent-length: 9\r\n\r\ndata: 1\n\n")
+        let node = NodeAPI(NodeAddress(.host("127.0.0.1", port: Int(server.port), isTLS: false), description: "test"))
+        var events = 0
+        for _ in 0..<20 {
+            #expect(try await node.request("GET", "/").body.count == 9)
+            try await node.follow("/") { _ in events += 1 }
+        }
+        #expect(events == 20)
+        // A request can begin before the connection of the previous one is back in its pool.
+        #expect(server.connections.value.load(ordering: .relaxed) < 10)
+    }
+
     private func listen(silenceMax: Duration) async throws -> (heard: [String], failure: CommandFailure?) {
-        let server = try OneAnswer(
+        let server = try FixedAnswer(
             "HTTP/1.1 200 OK\r\ncontent-type: text/event-stream\r\n\r\nevent: user\nid: 1-1\ndata: {}\n\n")
         let address = try NodeAddress(
             node: "127.0.0.1:\(server.port)", data: "/nonexistent", tokenFile: nil, environment: [:])
         let heard = Mutex<[String]>([])
         let failure = await #expect(throws: CommandFailure.self) {
-            try await NodeClient.with(address, silenceMax: silenceMax) { node in
-                try await node.events("/v1/events") { event in heard.withLock { $0.append(event.id) } }
+            try await NodeAPI(address, silenceMax: silenceMax).follow("/v1/events") { event in
+                heard.withLock { $0.append(event.id) }
             }
         }
         return (heard.withLock { $0 }, failure)
     }
 }
 
-/// Accepts one connection, says one thing, and then nothing more, until it is let go.
-private final class OneAnswer: Sendable {
+/// Answers every request with the same text, and never closes a connection first.
+private final class FixedAnswer: Sendable {
+    final class Counter: Sendable { let value = Atomic(0) }
+
     let port: UInt16
+    let connections = Counter()
     private let listener: Int32
 
     init(_ text: String) throws {
@@ -51,22 +70,29 @@ private final class OneAnswer: Sendable {
         var length = socklen_t(MemoryLayout<sockaddr_in>.size)
         let status = unsafe withUnsafeMutablePointer(to: &address) { pointer in
             unsafe pointer.withMemoryRebound(to: sockaddr.self, capacity: 1) { address in
-                unsafe bind(listener, address, length) + listen(listener, 1) + getsockname(listener, address, &length)
+                unsafe bind(listener, address, length) + listen(listener, 16) + getsockname(listener, address, &length)
             }
         }
         try #require(status == 0)
         self.listener = listener
         self.port = UInt16(bigEndian: address.sin_port)
-        startThread {
-            let connection = accept(listener, nil, nil)
-            let bytes = Array(text.utf8)
-            _ = unsafe write(connection, bytes, bytes.count)
-            var byte: UInt8 = 0
-            // Until the client hangs up.
-            while unsafe read(connection, &byte, 1) > 0 {}
-            close(connection)
+        startThread { [connections] in
+            while case let connection = accept(listener, nil, nil), connection >= 0 {
+                connections.value.add(1, ordering: .relaxed)
+                startThread { Self.serve(connection, Array(text.utf8)) }
+            }
+            close(listener)
         }
     }
 
-    deinit { close(self.listener) }
+    deinit { shutdown(self.listener, Int32(SHUT_RDWR)) }
+
+    private static func serve(_ connection: Int32, _ answer: [UInt8]) {
+        var (byte, tail): (UInt8, UInt32) = (0, 0)
+        while unsafe read(connection, &byte, 1) > 0 {
+            tail = tail << 8 | UInt32(byte)
+            if tail == 0x0D0A_0D0A { _ = unsafe send(connection, answer, answer.count, Int32(MSG_NOSIGNAL)) }
+        }
+        close(connection)
+    }
 }

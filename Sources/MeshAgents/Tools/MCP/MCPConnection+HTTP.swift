@@ -2,6 +2,7 @@ internal import AsyncHTTPClient
 internal import FoundationEssentials
 internal import MeshAPI
 internal import MeshModels
+internal import MeshSupport
 internal import NIOCore
 internal import NIOHTTP1
 internal import Synchronization
@@ -21,9 +22,9 @@ extension MCPConnection {
                 guard body.count <= Self.messageBytesMax else { throw Self.tooLarge }
                 return self.receive(key?.redact(body, parts: false) ?? body)
             }
-            var events = EventSplitter()
+            var events = EventParser(bytesMax: Self.messageBytesMax)
             for try await buffer in response.body {
-                for event in try events.add(buffer) {
+                for event in try events.messages(in: buffer) {
                     self.receive(key?.redact(event.data, parts: false) ?? event.data)
                 }
                 // A server need not end the stream.
@@ -47,10 +48,10 @@ extension MCPConnection {
     func readStream(at endpoint: ToolEndpoint) async {
         do {
             try await self.withResponse(to: nil, at: endpoint) { response, key in
-                var events = EventSplitter()
+                var events = EventParser(bytesMax: Self.messageBytesMax)
                 for try await buffer in response.body {
-                    for event in try events.add(buffer) {
-                        guard event.name == "endpoint" else {
+                    for event in try events.messages(in: buffer) {
+                        guard event.kind == "endpoint" else {
                             self.receive(key?.redact(event.data, parts: false) ?? event.data)
                             continue
                         }
@@ -122,35 +123,11 @@ extension MCPConnection {
     }
 }
 
-/// Takes a stream of server-sent events apart.
-private struct EventSplitter {
-    private var line: [UInt8] = []
-    private var event = (name: "", data: [UInt8]())
-
-    mutating func add(_ buffer: ByteBuffer) throws -> [(name: String, data: [UInt8])] {
-        var events: [(name: String, data: [UInt8])] = []
-        let pieces = Array(buffer: buffer).split(separator: 0x0A, omittingEmptySubsequences: false)
-        for (index, piece) in pieces.enumerated() {
-            self.line += piece
-            guard self.line.count + self.event.data.count <= MCPConnection.messageBytesMax else {
-                throw MCPConnection.tooLarge
-            }
-            guard index < pieces.count - 1 else { break }
-            if self.line.last == 0x0D { self.line.removeLast() }
-            if self.line.isEmpty {
-                if !self.event.data.isEmpty { events.append(self.event) }
-                self.event = ("", [])
-            } else if let data = self.value(of: "data:") {
-                self.event.data += (self.event.data.isEmpty ? [] : [0x0A]) + data
-            } else if let name = self.value(of: "event:") {
-                self.event.name = String(decoding: name, as: UTF8.self)
-            }
-            self.line = []
+extension EventParser {
+    /// An event without data is no message: a server sends one to give the client an id.
+    fileprivate mutating func messages(in buffer: ByteBuffer) throws(AgentError) -> [Event] {
+        do { return try self.feed(buffer.readableBytesView).filter { !$0.data.isEmpty } } catch {
+            throw MCPConnection.tooLarge
         }
-        return events
-    }
-
-    private func value(of field: String) -> [UInt8]? {
-        self.line.starts(with: field.utf8) ? Array(self.line.dropFirst(field.utf8.count).drop { $0 == 0x20 }) : nil
     }
 }

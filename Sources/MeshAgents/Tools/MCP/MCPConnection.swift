@@ -2,6 +2,7 @@ internal import AsyncHTTPClient
 internal import MeshAPI
 internal import MeshCore
 internal import MeshModels
+internal import MeshSupport
 internal import MeshWorkers
 internal import Synchronization
 

@@ -1,6 +1,7 @@
 internal import AsyncHTTPClient
 internal import MeshAPI
 internal import MeshModels
+internal import MeshSupport
 internal import MeshWorkers
 internal import Synchronization
 

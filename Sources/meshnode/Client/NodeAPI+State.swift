@@ -1,7 +1,8 @@
 internal import MeshAPI
+internal import MeshClient
 internal import MeshCore
 
-extension NodeClient {
+extension NodeAPI {
     struct RecordPage {
         var json: [UInt8]
         /// JSON objects, as the node wrote them.

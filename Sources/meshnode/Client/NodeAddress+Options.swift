@@ -1,19 +1,13 @@
 internal import FoundationEssentials
 internal import MeshAPI
+internal import MeshClient
 internal import MeshCore
 internal import MeshDaemon
 internal import MeshGateway
+internal import NIOSSL
 
-/// The node that a command talks to, and what it shows to be let in.
-struct NodeAddress: Sendable {
-    /// Where requests go: an http or https URL without a path, or `http+unix://` and the socket.
-    let base: String
-    /// For messages.
-    let description: String
-    let token: String?
-    /// Replaces the system's certificate authorities.
-    private(set) var caFile: String?
-
+// The nodes that the options and the environment of a command name.
+extension NodeAddress {
     /// All that were named, with commas between them, each with its token: one for all, or as many, in the same order.
     static func all(
         node: String?, data: String?, tokenFile: String?, environment: [String: String]
@@ -48,10 +42,12 @@ struct NodeAddress: Sendable {
     init(node: String?, data: String?, tokenFile: String?, environment: [String: String]) throws {
         let folder = data ?? environment["MESHNODE_DATA"] ?? defaultDataFolder(home: environment["HOME"])
         if let node = node ?? environment["MESHNODE_NODE"], !node.isEmpty {
-            self.base = try Self.url(node)
-            self.description = self.base
-            self.caFile = environment["MESHNODE_CA_FILE"].flatMap { $0.isEmpty ? nil : $0 }
-            self.token = try Self.token(tokenFile, of: self.base, folder: folder, environment: environment)
+            let (address, isTLS) = try Self.parse(node)
+            let url = (isTLS ? "https://" : "http://") + address.description
+            self.init(
+                .host(address.host, port: Int(address.port), isTLS: isTLS), description: url,
+                token: try Self.token(tokenFile, of: url, folder: folder, environment: environment),
+                trustRoots: isTLS ? try Self.certificates(in: environment["MESHNODE_CA_FILE"] ?? "") : nil)
             return
         }
         if tokenFile != nil || environment["MESHNODE_API_KEY"]?.isEmpty == false {
@@ -65,15 +61,18 @@ struct NodeAddress: Sendable {
         guard socket.utf8.count <= HTTPGateway.Address.pathBytesMax else {
             throw CommandFailure("the path \(socket) is too long for a socket", hint: "use --node URL", status: .usage)
         }
-        let allowed = socket.utf8.map { byte in
-            isPlain(byte) ? String(UnicodeScalar(byte)) : "%" + hexadecimal(byte)
-        }
-        self.base = "http+unix://" + allowed.joined()
-        self.description = socket
-        self.token = nil
+        self.init(.socket(socket), description: socket)
     }
 
-    private static func url(_ text: String) throws -> String {
+    private static func certificates(in file: String) throws -> [NIOSSLCertificate]? {
+        guard !file.isEmpty else { return nil }
+        guard let roots = try? NIOSSLCertificate.fromPEMBytes(readInput(file, limit: 4 << 20)), !roots.isEmpty else {
+            throw CommandFailure("the CA file \(file) cannot be read, or has no PEM certificate", status: .usage)
+        }
+        return roots
+    }
+
+    private static func parse(_ text: String) throws -> (address: HostPort, isTLS: Bool) {
         let trimmed = text.hasSuffix("/") ? String(text.dropLast()) : text
         let scheme = trimmed.hasPrefix("https://") ? "https://" : "http://"
         let rest = trimmed.hasPrefix(scheme) ? String(trimmed.dropFirst(scheme.count)) : trimmed
@@ -84,7 +83,7 @@ struct NodeAddress: Sendable {
         do {
             let address = try HostPort(
                 parsing: rest, defaultPort: scheme == "https://" ? 443 : NodeConfiguration.httpPortDefault)
-            return scheme + address.description
+            return (address, scheme == "https://")
         } catch {
             throw CommandFailure("--node: \(error)", hint: "write it as http://HOST:PORT", status: .usage)
         }
@@ -113,9 +112,7 @@ struct NodeAddress: Sendable {
         }
         return token.isEmpty ? nil : token
     }
-}
 
-extension NodeAddress {
     /// Whether the node of this folder bound this address, or this port for every address of the machine.
     private static func isNode(of folder: String, at url: String) -> Bool {
         struct Bound: Decodable { var http: String? }
@@ -128,23 +125,4 @@ extension NodeAddress {
         let isEvery = ["0.0.0.0", "::"].contains(bound.host)
         return asked == bound || (asked.port == bound.port && isLocal && (isEvery || bound.host == "127.0.0.1"))
     }
-}
-
-private func isPlain(_ byte: UInt8) -> Bool {
-    switch byte {
-    case UInt8(ascii: "0")...UInt8(ascii: "9"), UInt8(ascii: "A")...UInt8(ascii: "Z"),
-        UInt8(ascii: "a")...UInt8(ascii: "z"), UInt8(ascii: "-"), UInt8(ascii: "_"), UInt8(ascii: "."):
-        true
-    default: false
-    }
-}
-
-private func hexadecimal(_ byte: UInt8) -> String {
-    let digits = String(byte, radix: 16, uppercase: true)
-    return digits.count == 1 ? "0" + digits : digits
-}
-
-/// One segment of a URL's path, everything encoded that could be read as something else.
-func percentEncoded(_ text: String) -> String {
-    text.utf8.map { isPlain($0) ? String(UnicodeScalar($0)) : "%" + hexadecimal($0) }.joined()
 }

@@ -1,0 +1,33 @@
+internal import MeshAPI
+internal import MeshClient
+internal import NIOHTTP1
+
+extension AgentError {
+    /// The code of an error after which another connection may succeed.
+    static let connectionFailed = "connection_failed"
+
+    init(_ failure: NodeFailure, at address: NodeAddress) {
+        let node = address.description
+        switch failure {
+        case .refused(let answer): self.init(status: answer.status.code, body: answer.body, at: address)
+        case .unreachable(let cause):
+            self.init(
+                Self.connectionFailed, "no node answers at \(node): \(cause)", hint: "start one with 'meshnode dev'")
+        case .tls(let cause, _):
+            self.init(
+                "tls_failed", "the TLS handshake with \(node) failed: \(cause)",
+                hint: "check the host name and the certificate file")
+        case .silent: self.init(Self.connectionFailed, "the connection to \(node) has been silent for too long")
+        case .broken(let cause): self.init(Self.connectionFailed, "the connection to \(node) failed: \(cause)")
+        case .answerTooLarge: self.init("too_large", "a response is too large")
+        case .eventTooLarge: self.init("too_large", "an event is too large")
+        }
+    }
+
+    /// The error in a response, which may come from a proxy.
+    init(status: UInt, body: [UInt8], at address: NodeAddress) {
+        let error = (try? JSON.decode(JSONValue.self, from: body))?["error"].map(AgentError.init(json:))
+        let code = 502...504 ~= status ? "unavailable" : "http_\(status)"
+        self = error ?? AgentError(code, "\(address.description) answered with the status \(status)")
+    }
+}
