@@ -67,9 +67,11 @@ let testable: Set = ["MeshAgents", "MeshDaemon", "MeshDocuments", "MeshGateway",
 
 func module(_ name: String, _ dependencies: [Target.Dependency] = [], resources: [Resource]? = nil) -> Target {
     let flags = ["-cross-module-optimization"] + (testable.contains(name) ? ["-enable-testing"] : [])
+    // Unoptimized, the JSON coder would take most of the time of the process tests.
+    let optimized: [SwiftSetting] = name == "MeshAPI" ? [.unsafeFlags(["-O"], .when(configuration: .debug))] : []
     return .target(
         name: name, dependencies: dependencies, resources: resources,
-        swiftSettings: settings + [.unsafeFlags(flags, .when(configuration: .release))])
+        swiftSettings: settings + optimized + [.unsafeFlags(flags, .when(configuration: .release))])
 }
 func program(_ name: String, _ dependencies: [Target.Dependency], linking: [LinkerSetting] = []) -> Target {
     // A program exports nothing, so its tests look inside with `@testable`, which release builds must be told to allow.
@@ -223,6 +225,7 @@ let package = Package(
 
         tests("MeshCore", ["MeshCore"]),
         tests("MeshSupport", ["MeshSupport"]),
+        tests("MeshAPI", ["MeshAPI"]),
         tests("MeshActors", ["MeshActors", logging]),
         tests("MeshTransport", ["MeshTransport", "MeshCore", logging] + nio),
         tests("MeshStorage", ["MeshStorage", "MeshCore"]),

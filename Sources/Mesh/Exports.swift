@@ -2,7 +2,6 @@
 @_exported public import MeshActors
 
 @_exported public import struct MeshAPI.AgentError
-@_exported public import enum MeshAPI.JSONValue
 @_exported public import struct MeshAPI.Usage
 @_exported public import struct MeshRuns.Answer
 @_exported public import struct MeshRuns.Budget

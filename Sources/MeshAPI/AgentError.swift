@@ -7,10 +7,15 @@ public struct AgentError: Error, Hashable, Sendable, Codable, CustomStringConver
     /// What the caller can do about it; empty if nothing is known.
     public var hint: String
     /// For an exception in a worker: its `type`, `traceback` and `node`.
-    public var details: JSONValue?
+    package var details: JSONValue?
 
     /// Creates an error.
-    public init(_ code: String, _ message: String, hint: String = "", details: JSONValue? = nil) {
+    public init(_ code: String, _ message: String, hint: String = "") {
+        self.init(code, message, hint: hint, details: nil)
+    }
+
+    @_disfavoredOverload
+    package init(_ code: String, _ message: String, hint: String = "", details: JSONValue?) {
         self.code = code
         self.message = message
         self.hint = hint

@@ -1,4 +1,4 @@
-public import MeshAPI
+package import MeshAPI
 
 // These types are stored in journals: fields may be added, as optionals, and never renamed.
 
@@ -9,7 +9,7 @@ public struct Question: Codable, Sendable {
     /// The text for the person.
     public var prompt: String
     /// The JSON Schema of the answer.
-    public var schema: JSONValue
+    package var schema: JSONValue
     /// The run that asks. Its ancestors show the question too.
     public var run: String
     /// The agent of that run.
@@ -28,7 +28,8 @@ public struct Question: Codable, Sendable {
     }
 
     /// The answer that a person means by a line of text.
-    public func input(from text: String) -> JSONValue {
+    @_disfavoredOverload
+    package func input(from text: String) -> JSONValue {
         if self.schema["type"] == "string" { return .string(text) }
         let word = text.lowercased().filter { !$0.isWhitespace }
         if self.schema["type"] == "boolean" {
@@ -42,14 +43,15 @@ public struct Question: Codable, Sendable {
 /// What a person answered. It is the result of the question's step.
 public struct Answer: Codable, Sendable {
     /// The answer itself.
-    public var input: JSONValue
+    package var input: JSONValue
     /// Who answered, in the caller's words.
     @Nullable public var by: String?
     /// A remark that came with the answer.
     @Nullable public var comment: String?
 
     /// Creates an answer.
-    public init(_ input: JSONValue, by: String? = nil, comment: String? = nil) {
+    @_disfavoredOverload
+    package init(_ input: JSONValue, by: String? = nil, comment: String? = nil) {
         self.input = input
         self.by = by
         self.comment = comment

@@ -1,5 +1,5 @@
 internal import FoundationEssentials
-public import MeshAPI
+package import MeshAPI
 internal import Synchronization
 
 /// What an agent's function sees of its run, in one branch.
@@ -38,9 +38,9 @@ public final class RunContext: Sendable {
     /// The session that the run belongs to.
     public var session: String? { self.host.session }
     /// The run's input, as JSON.
-    public var input: JSONValue { self.replacedInput ?? self.host.input }
+    package var input: JSONValue { self.replacedInput ?? self.host.input }
     /// The request's `context`.
-    public var variables: [String: JSONValue] { self.replacedVariables ?? self.host.variables }
+    package var variables: [String: JSONValue] { self.replacedVariables ?? self.host.variables }
 
     package let host: any RunHost
     private let replacedInput: JSONValue?
@@ -80,7 +80,8 @@ public final class RunContext: Sendable {
     /// Runs the agent with this name as a child, and returns its output. The run parks if that takes long.
     ///
     /// `timeout` applies to the child if it is shorter than the child's own.
-    public func call(
+    @_disfavoredOverload
+    package func call(
         _ agent: String, _ input: JSONValue, variables: [String: JSONValue] = [:], session: String? = nil,
         timeout: Duration? = nil, budget: Budget? = nil, key: String? = nil
     ) async throws -> JSONValue {
@@ -95,7 +96,8 @@ public final class RunContext: Sendable {
     }
 
     /// Waits for a person's answer that matches `schema`. After `timeout` it throws `question_expired`.
-    public func ask(_ prompt: String, schema: JSONValue = [:], timeout: Duration? = nil, key: String? = nil)
+    @_disfavoredOverload
+    package func ask(_ prompt: String, schema: JSONValue = [:], timeout: Duration? = nil, key: String? = nil)
         async throws -> Answer
     {
         // The prompt has no digest: it may quote the time, or a release may reword it.

@@ -42,8 +42,12 @@ package struct StepIdentity: Sendable {
     package var name: String?
     package var input: JSONValue?
 
+    package init(key: String, kind: String, name: String?, input: JSONValue?) {
+        (self.key, self.kind, self.name, self.input) = (key, kind, name, input)
+    }
+
     /// Stored in the journal, to detect code that has diverged.
-    package var inputDigest: String? { self.input.map { String(digest(self.name ?? "", $0.json).prefix(12)) } }
+    package var inputDigest: String? { self.input.map { String(digest(self.name ?? "", $0.canonical).prefix(12)) } }
 }
 
 /// The arguments of `RunContext.call`.

@@ -23,7 +23,8 @@ public final class RunStep: Sendable {
     /// Withdraws the chunks so far.
     public func reset() { self.output.reset(key: self.key) }
     /// Streams a value to readers. It is not recorded.
-    public func progress(_ value: JSONValue) { self.output.progress(value, key: self.key) }
+    @_disfavoredOverload
+    package func progress(_ value: JSONValue) { self.output.progress(value, key: self.key) }
     /// Adds tokens and cost to the step's usage.
     public func count(_ usage: Usage) { self.counted.withLock { $0 = ($0 ?? Usage()) + usage } }
 }

@@ -10,11 +10,28 @@ public enum AgentLimits {
     public static let valueDepthMax = 64
     /// Of runs that call runs.
     package static let callDepthMax = 16
+
+    /// Refuses a request or a frame whose value is far too large, without parsing it. `checkSize` has the exact limit.
+    package static func checkUnparsed(_ object: [UInt8], as name: String, except other: String? = nil)
+        throws(AgentError)
+    {
+        // Leaves room for the fields around the value.
+        let limit = self.valueBytesMax + (64 << 10)
+        guard object.count > limit, let sizes = try? JSON.decode([String: JSON.Size].self, from: object) else { return }
+        let bytes = sizes.reduce(0) { $0 + ($1.key == other ? 0 : $1.value.bytes) }
+        if bytes > limit { throw .tooLarge(name, bytes: bytes) }
+    }
 }
 
 extension AgentError {
     /// Recorded for a step that was interrupted by a cancel, a timeout or the end of a race.
     package static let canceled = AgentError("canceled", "the step was canceled")
+
+    fileprivate static func tooLarge(_ name: String, bytes: Int) -> AgentError {
+        AgentError(
+            "too_large", "\(name) has \(bytes) bytes as JSON; the limit is \(AgentLimits.valueBytesMax >> 20) MiB",
+            hint: "store it as an artifact, and pass its key")
+    }
 
     /// Whatever a function or a step threw, within a bounded size.
     package init(wrapping error: any Error) {
@@ -36,7 +53,8 @@ extension AgentError {
             value.string.map { JSONValue.string(String(decoding: $0.utf8.suffix(16_384), as: UTF8.self)) } ?? value
         }
         self.details = .object(
-            JSON.encode(kept).count <= 64 << 10 ? kept : kept.filter { $0.value.json.utf8.count <= 256 })
+            JSON.encode(JSONValue.object(kept)).count <= 64 << 10
+                ? kept : kept.filter { $0.value.json.utf8.count <= 256 })
     }
 }
 
@@ -51,11 +69,7 @@ extension JSONValue {
             throw AgentError("too_large", "\(name) is nested more than \(AgentLimits.valueDepthMax) levels deep")
         }
         let bytes = JSON.encode(self).count
-        guard bytes <= AgentLimits.valueBytesMax else {
-            throw AgentError(
-                "too_large", "\(name) has \(bytes) bytes as JSON; the limit is \(AgentLimits.valueBytesMax >> 20) MiB",
-                hint: "store it as an artifact, and pass its key")
-        }
+        guard bytes <= AgentLimits.valueBytesMax else { throw .tooLarge(name, bytes: bytes) }
     }
 }
 

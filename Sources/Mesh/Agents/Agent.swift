@@ -1,4 +1,4 @@
-public import MeshAPI
+internal import MeshAPI
 public import MeshRuns
 
 /// A named function with typed input and output.

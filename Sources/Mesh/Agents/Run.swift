@@ -49,7 +49,7 @@ public struct Run<Output: Codable & Sendable>: AsyncSequence, Sendable {
     public func resume(with answer: some Encodable, question: String? = nil, by: String? = nil, comment: String? = nil)
         async throws
     {
-        let answer = Answer(try JSONValue(answer, as: "the answer"), by: by, comment: comment)
+        let answer = Answer(try ExactJSON(answer, as: "the answer"), by: by, comment: comment)
         try await self.handle.resume(answer, question: question)
     }
 }

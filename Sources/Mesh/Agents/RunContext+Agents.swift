@@ -24,8 +24,8 @@ extension RunContext {
     public func askPerson<Value: Decodable>(
         _ prompt: String, for type: Value.Type = Value.self, timeout: Duration? = nil
     ) async throws -> Value {
-        let answer = try await self.ask(prompt, schema: .schema(of: type), timeout: timeout)
-        return try convert(answer.input, code: "invalid_input", as: "the answer")
+        let answer = try await self.ask(prompt, schema: ExactJSON.schema(of: type), timeout: timeout)
+        return try convert(answer.exactInput, code: "invalid_input", as: "the answer")
     }
 
     /// Runs an agent as a child, and returns its output.

@@ -26,7 +26,7 @@ extension AgentError {
 
     /// The error in a response, which may come from a proxy.
     init(status: UInt, body: [UInt8], at address: NodeAddress) {
-        let error = (try? JSON.decode(JSONValue.self, from: body))?["error"].map(AgentError.init(json:))
+        let error = (try? JSON.decode(ExactJSON.self, from: body))?["error"].map(AgentError.init(json:))
         let code = 502...504 ~= status ? "unavailable" : "http_\(status)"
         self = error ?? AgentError(code, "\(address.description) answered with the status \(status)")
     }

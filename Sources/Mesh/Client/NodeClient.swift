@@ -33,7 +33,8 @@ public final class NodeClient: Sendable {
                 cards[contract["name"]?.text ?? ""] = AgentCard(
                     description: contract["description"]?.string ?? "",
                     tags: contract["tags"]?.array?.map(\.text) ?? [],
-                    inputSchema: contract["input_schema"], outputSchema: contract["output_schema"])
+                    inputSchema: contract["input_schema"].map(JSONValue.init),
+                    outputSchema: contract["output_schema"].map(JSONValue.init))
             }
             return cards
         }
@@ -57,9 +58,9 @@ public final class NodeClient: Sendable {
         _ agent: Root, _ input: Root.Input, session: String? = nil, key: String? = nil, budget: Budget? = nil
     ) async throws -> Run<Root.Output> {
         try requireName(of: agent)
-        var body = ["input": try JSONValue(input, as: "the input of \(agent.name)")]
-        body["session"] = session.map(JSONValue.string)
-        body["budget"] = budget.map { JSONValue(encoding: $0) }
+        var body = ["input": try ExactJSON(input, as: "the input of \(agent.name)")]
+        body["session"] = session.map(ExactJSON.string)
+        body["budget"] = budget.map { ExactJSON(encoding: $0) }
         return self.attach(to: try await self.start(agent.name, body: body, key: key))
     }
 
@@ -71,7 +72,7 @@ public final class NodeClient: Sendable {
     }
 
     /// Returns the id of the run.
-    func start(_ agent: String, body: [String: JSONValue], key: String?) async throws -> String {
+    func start(_ agent: String, body: [String: ExactJSON], key: String?) async throws -> String {
         try AgentTable.check(name: agent)
         let request = NodeAPI.Request(
             post: .object(body), to: "/v1/agents/\(agent)/run",
@@ -86,11 +87,11 @@ public final class NodeClient: Sendable {
 
     /// `patience` is how long the node may take on purpose.
     func send(_ request: NodeAPI.Request, isRepeatable: Bool = true, patience: Duration = .zero) async throws
-        -> JSONValue
+        -> ExactJSON
     {
         try await self.retrying(isRepeatable: isRepeatable) { node in
             let body = try await node.send(request, timeout: patience + NodeAPI.silenceDefault).body
-            guard let json = try? JSON.decode(JSONValue.self, from: body) else {
+            guard let json = try? JSON.decode(ExactJSON.self, from: body) else {
                 throw AgentError("invalid_response", "the response of \(node.address.description) is not JSON")
             }
             return json
@@ -131,7 +132,7 @@ public final class NodeClient: Sendable {
 }
 
 extension NodeAPI.Request {
-    init(post body: JSONValue, to path: String, headers: [(String, String)] = []) {
+    init(post body: ExactJSON, to path: String, headers: [(String, String)] = []) {
         self.init("POST", path, headers: headers + [("Content-Type", "application/json")], body: JSON.encode(body))
     }
 }

@@ -33,7 +33,7 @@ public struct RemoteActorRef<Actor: VirtualActor>: Sendable {
 
     private func request(_ verb: String, _ message: Actor.Message) throws -> NodeAPI.Request {
         NodeAPI.Request(
-            post: try JSONValue(message, as: "the message to \(self.path)"), to: "/v1/\(verb)\(self.path)",
+            post: try ExactJSON(message, as: "the message to \(self.path)"), to: "/v1/\(verb)\(self.path)",
             headers: [try NodeClient.idempotency(nil)])
     }
 }

@@ -16,7 +16,7 @@ struct RemoteRun: RunHandle {
     func output() async throws -> Payload {
         var events = RemoteEvents(run: self, cursor: self.cursor)
         while try await !events.take().isEmpty {}
-        return try events.outcome?.get() ?? JSONValue.null
+        return try events.outcome?.get() ?? ExactJSON.null
     }
 
     func state() async throws -> (status: RunStatus, questions: [Question]) {
@@ -33,16 +33,16 @@ struct RemoteRun: RunHandle {
 
     /// Without an id, a repeat could answer the run's next question.
     func resume(_ answer: Answer, question: String?) async throws {
-        var body = ["input": answer.input]
+        var body = ["input": answer.exactInput]
         for (name, text) in ["question": question, "by": answer.by, "comment": answer.comment] {
-            body[name] = text.map(JSONValue.string)
+            body[name] = text.map(ExactJSON.string)
         }
         _ = try await self.client.send(
             .init(post: .object(body), to: self.path + "/resume"), isRepeatable: question != nil)
     }
 
     /// Nil unless the JSON is that of a run that has ended.
-    fileprivate func outcome(of run: JSONValue) -> Result<JSONValue, AgentError>? {
+    fileprivate func outcome(of run: ExactJSON) -> Result<ExactJSON, AgentError>? {
         switch run["status"]?.string.flatMap(RunStatus.init) {
         case .completed: .success(run["output"] ?? .null)
         case .failed: .failure(AgentError(json: run["error"] ?? .null))
@@ -56,7 +56,7 @@ struct RemoteRun: RunHandle {
 private struct RemoteEvents: EventSource {
     let run: RemoteRun
     var cursor: String?
-    private(set) var outcome: Result<JSONValue, AgentError>?
+    private(set) var outcome: Result<ExactJSON, AgentError>?
     private var connection: (events: NodeEvents, address: NodeAddress)?
     private var hasConnected = false
     /// The cursor that the connection began after.
@@ -112,11 +112,11 @@ private struct RemoteEvents: EventSource {
 
     private mutating func convert(_ event: EventParser.Event) throws -> AgentEvent? {
         guard let kind = AgentEvent.Kind(rawValue: event.kind) else { return nil }
-        guard let body = try? JSON.decode(JSONValue.self, from: event.data), let id = body["run"]?.string else {
+        guard let body = try? JSON.decode(ExactJSON.self, from: event.data), let id = body["run"]?.string else {
             throw AgentError("invalid_response", "the node sent an event without a run")
         }
         let data = body["data"] ?? .null
-        let payload: JSONValue? =
+        let payload: ExactJSON? =
             switch kind {
             case .started: data["input"]
             case .completed: data["output"]
@@ -132,6 +132,6 @@ private struct RemoteEvents: EventSource {
             parentAgent: body["parent_agent"]?.string)
         return AgentEvent(
             kind: kind, step: body["step"]?.string, cursor: event.id.isEmpty ? nil : event.id, origin: origin,
-            payload: payload ?? JSONValue.null)
+            payload: payload ?? ExactJSON.null)
     }
 }

@@ -96,7 +96,7 @@ extension Flow {
         state: State, maxIterations: Int = 10,
         _ body: some Agent<Pair<Input, State>, Pair<LoopControl<Input, Output>, State>>
     ) -> Flow {
-        Flow { .loop(try $0.node(body), iterationsMax: maxIterations, state: try JSONValue(state, as: "the state")) }
+        Flow { .loop(try $0.node(body), iterationsMax: maxIterations, state: try ExactJSON(state, as: "the state")) }
     }
 }
 

@@ -66,7 +66,9 @@ public struct Flow<Input: Codable & Sendable, Output: Codable & Sendable>: Agent
     }
 
     /// The flow as a `kind: Flow`.
-    public var definition: JSONValue {
+    public var definition: JSONValue { get throws(AgentError) { JSONValue(try self.document) } }
+
+    private var document: ExactJSON {
         get throws(AgentError) {
             try AgentTable.check(name: self.name)
             return FlowDefinition(name: self.name, node: try self.checked(), card: self.card, timeout: self.timeout)
@@ -77,14 +79,14 @@ public struct Flow<Input: Codable & Sendable, Output: Codable & Sendable>: Agent
     /// ``definition`` as YAML, for `meshnode apply`.
     public var yaml: String {
         get throws(AgentError) {
-            let definition = try self.definition
+            let definition = try self.document
             return YAMLWriter.text(ofJSON: JSON.encode(definition)) ?? definition.json
         }
     }
 
     /// Interprets the flow.
     public func execute(_ input: Input, in run: RunContext) async throws -> Output {
-        let json = try JSONValue(input, as: "the input of \(self.name)")
+        let json = try ExactJSON(input, as: "the input of \(self.name)")
         let output = try await FlowInterpreter().run(self.checked(), json, in: run.branch(input: json))
         return try convert(output, code: "invalid_output", as: "the output of \(self.name)")
     }

@@ -9,11 +9,11 @@ struct FlowDefinition {
     var card: AgentCard
     var timeout: Duration?
 
-    var json: JSONValue {
+    var json: ExactJSON {
         var spec = ["flow": self.node.json]
         spec["description"] = self.card.description.isEmpty ? nil : .string(self.card.description)
-        spec["input_schema"] = self.card.inputSchema
-        spec["output_schema"] = self.card.outputSchema
+        spec["input_schema"] = self.card.inputSchema?.exact
+        spec["output_schema"] = self.card.outputSchema?.exact
         spec["timeout_seconds"] = self.timeout.map { .number(Double($0.timerMilliseconds) / 1_000) }
         return [
             "apiVersion": "meshnode/v1", "kind": "Flow", "metadata": ["name": .string(self.name)],
@@ -33,7 +33,11 @@ extension FlowDefinition: Decodable {
         self.timeout = try spec.duration("timeout_seconds", in: .milliseconds(1) ... .seconds(365 * 86_400))
         self.card = AgentCard(
             description: try spec.optional("description") ?? "",
-            inputSchema: try spec.optional("input_schema", as: JSONSchema.Shorthand.self)?.schema.json,
-            outputSchema: try spec.optional("output_schema", as: JSONSchema.Shorthand.self)?.schema.json)
+            inputSchema: try spec.optional("input_schema", as: JSONSchema.Shorthand.self).map {
+                JSONValue($0.schema.json)
+            },
+            outputSchema: try spec.optional("output_schema", as: JSONSchema.Shorthand.self).map {
+                JSONValue($0.schema.json)
+            })
     }
 }

@@ -21,11 +21,11 @@ final class LocalRun: AgentHost, StepOutput {
     private let payload: Payload
     private let receiver: ChunkReceiver?
     private let chunkCount = Atomic(0)
-    let variables: [String: JSONValue]
+    let variables: [String: ExactJSON]
 
     init(
         _ agent: some Agent, _ input: Payload, system: AgentSystem, id: String? = nil, tree: RunTree? = nil,
-        parent: LocalRun? = nil, variables: [String: JSONValue] = [:], receiver: ChunkReceiver? = nil
+        parent: LocalRun? = nil, variables: [String: ExactJSON] = [:], receiver: ChunkReceiver? = nil
     ) {
         let number = Self.lastNumber.add(1, ordering: .relaxed).newValue
         self.origin = AgentEvent.Origin(
@@ -38,7 +38,7 @@ final class LocalRun: AgentHost, StepOutput {
     var id: String { self.origin.run }
     var agent: String { self.origin.agent }
     var session: String? { nil }
-    var input: JSONValue { (try? JSONValue(self.payload, as: "")) ?? .null }
+    var input: ExactJSON { (try? ExactJSON(self.payload, as: "")) ?? .null }
     /// Nothing is replayed, so a canceled branch may stop at once.
     var isOver: Bool { Task.isCancelled }
 
@@ -61,7 +61,7 @@ final class LocalRun: AgentHost, StepOutput {
             return output
         } catch {
             guard !Task.isCancelled else {
-                self.emit(.canceled, JSONValue.null)
+                self.emit(.canceled, ExactJSON.null)
                 throw CancellationError()
             }
             let failure = AgentError(thrown: error)
@@ -104,26 +104,26 @@ final class LocalRun: AgentHost, StepOutput {
             .execute(agent, input, timeout: timeout)
     }
 
-    func call(_ child: ChildCall, as step: StepIdentity) async throws -> JSONValue {
+    func call(_ child: ChildCall, as step: StepIdentity) async throws -> ExactJSON {
         guard child.session == nil, child.budget == nil else {
             throw AgentError("unsupported", "sessions and budgets need a mesh", hint: "attach a MeshWorker")
         }
-        func call<Child: Agent>(_ agent: Child) async throws -> JSONValue {
+        func call<Child: Agent>(_ agent: Child) async throws -> ExactJSON {
             let input: Child.Input = try convert(child.input, code: "invalid_input", as: "the input of \(child.agent)")
             let run = LocalRun(agent, input, system: self.system, parent: self, variables: child.variables)
             let output = try await run.execute(agent, input, timeout: child.timeout)
-            return try JSONValue(output, as: "the output of \(child.agent)")
+            return try ExactJSON(output, as: "the output of \(child.agent)")
         }
         return try await call(self.find(child.agent))
     }
 
-    func detach(_ flow: FlowNode, _ input: JSONValue, variables: [String: JSONValue], id: String) throws -> String {
-        let side = Flow<JSONValue, JSONValue> { builder in
+    func detach(_ flow: FlowNode, _ input: ExactJSON, variables: [String: ExactJSON], id: String) throws -> String {
+        let side = Flow<ExactJSON, ExactJSON> { builder in
             builder.callees = self.callees
             return flow
         }
         let (name, logger) = (self.agent, self.system.logger)
-        let logged = FunctionAgent<JSONValue, JSONValue>(name) { input, run in
+        let logged = FunctionAgent<ExactJSON, ExactJSON>(name) { input, run in
             do { return try await run.ask(side, input) } catch let error as AgentError {
                 logger.warning("a diverted flow failed", metadata: ["flow": "\(name)", "error": "\(error)"])
                 throw error
@@ -145,13 +145,13 @@ final class LocalRun: AgentHost, StepOutput {
         }
     }
 
-    func recordedResult(of key: String) -> JSONValue? { nil }
+    func recordedResult(of key: String) -> ExactJSON? { nil }
 
     func sleep(for duration: Duration, as step: StepIdentity) async throws {
         try await Task.sleep(for: .milliseconds(duration.timerMilliseconds))
     }
 
-    func ask(_ prompt: String, schema: JSONValue, timeout: Duration?, as step: StepIdentity) async throws -> Answer {
+    func ask(_ prompt: String, schema: ExactJSON, timeout: Duration?, as step: StepIdentity) async throws -> Answer {
         guard let tree = self.tree else {
             throw AgentError(
                 "not_durable", "a run started by `ask` cannot wait for a person",
@@ -177,6 +177,6 @@ final class LocalRun: AgentHost, StepOutput {
 
     func report(progress: Payload) { self.emit(.progress, progress, step: "body") }
     func chunk(_ text: String, key: String) { self.emit(.chunk, text, step: key) }
-    func reset(key: String) { self.emit(.reset, JSONValue.null, step: key) }
-    func progress(_ value: JSONValue, key: String) { self.emit(.progress, value, step: key) }
+    func reset(key: String) { self.emit(.reset, ExactJSON.null, step: key) }
+    func progress(_ value: ExactJSON, key: String) { self.emit(.progress, value, step: key) }
 }

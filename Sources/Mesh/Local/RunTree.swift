@@ -32,7 +32,7 @@ final class RunTree: Sendable {
     /// Opens the question, calls `announce`, and waits for the answer.
     func ask(_ question: Question, announce: () -> Void) async throws -> Answer {
         let open: Open
-        do { open = Open(question: question, schema: try JSONSchema(question.schema)) } catch {
+        do { open = Open(question: question, schema: try JSONSchema(question.exactSchema)) } catch {
             throw AgentError("invalid_argument", "the schema of the question is invalid: \(error)")
         }
         self.state.withLock { $0.open.append(open) }
@@ -49,7 +49,7 @@ final class RunTree: Sendable {
             guard id != nil || state.open.count == 1 else {
                 throw AgentError("invalid_argument", "several questions are open", hint: "name one by its id")
             }
-            let violations = state.open[index].schema.violations(in: answer.input)
+            let violations = state.open[index].schema.violations(in: answer.exactInput)
             guard violations.isEmpty else {
                 throw AgentError(
                     "invalid_argument", "the answer does not match its schema: \(violations.joined(separator: "; "))")

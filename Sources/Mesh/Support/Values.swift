@@ -1,25 +1,25 @@
-internal import FoundationEssentials
 internal import MeshAPI
 internal import MeshRuns
 
 /// A value on its way between agents. It becomes JSON only where it must.
 typealias Payload = any Encodable & Sendable
 
-extension JSONValue {
+extension ExactJSON {
     /// The JSON form of a user's value, whose encoder may throw.
     init(_ value: some Encodable, as what: @autoclosure () -> String) throws(AgentError) {
         switch value {
-        case let value as JSONValue: self = value
+        case let value as ExactJSON: self = value
+        case let value as JSONValue: self = value.exact
         case let value as String: self = .string(value)
         default:
-            do { self = try JSON.decode(from: JSONEncoder().encode(value)) } catch {
+            do { self = try JSON.decode(from: JSON.encode(checking: value)) } catch {
                 throw AgentError("invalid_value", "\(what()) cannot be encoded as JSON: \(error)")
             }
         }
     }
 
     /// The schema of a type, as far as it is known without a value.
-    static func schema(of type: Any.Type) -> JSONValue {
+    static func schema(of type: Any.Type) -> ExactJSON {
         switch type {
         case is String.Type: ["type": "string"]
         case is Bool.Type: ["type": "boolean"]
@@ -42,7 +42,7 @@ func convert<Value: Decodable>(
     _ value: some Encodable, to type: Value.Type = Value.self, code: String, as what: @autoclosure () -> String
 ) throws(AgentError) -> Value {
     if let value = value as? Value { return value }
-    let json = try JSONValue(value, as: what())
+    let json = try ExactJSON(value, as: what())
     do { return try JSON.decode(type, from: JSON.encode(json)) } catch {
         let reason =
             switch error as? DecodingError {
@@ -67,7 +67,7 @@ extension AgentError {
     }
 
     /// Reads the `error` of a frame or a response.
-    init(json: JSONValue) {
+    init(json: ExactJSON) {
         self.init(
             json["code"]?.string ?? "internal", json["message"]?.string ?? json.text, hint: json["hint"]?.string ?? "",
             details: json["details"])

@@ -4,7 +4,7 @@ internal import NIOWebSocket
 internal import Synchronization
 
 /// A frame of the worker protocol (docs/reference/worker-protocol.md).
-typealias Frame = [String: JSONValue]
+typealias Frame = [String: ExactJSON]
 
 /// Sends frames in order, and joins those that are waiting into one message.
 final class FrameWriter: Sendable {

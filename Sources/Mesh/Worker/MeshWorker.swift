@@ -88,7 +88,7 @@ public struct MeshWorker: Service {
                 "swift-\(process.processIdentifier)-\(String(UInt32.random(in: 0 ... .max), radix: 16))"),
             "agents": .array(agents.values.map { $0.contract }), "actors": .array(actors.values.map(\.contract)),
         ]
-        hello["worker"] = process.environment["MESHNODE_WORKER"].map(JSONValue.string)
+        hello["worker"] = process.environment["MESHNODE_WORKER"].map(ExactJSON.string)
         return WorkerSetup(
             hello: hello, agents: agents, actors: actors, client: try NodeClient(nodes: self.nodes),
             drainTimeout: self.drainTimeout, logger: self.logger)
@@ -106,19 +106,19 @@ struct WorkerSetup: Sendable {
 }
 
 extension AnyVirtualActor {
-    fileprivate var contract: JSONValue {
+    fileprivate var contract: ExactJSON {
         ["name": .string(self.name), "path": .string(self.path), "mailbox_limit": .integer(self.mailboxLimit)]
     }
 }
 
 extension Agent {
-    fileprivate var contract: JSONValue {
+    fileprivate var contract: ExactJSON {
         let card = self.card
-        var contract: [String: JSONValue] = [
+        var contract: [String: ExactJSON] = [
             "name": .string(self.name), "description": .string(card.description),
-            "tags": .array(card.tags.map(JSONValue.string)),
-            "input_schema": card.inputSchema ?? .schema(of: Input.self),
-            "output_schema": card.outputSchema ?? .schema(of: Output.self),
+            "tags": .array(card.tags.map(ExactJSON.string)),
+            "input_schema": card.inputSchema?.exact ?? .schema(of: Input.self),
+            "output_schema": card.outputSchema?.exact ?? .schema(of: Output.self),
         ]
         contract["timeout_ms"] = self.timeout.map { .integer(Int(min($0.timerMilliseconds, UInt64(UInt32.max)))) }
         // With the type `string`, the node would join the chunks.

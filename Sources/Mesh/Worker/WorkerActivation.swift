@@ -31,7 +31,7 @@ struct WorkerActivation: Work {
         } catch is CancellationError {
         } catch {
             self.setup.logger.warning("the actor \(path) crashed: \(error)")
-            last["error"] = JSONValue(encoding: AgentError(thrown: error))
+            last["error"] = ExactJSON(encoding: AgentError(thrown: error))
         }
         try? self.writer.send(last)
     }

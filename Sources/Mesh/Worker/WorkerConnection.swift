@@ -88,7 +88,7 @@ final class WorkerConnection: Sendable {
     }
 
     private func handle(_ line: [UInt8]) throws {
-        // An actor's message may be JSON that `JSONValue` cannot hold.
+        // An actor's message may be JSON that `ExactJSON` cannot hold.
         struct Header: Decodable {
             var type: String
             var id: Int?

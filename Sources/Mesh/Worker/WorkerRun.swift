@@ -19,9 +19,9 @@ final class WorkerRun: AgentHost, StepOutput, Work {
     let id: String
     let agent: String
     let session: String?
-    let input: JSONValue
-    let variables: [String: JSONValue]
-    private let number: JSONValue
+    let input: ExactJSON
+    let variables: [String: ExactJSON]
+    private let number: ExactJSON
     private let writer: FrameWriter
     private let setup: WorkerSetup
     private let state = Mutex(State())
@@ -29,7 +29,7 @@ final class WorkerRun: AgentHost, StepOutput, Work {
     init(_ frame: Frame, writer: FrameWriter, setup: WorkerSetup) {
         (self.id, self.agent) = (frame["run"]?.string ?? "", frame["agent"]?.string ?? "")
         (self.session, self.input) = (frame["session"]?.string, frame["input"] ?? .null)
-        (self.variables, self.number) = (frame["context"]?.object ?? [:], frame["id"] ?? .null)
+        (self.variables, self.number) = (frame["context"]?.object?.dictionary ?? [:], frame["id"] ?? .null)
         (self.writer, self.setup) = (writer, setup)
     }
 
@@ -45,7 +45,7 @@ final class WorkerRun: AgentHost, StepOutput, Work {
             if let failure = self.state.withLock({ $0.failure }) { throw failure }
             last["output"] = try Self.checked(output, as: "the output of \(self.agent)")
         } catch {
-            last["error"] = JSONValue(encoding: AgentError(thrown: error))
+            last["error"] = ExactJSON(encoding: AgentError(thrown: error))
             if !self.isOver { self.setup.logger.warning("run \(self.id) of \(self.agent) failed: \(error)") }
         }
         let wasStopped = self.state.withLock { exchange(&$0.isStopped, with: true) }
@@ -66,7 +66,7 @@ final class WorkerRun: AgentHost, StepOutput, Work {
     {
         let what = "the result of step \(step.key)"
         var start: Frame = ["kind": .string(step.kind), "once": .bool(once)]
-        (start["name"], start["digest"]) = (step.name.map(JSONValue.string), step.inputDigest.map(JSONValue.string))
+        (start["name"], start["digest"]) = (step.name.map(ExactJSON.string), step.inputDigest.map(ExactJSON.string))
         let result = try await self.request("step", key: step.key, start) { answers in
             let answer = try await Self.answer(&answers)
             guard answer["type"] == "execute" else { return answer["value"] ?? .null }
@@ -74,7 +74,7 @@ final class WorkerRun: AgentHost, StepOutput, Work {
             var end: Frame = [:]
             do { end["value"] = try Self.checked(await body(running), as: what) } catch {
                 try Task.checkCancellation()
-                end["error"] = JSONValue(encoding: AgentError(thrown: error))
+                end["error"] = ExactJSON(encoding: AgentError(thrown: error))
             }
             end["usage"] = running.usage.map(Self.json)
             try self.send("end", key: step.key, end)
@@ -86,7 +86,7 @@ final class WorkerRun: AgentHost, StepOutput, Work {
         return RunContext.Recorded(key: step.key, value: try convert(result, code: "invalid_output", as: what))
     }
 
-    func recordedResult(of key: String) async throws -> JSONValue? {
+    func recordedResult(of key: String) async throws -> ExactJSON? {
         try await self.request("peek", key: key, [:]) { try await Self.answer(&$0)["value"] }
     }
 
@@ -94,7 +94,7 @@ final class WorkerRun: AgentHost, StepOutput, Work {
         _ = try await self.request("sleep", key: step.key, ["ms": duration.json]) { try await Self.answer(&$0) }
     }
 
-    func ask(_ prompt: String, schema: JSONValue, timeout: Duration?, as step: StepIdentity) async throws -> Answer {
+    func ask(_ prompt: String, schema: ExactJSON, timeout: Duration?, as step: StepIdentity) async throws -> Answer {
         var question: Frame = ["prompt": .string(prompt), "schema": schema]
         question["timeout_ms"] = timeout?.json
         let answer = try await self.request("ask", key: step.key, question) { try await Self.answer(&$0) }
@@ -113,30 +113,30 @@ final class WorkerRun: AgentHost, StepOutput, Work {
         return try convert(output, code: "invalid_output", as: "the output of \(name)")
     }
 
-    func call(_ child: ChildCall, as step: StepIdentity) async throws -> JSONValue {
+    func call(_ child: ChildCall, as step: StepIdentity) async throws -> ExactJSON {
         var call: Frame = [
             "agent": .string(child.agent), "input": try Self.checked(child.input, as: "the input of \(child.agent)"),
             "context": .object(child.variables),
         ]
-        (call["session"], call["timeout_ms"]) = (child.session.map(JSONValue.string), child.timeout?.json)
-        call["budget"] = try child.budget.map { try JSONValue($0, as: "the budget") }
+        (call["session"], call["timeout_ms"]) = (child.session.map(ExactJSON.string), child.timeout?.json)
+        call["budget"] = try child.budget.map { try ExactJSON($0, as: "the budget") }
         return try await self.call(call, key: step.key, chunks: nil)
     }
 
-    private func call(_ call: Frame, key: String, chunks: ChunkReceiver?) async throws -> JSONValue {
+    private func call(_ call: Frame, key: String, chunks: ChunkReceiver?) async throws -> ExactJSON {
         try await self.request("call", key: key, call.merging(["stream": .bool(chunks != nil)]) { $1 }) { answers in
             var position = 0
             while true {
                 let frame = try await Self.answer(&answers)
                 if frame["type"] == "result" { return frame["value"] ?? .null }
                 guard frame["step"]?.string == Self.body else { continue }
-                if frame["type"] == "chunk" { try chunks?(frame["data"] ?? JSONValue.null, position) }
+                if frame["type"] == "chunk" { try chunks?(frame["data"] ?? ExactJSON.null, position) }
                 position = frame["type"] == "reset" ? 0 : position + 1
             }
         }
     }
 
-    func detach(_ flow: FlowNode, _ input: JSONValue, variables: [String: JSONValue], id: String) async throws -> String
+    func detach(_ flow: FlowNode, _ input: ExactJSON, variables: [String: ExactJSON], id: String) async throws -> String
     {
         switch flow {
         case .agent(let name, _), .subflow(let name):
@@ -156,7 +156,7 @@ final class WorkerRun: AgentHost, StepOutput, Work {
     }
 
     func report(progress: Payload) {
-        if let value = try? JSONValue(progress, as: "") { self.progress(value, key: Self.body) }
+        if let value = try? ExactJSON(progress, as: "") { self.progress(value, key: Self.body) }
     }
 
     func chunk(_ text: String, key: String) {
@@ -167,7 +167,7 @@ final class WorkerRun: AgentHost, StepOutput, Work {
 
     func reset(key: String) { try? self.send("reset", key: key, [:]) }
 
-    func progress(_ value: JSONValue, key: String) {
+    func progress(_ value: ExactJSON, key: String) {
         if value.depth <= AgentLimits.valueDepthMax { try? self.send("progress", key: key, ["data": value]) }
     }
 
@@ -208,14 +208,14 @@ final class WorkerRun: AgentHost, StepOutput, Work {
         try self.writer.send(fields.merging(["type": .string(type), "id": self.number, "key": .string(key)]) { $1 })
     }
 
-    private static func checked(_ value: some Encodable, as what: String) throws -> JSONValue {
-        let json = try JSONValue(value, as: what)
+    private static func checked(_ value: some Encodable, as what: String) throws -> ExactJSON {
+        let json = try ExactJSON(value, as: what)
         try json.checkSize(as: what)
         return json
     }
 
     /// The node takes counts of up to 32 bits, and a finite cost.
-    private static func json(_ usage: Usage) -> JSONValue {
+    private static func json(_ usage: Usage) -> ExactJSON {
         let (tokensIn, tokensOut) = (UInt32(clamping: usage.tokensIn), UInt32(clamping: usage.tokensOut))
         let cost = usage.cost.isFinite ? usage.cost : 0
         return ["tokens_in": .integer(Int(tokensIn)), "tokens_out": .integer(Int(tokensOut)), "cost": .number(cost)]
@@ -223,5 +223,5 @@ final class WorkerRun: AgentHost, StepOutput, Work {
 }
 
 extension Duration {
-    fileprivate var json: JSONValue { .integer(Int(self.timerMilliseconds)) }
+    fileprivate var json: ExactJSON { .integer(Int(self.timerMilliseconds)) }
 }

@@ -4,7 +4,7 @@ public import MeshDocuments
 
 /// Checks a document of `kind: Agent`.
 public enum AgentReader {
-    /// `compiled` is the document as compact JSON with sorted keys, for `AgentSpec.init(compiled:)`.
+    /// `compiled` is the document as compact JSON, for `AgentSpec.init(compiled:)`.
     public static func read(
         _ part: DocumentParser.Part
     ) throws(DocumentError) -> (spec: AgentSpec, compiled: [UInt8], placement: ActorPlacement) {

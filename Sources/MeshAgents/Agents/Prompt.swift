@@ -37,6 +37,6 @@ struct Prompt {
             "session_id": .string(run.session ?? ""), "memory": memory,
         ]
         if !recall.knowledge.isEmpty { builtIn["knowledge"] = .string(recall.knowledgeText) }
-        return (run.input.object ?? [:]).merging(run.variables) { $1 }.merging(builtIn) { $1 }
+        return (run.input.object?.dictionary ?? [:]).merging(run.variables) { $1 }.merging(builtIn) { $1 }
     }
 }

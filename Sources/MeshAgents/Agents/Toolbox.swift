@@ -143,7 +143,7 @@ struct Toolbox: Sendable {
         JSONValue]
     {
         guard let text = try transform?.render(["data": arguments]) else { return [:] }
-        guard let context = (try? JSON.decode(JSONValue.self, from: text.utf8))?.object else {
+        guard let context = (try? JSON.decode(JSONValue.self, from: text.utf8))?.object?.dictionary else {
             throw AgentError(
                 "invalid_context", "context_transform did not render a JSON object",
                 hint: "pass values through | tojson")

@@ -38,7 +38,7 @@ internal import MeshAPI
                 try unsafe self.library.function("PQsendQueryParams")
         let next: @convention(c) (OpaquePointer) -> OpaquePointer? = try unsafe self.library.function("PQgetResult")
         let clear: @convention(c) (OpaquePointer) -> Void = try unsafe self.library.function("PQclear")
-        let values = CStrings(statement.parameters.map { $0 == .null ? nil : $0.text })
+        let values = CStrings(statement.parameters.map { $0 == .null ? nil : $0.plainText })
         defer { withExtendedLifetime(values) {} }
         let count = Int32(clamping: statement.parameters.count)
         guard unsafe send(self.handle, statement.text, count, nil, values.pointers, nil, nil, 0) == 1 else {

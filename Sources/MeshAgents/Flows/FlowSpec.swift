@@ -95,7 +95,7 @@ public struct FlowSpec: Sendable, Decodable {
 }
 
 extension Agent {
-    public init(_ spec: FlowSpec, callTool: @escaping FlowInterpreter.ToolCaller = { try await $2.call($0, $1) }) {
+    package init(_ spec: FlowSpec, callTool: @escaping FlowInterpreter.ToolCaller = { try await $2.call($0, $1) }) {
         self.init(
             spec.contract, inputSchema: spec.inputSchema, timeout: spec.timeout, concurrencyMax: spec.concurrencyMax,
             holdsSlot: spec.holdsSlot

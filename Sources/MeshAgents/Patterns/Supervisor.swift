@@ -31,7 +31,8 @@ extension Pattern {
     func delegate(_ task: JSONValue, to tool: String, key: String, in run: RunContext) async throws -> String {
         let takesQuery = self.toolbox.descriptions.first { $0.name == tool }?.parameters["properties"]?["query"] != nil
         let isArguments = task.object != nil && (!takesQuery || task["query"] != nil)
-        let arguments: JSONValue = isArguments ? task : ["query": .string(task.text)]
+        // The text is part of the step's digest.
+        let arguments: JSONValue = isArguments ? task : ["query": .string(task.string ?? task.canonical)]
         return try await self.toolbox.result(
             of: ToolCall(id: key, name: tool, arguments: arguments.json), key: key, in: run)
     }

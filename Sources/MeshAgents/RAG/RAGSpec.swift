@@ -23,7 +23,8 @@ public struct RAGSpec: Sendable {
         let key = Self.key(of: fields.spec.name)
         guard let path = try? PathPattern("/meshnode/" + key) else { preconditionFailure("not a name: \(key)") }
         return ActorDefinition(
-            name: key, path: path, handler: .named(kind: self.kind, spec: JSON.encode(json)), source: part.text)
+            name: key, path: path, handler: .named(kind: self.kind, spec: Array(json.canonical.utf8)), source: part.text
+        )
     }
 
     /// What `meshnode apply` says about a pipeline. Empty for other kinds.

@@ -59,7 +59,7 @@ extension ActorClient {
         }
         let values = try JSON.decode(LargeValues.self, from: try await self.read(StoredBytes(blob: blob)))
         switch entry {
-        case .accepted: return .accepted(input: values.value ?? RawJSON(.null), variables: values.variables)
+        case .accepted: return .accepted(input: values.value ?? RawJSON.null, variables: values.variables)
         case .ended(var end):
             (end.result, end.text, end.files, end.blob) = (values.value, values.text, values.files, nil)
             return .ended(end)
@@ -96,7 +96,7 @@ extension ActorClient {
         guard bytes.count > AgentLimits.inlineBytesMax else { return request }
         var request = request
         let large = RunRequest.LargeInput(blob: try await self.writeBlob(bytes), fingerprint: request.fingerprint)
-        (request.input, request.variables, request.large) = (RawJSON(.null), nil, large)
+        (request.input, request.variables, request.large) = (RawJSON.null, nil, large)
         return request
     }
 

@@ -62,7 +62,7 @@ struct RunRequest: Codable, Sendable {
     }
 
     private static func fingerprint(_ session: String?, _ input: JSONValue, _ variables: JSONValue) -> String {
-        String(digest(session ?? "", input.json, variables.json).prefix(16))
+        String(digest(session ?? "", input.canonical, variables.canonical).prefix(16))
     }
 }
 

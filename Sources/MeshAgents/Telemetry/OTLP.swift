@@ -78,7 +78,7 @@ enum OTLP {
     private static func any(_ value: JSONValue, isCost: Bool = false) -> Value {
         switch value {
         case .integer(let number) where !isCost: .message([(3, "intValue", .integer(number))])
-        case .integer, .number: .message([(4, "doubleValue", .double(value.double ?? 0))])
+        case .integer, .number, .numeral: .message([(4, "doubleValue", .double(value.double ?? 0))])
         case .array(let values):
             .message([(5, "arrayValue", .message([(1, "values", .repeated(values.map { self.any($0) }))]))])
         default: .message([(1, "stringValue", .string(value.text))])

@@ -149,7 +149,7 @@ public struct RemoteAgent: Sendable {
         return Reply(
             interface: interface, task: id, context: json["contextId"]?.string, state: state,
             text: Self.text(of: artifacts.isEmpty ? [message] : artifacts), schema: message["metadata"]?["schema"],
-            status: digest(status.json))
+            status: digest(status.canonical))
     }
 
     /// The parts of an artifact may be the chunks of one text, so nothing goes between them.

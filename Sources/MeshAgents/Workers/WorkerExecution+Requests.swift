@@ -13,6 +13,7 @@ extension WorkerExecution {
         @Sendable func result(_ value: some Encodable & Sendable) -> [String: JSONValue] {
             ["type": "result", "value": JSONValue(encoding: value)]
         }
+        if let refusal = frame.refusal { return { throw refusal } }
         let (run, timeout) = (self.run, frame.timeout.map(Duration.milliseconds))
         switch frame.type {
         case "call":

@@ -85,7 +85,7 @@ final class WorkerExecution: Sendable {
         while case let lines = try await self.channel.incoming.receive(), !lines.isEmpty {
             for line in lines {
                 do {
-                    let frame = try JSON.decode(WorkerFrame.self, from: line)
+                    guard let frame = try WorkerFrame(line: line) else { continue }
                     if frame.type == "finish" { return frame }
                     try self.handle(frame)
                 } catch let error as DecodingError where Self.isAboutValue(error) {
@@ -278,7 +278,7 @@ final class WorkerExecution: Sendable {
 
     /// An error that passes through from a child keeps the place where it arose.
     private func error(_ failure: WorkerFrame.Failure) -> AgentError {
-        let place: [String: JSONValue] = ["node": .string(self.channel.node), "worker": .string(self.channel.instance)]
+        let place: JSONObject = ["node": .string(self.channel.node), "worker": .string(self.channel.instance)]
         return AgentError(
             failure.code, failure.message, hint: failure.hint ?? "",
             details: .object(place.merging(failure.details?.object ?? [:]) { $1 }))

@@ -60,10 +60,34 @@ struct WorkerFrame: Codable, Sendable {
     var schema: JSONValue?
     var count: Int?
     var files: [String: FileWrite]?
+    /// The answer to a request that was too large to parse.
+    var refusal: AgentError?
 
     private enum CodingKeys: String, CodingKey {
         case type, key, kind, name, digest, once, values, value, data, output, error, usage, agent, input, session
         case context, budget, stream, ms, prompt, schema, count, files
         case timeout = "timeout_ms"
+    }
+}
+
+extension WorkerFrame {
+    /// A value that is too large is not parsed, and fails the step or the run that it belongs to. Nil for such progress.
+    init?(line: [UInt8]) throws {
+        struct Head: Decodable {
+            var type: String
+            var key: String?
+            var usage: Count?
+        }
+        do { try AgentLimits.checkUnparsed(line, as: "the function's value", except: "files") } catch {
+            let head = try JSON.decode(Head.self, from: line)
+            switch head.type {
+            case "progress": return nil
+            case "end": self.init(type: "end", key: head.key, error: Failure(error), usage: head.usage)
+            case "finish", "chunk": self.init(type: "finish", error: Failure(error), usage: head.usage)
+            default: self.init(type: head.type, key: head.key, refusal: error)
+            }
+            return
+        }
+        self = try JSON.decode(from: line)
     }
 }

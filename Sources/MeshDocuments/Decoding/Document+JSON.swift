@@ -13,11 +13,11 @@ extension Document {
         let content: Content =
             switch json {
             case .null: .null
-            case .bool, .integer, .number, .string: .scalar(json.text)
+            case .bool, .integer, .number, .numeral, .string: .scalar(json.text)
             case .array(let elements): .sequence(elements.map { Document($0) })
             case .object(let members):
                 .mapping(
-                    members.sorted { $0.key < $1.key }.map {
+                    members.map {
                         Field(key: $0.key, place: .nowhere, value: Document($0.value))
                     })
             }
@@ -67,7 +67,7 @@ extension Document {
             for element in elements { values.append(try element.json(path: path + ["\(values.count)"], texts: texts)) }
             return .array(values)
         case .mapping(let fields):
-            var members: [String: JSONValue] = [:]
+            var members = JSONObject()
             for field in fields { members[field.key] = try field.value.json(path: path + [field.key], texts: texts) }
             return .object(members)
         }
@@ -87,6 +87,7 @@ extension Document {
             return .number(text.first == "-" ? -.infinity : .infinity)
         }
         if let value = Int(text) { return .integer(value) }
+        if let number = JSONNumber(text) { return .numeral(number) }
         for (prefix, radix) in [("0x", 16), ("0o", 8)] where text.hasPrefix(prefix) {
             let digits = text.dropFirst(2)
             if digits.allSatisfy(\.isHexDigit), let value = Int(digits, radix: radix) { return .integer(value) }

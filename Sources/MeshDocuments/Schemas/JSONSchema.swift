@@ -84,6 +84,7 @@ extension JSONValue {
     var normalized: JSONValue {
         switch self {
         case .number(let value): Int(exactly: value).map(JSONValue.integer) ?? self
+        case .numeral: self.integer.map(JSONValue.integer) ?? self
         case .array(let elements): .array(elements.map(\.normalized))
         case .object(let members): .object(members.mapValues(\.normalized))
         default: self
@@ -97,6 +98,7 @@ extension JSONValue {
         case .bool: "boolean"
         case .integer: "integer"
         case .number: "number"
+        case .numeral(let number): number.isDigits ? "integer" : "number"
         case .string: "string"
         case .array: "array"
         case .object: "object"

@@ -49,7 +49,7 @@ struct SchemaValidator {
         if value == .null, schema["nullable"] == true { return }
         if let type = schema["type"] {
             let types = (type.array ?? [type]).map(\.text)
-            guard types.contains(value.typeName) || (value.integer != nil && types.contains("number")) else {
+            guard types.contains(value.typeName) || (value.double != nil && types.contains("number")) else {
                 return self.report(pointer, "must be \(types.joined(separator: " or ")), not \(value.typeName)", "type")
             }
         }
@@ -60,7 +60,7 @@ struct SchemaValidator {
             self.report(pointer, "must be \(constant.json)", "const")
         }
         switch value {
-        case .integer, .number: self.check(number: value, schema, at: pointer)
+        case .integer, .number, .numeral: self.check(number: value, schema, at: pointer)
         case .string(let text): self.check(string: text, schema, at: pointer)
         case .array(let elements): self.check(array: elements, schema, at: pointer)
         case .object(let members): self.check(object: members, schema, at: pointer)
@@ -135,7 +135,7 @@ struct SchemaValidator {
         }
     }
 
-    private mutating func check(object members: [String: JSONValue], _ schema: JSONValue, at pointer: String) {
+    private mutating func check(object members: JSONObject, _ schema: JSONValue, at pointer: String) {
         func below(_ name: String) -> String {
             pointer + "/" + name.flatMap { $0 == "~" ? "~0" : $0 == "/" ? "~1" : String($0) }
         }

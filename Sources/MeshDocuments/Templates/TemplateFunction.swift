@@ -39,7 +39,8 @@ struct TemplateFunction: Sendable {
             guard let first = value?.object, let second = arguments[0]?.object else {
                 throw AgentError.template("cannot combine \(value.kindName) with \(arguments[0].kindName)")
             }
-            return .object(first.merging(second) { $1 })
+            // Sorted, since the text of the result may be part of a step's digest.
+            return .object(first.merging(second) { $1 }.dictionary)
         },
         "int": Self(["default"]) { value, arguments in
             let whole = value?.integer ?? number(value).flatMap { Int(exactly: $0.rounded(.towardZero)) }

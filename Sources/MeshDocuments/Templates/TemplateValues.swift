@@ -8,6 +8,7 @@ extension JSONValue? {
         case .bool(let value): value
         case .integer(let value): value != 0
         case .number(let value): value != 0
+        case .numeral(let number): number.double != 0
         case .string(let text): !text.isEmpty
         case .array(let elements): !elements.isEmpty
         case .object(let members): !members.isEmpty
@@ -17,19 +18,19 @@ extension JSONValue? {
     var rendered: String { self.map { $0.string ?? $0.pythonLiteral } ?? "" }
     var kindName: String { self?.typeName ?? "an undefined value" }
 
-    /// What a loop visits. The keys of a mapping come in sorted order, and null has no items.
+    /// What a loop visits. The keys of a mapping come in their order, and null has no items.
     func items() throws(AgentError) -> [JSONValue] {
         switch self {
         case nil, .null?: []
         case .array(let elements): elements
-        case .object(let members): members.keys.sorted().map(JSONValue.string)
+        case .object(let members): members.keys.map(JSONValue.string)
         case .string(let text): text.unicodeScalars.map { .string(String($0)) }
         default: throw .template("\(self.kindName) has no items")
         }
     }
 
     func member(_ key: JSONValue?) -> JSONValue? {
-        if let members = self?.object { return key.flatMap { members[$0.text] } }
+        if let members = self?.object { return key.flatMap { members[$0.plainText] } }
         guard let index = key?.integer, let items = try? self.items() else { return nil }
         let position = index < 0 ? index + items.count : index
         return items.indices.contains(position) ? items[position] : nil
@@ -60,13 +61,14 @@ extension JSONValue {
         case .bool(let value): return value ? "True" : "False"
         case .integer(let value): return String(value)
         case .number(let value): return String(value)
+        case .numeral(let number): return number.isDigits ? number.text : String(number.double)
         case .string(let text):
             let quote: Unicode.Scalar = text.contains("'") && !text.contains("\"") ? "\"" : "'"
             let escapes = ["\\": "\\\\", "\n": "\\n", "\r": "\\r", "\t": "\\t", quote: "\\\(quote)"]
             return "\(quote)\(text.unicodeScalars.map { escapes[$0] ?? String($0) }.joined())\(quote)"
         case .array(let elements): return "[\(elements.map(\.pythonLiteral).joined(separator: ", "))]"
         case .object(let members):
-            let pairs = members.sorted { $0.key < $1.key }.map {
+            let pairs = members.map {
                 "\(JSONValue.string($0.key).pythonLiteral): \($0.value.pythonLiteral)"
             }
             return "{\(pairs.joined(separator: ", "))}"
@@ -79,8 +81,8 @@ extension JSONValue {
         switch self {
         case .array(let elements): children = elements.map { ("", $0) }
         case .object(let members):
-            children = members.sorted { $0.key < $1.key }.map { (JSONValue.string($0.key).json + ": ", $0.value) }
-        case .integer, .number: return self.pythonLiteral
+            children = members.map { (JSONValue.string($0.key).json + ": ", $0.value) }
+        case .integer, .number, .numeral: return self.pythonLiteral
         default: return self.json
         }
         let newline = { (level: Int) in indent.map { "\n" + String(repeating: " ", count: $0 * level) } }
@@ -98,7 +100,7 @@ extension JSONValue {
 /// The binary operators other than `and` and `or`.
 enum TemplateOperator {
     static func apply(_ symbol: String, _ left: JSONValue?, _ right: JSONValue?) throws(AgentError) -> JSONValue {
-        switch (symbol, left, right) {
+        switch (symbol, left?.integer.map(JSONValue.integer) ?? left, right?.integer.map(JSONValue.integer) ?? right) {
         case ("~", _, _): .string(left.rendered + right.rendered)
         case ("==", _, _), ("!=", _, _): .bool((left?.normalized == right?.normalized) == (symbol == "=="))
         case ("<", _, _): .bool(try self.isLess(left, right))

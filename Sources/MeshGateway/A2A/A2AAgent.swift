@@ -95,7 +95,7 @@ struct A2AAgent: Sendable {
         if let id = message.task { return try await self.answer(self.run(id).view, with: message) }
         let input = message.input(for: try self.service.agent(self.name))
         // A message that is sent again gets the same task, and the same new context.
-        let key = digest("a2a", self.service.caller.id ?? "", message.id, message.context ?? "", input.json)
+        let key = digest("a2a", self.service.caller.id ?? "", message.id, message.context ?? "", input.canonical)
         do {
             return try await self.service.start(
                 RunStart(agent: self.name, input: input, session: message.context ?? key, idempotencyKey: key))

@@ -100,7 +100,7 @@ actor JWKSource {
             for algorithm in possible where jwk["alg"]?.string ?? algorithm == algorithm {
                 var pinned = jwk.filter { ["kty", "crv", "n", "e", "x", "y"].contains($0.key) }
                 (pinned["kid"], pinned["alg"]) = ("key", .string(algorithm))
-                guard let parsed = try? JSON.decode(JWK.self, from: JSON.encode(pinned)),
+                guard let parsed = try? JSON.decode(JWK.self, from: JSON.encode(JSONValue.object(pinned))),
                     let verifier = try? await JWTKeyCollection().add(jwk: parsed)
                 else { continue }
                 keys.append(Key(id: jwk["kid"]?.string, algorithm: algorithm, verifier: verifier))

@@ -133,4 +133,4 @@ extension EventJournal.Page {
     }
 }
 
-private func jsonText(_ value: some Encodable) -> String { String(decoding: jsonBytes(value), as: UTF8.self) }
+private func jsonText(_ value: some Encodable) -> String { String(decoding: JSON.encode(value), as: UTF8.self) }

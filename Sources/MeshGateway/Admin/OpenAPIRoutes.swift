@@ -47,7 +47,7 @@ final class OpenAPIRoutes: RouteGroup {
         // The C string is a constant with a terminator.
         let text = unsafe String(cString: meshnode_openapi_yaml())
         var document = try DocumentParser.parse(Array(text.utf8)).first?.document.decode(JSONValue.self).object ?? [:]
-        var paths = (document["paths"]?.object ?? [:]).mapValues { $0.object ?? [:] }
+        var paths = (document["paths"]?.object?.dictionary ?? [:]).mapValues { $0.object ?? [:] }
         var undocumented: [JSONValue] = []
         // A path that ends with an empty segment is another spelling of the one without it.
         for route in routes where !route.path.hasSuffix("/%") {

@@ -61,7 +61,8 @@ private struct AgentSocket: Sendable {
         else { throw MeshError(.invalidArgument, #"invalid JSON: send {"query": "Hello"}, with at most 1 MiB"#) }
         try self.request.rates?.admit(self.request.credential)
         let start = RunStart(
-            agent: self.agent, input: query, variables: message["context"]?.object ?? [:], session: self.session)
+            agent: self.agent, input: query, variables: message["context"]?.object?.dictionary ?? [:],
+            session: self.session)
         // These tasks are not canceled by a disconnect, which must not leave a run behind.
         let id = try await Task { try await self.service.start(start) }.value
         do { try await self.follow(id) } catch {

@@ -18,6 +18,9 @@ struct RunCall: Sendable {
     private var isAstromesh: Bool
 
     init(_ request: RoutedRequest) throws(MeshError) {
+        do { try AgentLimits.checkUnparsed(request.body, as: "the input") } catch {
+            throw MeshError(.tooLarge, error.message, hint: error.hint)
+        }
         guard let body = (try? JSON.decode(JSONValue.self, from: request.body))?.object else {
             throw MeshError(.invalidArgument, "the body is not a JSON object", hint: Self.example)
         }
@@ -56,7 +59,7 @@ struct RunCall: Sendable {
                 .accepted
             } else if request.headers[.accept]?.contains(EventStream.contentType) == true { .events } else { .whole }
         self.start = RunStart(
-            agent: request["name"], input: input, variables: context.object ?? [:],
+            agent: request["name"], input: input, variables: context.object?.dictionary ?? [:],
             session: session.string ?? (self.isAstromesh && !self.isEphemeral ? "default" : nil),
             idempotencyKey: try request.idempotencyKey())
         self.start.providerKey = try request.providerKey()

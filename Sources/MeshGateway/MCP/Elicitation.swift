@@ -11,7 +11,7 @@ struct Elicitation {
     let question: Question
 
     /// The fields of a question whose schema is a form already.
-    private var fields: [String: JSONValue]? {
+    private var fields: JSONObject? {
         let schema = self.question.schema
         guard schema["type"] == "object", let properties = schema["properties"]?.object, !properties.isEmpty else {
             return nil
@@ -49,7 +49,7 @@ struct Elicitation {
     private static func primitive(_ schema: JSONValue) -> JSONValue? {
         var keywords = schema.object ?? [:]
         if let choices = schema["anyOf"]?.array?.filter({ $0["type"] != "null" }), choices.count == 1 {
-            keywords.merge(choices[0].object ?? [:]) { outer, _ in outer }
+            keywords = keywords.merging(choices[0].object ?? [:]) { outer, _ in outer }
         }
         if keywords["type"] == nil, keywords["enum"]?.array?.allSatisfy({ $0.string != nil }) == true {
             keywords["type"] = "string"

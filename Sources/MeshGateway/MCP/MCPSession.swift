@@ -45,7 +45,7 @@ struct MCPSession: Sendable {
         guard self.id == id else { throw unknown }
     }
 
-    private func run(of request: JSONValue) -> String { digest("mcp", self.id, request.json) }
+    private func run(of request: JSONValue) -> String { digest("mcp", self.id, request.canonical) }
 
     /// A disconnect does not cancel the run.
     func call(_ params: JSONValue, id: JSONValue, streams: Bool) async throws -> Response {

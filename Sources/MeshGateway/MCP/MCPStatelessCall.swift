@@ -49,7 +49,7 @@ struct MCPStatelessCall: Sendable {
 
     /// The state only refers to a run. The service checks who owns that, and the digest ties it to this call.
     private func state(of run: String) -> String {
-        "\(run).\(digest(run, self.service.caller.id ?? "", self.call.start.agent, self.call.start.input.json))"
+        "\(run).\(digest(run, self.service.caller.id ?? "", self.call.start.agent, self.call.start.input.canonical))"
     }
 
     private func waitingRun() async throws -> RunView? {

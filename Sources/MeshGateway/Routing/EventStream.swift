@@ -1,5 +1,6 @@
 internal import HTTPTypes
 internal import HummingbirdCore
+internal import MeshAPI
 internal import NIOCore
 
 extension Response {
@@ -33,7 +34,7 @@ struct EventStream: @unchecked Sendable {
 
     /// Sends one event with `data` as JSON. `name` and `id` must not contain a line break.
     mutating func send(_ name: String, id: String? = nil, json data: some Encodable) async throws {
-        let json = String(decoding: jsonBytes(data), as: UTF8.self)
+        let json = String(decoding: JSON.encode(data), as: UTF8.self)
         try await self.write((id.map { "id: \($0)\n" } ?? "") + "event: \(name)\ndata: \(json)\n\n")
     }
 

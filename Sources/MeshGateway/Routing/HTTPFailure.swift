@@ -1,6 +1,7 @@
 internal import FoundationEssentials
 internal import HTTPTypes
 internal import HummingbirdCore
+internal import MeshAPI
 internal import MeshAgents
 internal import MeshCore
 internal import NIOCore
@@ -77,7 +78,7 @@ struct HTTPFailure: Error, Sendable {
 
             var error: Failure
         }
-        return jsonBytes(
+        return JSON.encode(
             Body(error: .init(code: self.code, message: self.message, hint: self.hint, accepted: self.accepted)))
     }
 }
@@ -109,7 +110,7 @@ extension Response {
         var headers = headers
         headers[.contentType] = "application/json"
         return Response(
-            status: status, headers: headers, body: ResponseBody(byteBuffer: ByteBuffer(bytes: jsonBytes(value))))
+            status: status, headers: headers, body: ResponseBody(byteBuffer: ByteBuffer(bytes: JSON.encode(value))))
     }
 
     static func text(_ text: String, status: HTTPResponse.Status = .ok, type: String = "text/plain; charset=utf-8")
@@ -119,18 +120,6 @@ extension Response {
             status: status, headers: [.contentType: type],
             body: ResponseBody(byteBuffer: ByteBuffer(string: text)))
     }
-}
-
-func jsonBytes(_ value: some Encodable) -> [UInt8] {
-    let encoder = JSONEncoder()
-    encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
-    encoder.nonConformingFloatEncodingStrategy = .convertToString(
-        positiveInfinity: "Infinity", negativeInfinity: "-Infinity", nan: "NaN")
-    guard let data = try? encoder.encode(value) else {
-        // Our views hold strings, numbers and lists of them, which always encode.
-        preconditionFailure("not encodable: \(type(of: value))")
-    }
-    return Array(data)
 }
 
 /// Rounded up and at least one: `Retry-After` knows no fractions, and 0 would invite a storm.

@@ -26,7 +26,7 @@ struct OllamaProvider: Provider {
         } else {
             body["tools"] = .array(request.tools.map(\.functionJSON))
         }
-        var options = parameters["options"]?.object ?? [:]
+        var options = parameters["options"]?.object?.dictionary ?? [:]
         for (key, value) in parameters where key != "options" && value != .null {
             if Self.requestFields.contains(key) { body[key] = value } else { options[key] = value }
         }

@@ -60,6 +60,6 @@ extension ToolDescription {
 extension ToolCall {
     /// Nil if the arguments are broken. Servers parse the calls in a conversation, and would refuse it.
     var argumentObject: JSONValue? {
-        (try? JSON.decode([String: JSONValue].self, from: self.arguments.utf8)).map(JSONValue.object)
+        (try? JSON.decode(JSONValue.self, from: self.arguments.utf8))?.object.map(JSONValue.object)
     }
 }

@@ -83,6 +83,6 @@ extension FlowExpression: Hashable, Decodable {
 
 extension JSONValue {
     /// The text in lower case, without white space and punctuation.
-    var word: String { self.text.lowercased().filter { !$0.isWhitespace && !$0.isPunctuation } }
+    var word: String { self.plainText.lowercased().filter { !$0.isWhitespace && !$0.isPunctuation } }
     var isYes: Bool { ["true", "yes", "1"].contains(self.word) }
 }

@@ -20,7 +20,7 @@ public struct FlowInterpreter: Sendable {
     private var timeout = Self.timeoutDefault
 
     /// An interpreter serves one execution of one run.
-    public init(callTool: @escaping ToolCaller = { try await $2.call($0, $1) }) { self.callTool = callTool }
+    package init(callTool: @escaping ToolCaller = { try await $2.call($0, $1) }) { self.callTool = callTool }
 
     /// Returns the flow's output.
     public func run(_ flow: FlowNode, _ input: JSONValue, in run: RunContext) async throws -> JSONValue {
@@ -52,7 +52,7 @@ public struct FlowInterpreter: Sendable {
         case .atLeast(let count, let flows):
             return try Self.bounded(.object(try await self.quorum(count, flows, input, in: run).members))
         case .branch(let cases, let key, let otherwise):
-            let name = try key?.value(run.scope(of: input)).text ?? input["type"]?.string ?? input.kindName
+            let name = try key?.value(run.scope(of: input)).plainText ?? input["type"]?.string ?? input.kindName
             guard let chosen = cases[name] ?? otherwise else {
                 throw AgentError(
                     "no_branch", "branch has no case '\(name.prefix(64))'",
@@ -223,7 +223,9 @@ extension RunContext {
 
     /// What an expression sees. As in a prompt, the members of an input object cannot replace the built-in names.
     package func scope(of input: JSONValue) -> [String: JSONValue] {
-        (input.object ?? [:]).merging(["input": input, "flow_input": self.input, "context": .object(self.variables)]) {
+        (input.object?.dictionary ?? [:]).merging([
+            "input": input, "flow_input": self.input, "context": .object(self.variables),
+        ]) {
             $1
         }
     }
@@ -244,7 +246,7 @@ extension JSONValue {
         switch self {
         case .null: "null"
         case .bool: "boolean"
-        case .integer, .number: "number"
+        case .integer, .number, .numeral: "number"
         case .string: "string"
         case .array: "array"
         case .object: "object"

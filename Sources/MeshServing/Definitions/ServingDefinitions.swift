@@ -20,7 +20,8 @@ public enum ServingDefinitions {
             preconditionFailure("not a name: \(deployment.name)")
         }
         return ActorDefinition(
-            name: deployment.key, path: path, handler: .named(kind: deployment.kind.rawValue, spec: JSON.encode(json)),
+            name: deployment.key, path: path,
+            handler: .named(kind: deployment.kind.rawValue, spec: Array(json.canonical.utf8)),
             placement: try part.placement(), source: part.text)
     }
 }
@@ -37,7 +38,8 @@ extension Deployment {
         self = decoded
         self.placement = definition.placement
         let fields = json["spec"]?.object?.filter { !Self.liveFields.contains($0.key) } ?? [:]
-        self.revision = hexadecimal(sipHash24(JSON.encode([json["metadata"] ?? .null, .object(fields)]), key: (0, 0)))
+        let identity: JSONValue = [json["metadata"] ?? .null, .object(fields)]
+        self.revision = hexadecimal(sipHash24(identity.canonical.utf8, key: (0, 0)))
     }
 }
 

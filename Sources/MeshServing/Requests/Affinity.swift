@@ -5,7 +5,9 @@ internal import MeshCore
 enum Affinity {
     /// The same for all requests of a conversation. Nil for a request that is not a chat.
     static func key(of body: [UInt8]) -> UInt64? {
-        (try? JSON.decode(Opening.self, from: body)).map { sipHash24(JSON.encode($0.parts), key: (0, 0)) }
+        (try? JSON.decode(Opening.self, from: body)).map {
+            sipHash24(JSONValue.array($0.parts).canonical.utf8, key: (0, 0))
+        }
     }
 
     /// The first replica in the key's order that stays within 125 % of the mean load, or without a key the least loaded.

@@ -111,7 +111,7 @@ extension DeadLetterActCommand {
     }
 
     func run() async throws {
-        let body = try jsonBytes(SelectionBody(ids: self.prefix == nil ? self.ids : nil, prefix: self.prefix))
+        let body = JSON.encode(SelectionBody(ids: self.prefix == nil ? self.ids : nil, prefix: self.prefix))
         try await self.withNode { node in
             let (view, bytes) = try await node.decoded(
                 DeadLetterResultView.self, "/v1/deadletters/\(Self.action)", method: "POST", body: body,

@@ -26,7 +26,7 @@ struct DoctorCommand: FolderCommand {
 
     func run() async throws {
         let (view, bytes) = try await self.examined()
-        try self.output.show(try bytes ?? jsonBytes(view)) {
+        try self.output.show(bytes ?? JSON.encode(view)) {
             printLine(DoctorText.text(view, color: Terminal.hasColor))
         }
         if view.count(.problem) > 0 { throw ExitCode(ExitStatus.failed.rawValue) }

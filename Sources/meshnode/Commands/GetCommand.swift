@@ -39,7 +39,7 @@ struct GetCommand: FolderCommand {
     }
 
     private func show(_ views: [DefinitionView]) throws {
-        let json = try views.count == 1 ? jsonBytes(views[0]) : jsonBytes(DefinitionList(definitions: views))
+        let json = views.count == 1 ? JSON.encode(views[0]) : JSON.encode(DefinitionList(definitions: views))
         try self.output.show(json) {
             let sources = views.map { $0.source.utf8.last == 0x0A ? $0.source : $0.source + "\n" }
             printRaw(Array(sources.joined(separator: "---\n").utf8))

@@ -90,7 +90,7 @@ struct LogsCommand: FolderCommand {
     }
 
     private func show(_ record: EventRecord) throws {
-        try self.output.showNext(try jsonBytes(record)) {
+        try self.output.showNext(JSON.encode(record)) {
             let origin = self.asksAll ? "\(record.node ?? "?")  " : ""
             printLine(printable(origin + record.logText))
         }

@@ -1,4 +1,5 @@
 internal import ArgumentParser
+internal import MeshAPI
 
 enum OutputFormat: String, ExpressibleByArgument, CaseIterable { case text, json, yaml }
 
@@ -22,7 +23,7 @@ struct OutputOptions: ParsableArguments {
     }
 
     func show(_ value: some Encodable, text: () throws -> Void) throws {
-        try self.show(try jsonBytes(value), text: text)
+        try self.show(JSON.encode(value), text: text)
     }
 
     /// One of many that come one by one: JSON on a line of its own, or a YAML document.

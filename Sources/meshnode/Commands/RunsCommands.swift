@@ -89,8 +89,8 @@ struct RunsWatchCommand: FolderCommand {
         var printer = AnswerPrinter(run: self.id)
         let ended = try await RunClient(addresses: try self.addresses()).follow(self.id) { kind, event, json in
             guard !self.output.isText else { return printer.receive(kind, event) }
-            var members = try JSON.decode([String: JSONValue].self, from: json)
-            members["event"] = .string(kind.rawValue)
+            var members = try JSON.decode([String: RawJSON].self, from: json)
+            members["event"] = RawJSON(.string(kind.rawValue))
             try self.output.showNext(JSON.encode(members)) {}
         }
         if let failure = ended.failure { throw failure }

@@ -72,13 +72,6 @@ func warn(raw text: String) {
     _ = unsafe bytes.withUnsafeBytes { unsafe write(STDERR_FILENO, $0.baseAddress, $0.count) }
 }
 
-/// On one line, as the node answers.
-func jsonBytes(_ value: some Encodable) throws -> [UInt8] {
-    let encoder = JSONEncoder()
-    encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
-    return Array(try encoder.encode(value))
-}
-
 /// A file, or standard input for `-`.
 func readInput(_ path: String, limit: Int, mend: String = "") throws -> [UInt8] {
     if path == "-" { return try readStandardInput(limit: limit, mend: mend) }

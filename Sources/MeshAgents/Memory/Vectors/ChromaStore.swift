@@ -55,7 +55,7 @@ struct ChromaStore: ExternalVectorStore {
             let length = stored.reduce(0.0) { $0 + $1 * $1 }.squareRoot()
             return Passage(
                 id: columns[0][row].text, content: columns[1][row].string ?? "",
-                score: length.isNormal ? product / length : 0, metadata: columns[2][row].object ?? [:])
+                score: length.isNormal ? product / length : 0, metadata: columns[2][row].object?.dictionary ?? [:])
         }
         return passages.sorted { $0.score > $1.score }
     }

@@ -57,7 +57,8 @@ struct PgvectorStore: ExternalVectorStore {
         ])
         return (result?.rows ?? []).map {
             Passage(
-                id: $0[0].text, content: $0[1].string ?? "", score: $0[3].double ?? 0, metadata: $0[2].object ?? [:])
+                id: $0[0].text, content: $0[1].string ?? "", score: $0[3].double ?? 0,
+                metadata: $0[2].object?.dictionary ?? [:])
         }
     }
 

@@ -52,7 +52,7 @@ struct QdrantStore: ExternalVectorStore {
             Passage(
                 id: $0["id"]?.text ?? "", content: $0["payload"]?["content"]?.text ?? "",
                 score: $0["score"]?.double ?? 0,
-                metadata: $0["payload"]?.object ?? [:])
+                metadata: $0["payload"]?.object?.dictionary ?? [:])
         }
     }
 

@@ -25,7 +25,7 @@ struct VectorCollection: Sendable {
             return true
         }
         let content: JSONValue = [.array(texts.map(JSONValue.string)), .object(metadata)]
-        let version = digest(self.embeddings.model, scope ?? "", content.json)
+        let version = digest(self.embeddings.model, scope ?? "", content.canonical)
         var dimension: Int?
         if self.external == nil {
             let index = try await self.service.indexes.current(of: self.log)

@@ -90,7 +90,8 @@ extension Builtin.Kind {
             // The text's digest is the source, so that a model cannot replace a document.
             let text = arguments.string(at: "document")
             let ingested = try await context.pipeline(named: name).ingest(
-                text, source: "doc-" + digest(text).prefix(16), metadata: arguments["metadata"]?.object ?? [:])
+                text, source: "doc-" + digest(text).prefix(16),
+                metadata: arguments["metadata"]?.object?.dictionary ?? [:])
             return JSONValue(encoding: ingested)
         }
     }

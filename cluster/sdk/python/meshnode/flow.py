@@ -15,7 +15,7 @@ from __future__ import annotations
 import importlib
 import json
 from collections.abc import Callable, Iterable, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import timedelta
 from typing import Any
 
@@ -50,12 +50,14 @@ __all__ = [
 class Flow:
     """An immutable flow. Each method returns a new one."""
 
-    _json: str
+    _sorted: str = field(repr=False)
+    # Keeps the order of keys in schemas and constants, which equality ignores.
+    _json: str = field(compare=False)
 
     @classmethod
     def from_dict(cls, data: Any) -> Flow:
         """From the value of `spec.flow`. The node checks it when it is applied."""
-        return cls(json.dumps(data, sort_keys=True, ensure_ascii=False, allow_nan=False))
+        return cls(json.dumps(data, sort_keys=True), json.dumps(data, ensure_ascii=False, allow_nan=False))
 
     @classmethod
     def from_yaml(cls, text: str) -> Flow:

@@ -47,7 +47,7 @@ class Peer:
 
     def send(self, frame: Frame) -> None:
         self.node.frames.append(("node", frame))
-        self.outbox.put_nowait(json.dumps(frame, sort_keys=True))
+        self.outbox.put_nowait(json.dumps(frame))
 
 
 class FakeNode:
