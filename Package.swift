@@ -63,7 +63,10 @@ let lifecycle: Target.Dependency = .product(name: "ServiceLifecycle", package: "
 let arguments: Target.Dependency = .product(name: "ArgumentParser", package: "swift-argument-parser")
 
 /// The tests of these use `@testable`, which release builds must be told to allow.
-let testable: Set = ["MeshAgents", "MeshDaemon", "MeshDocuments", "MeshGateway", "MeshServing"]
+let testable: Set = [
+    "MeshAgents", "MeshEngine", "MeshStore", "MeshAstromesh", "MeshDaemon", "MeshDocuments", "MeshGateway",
+    "MeshServing",
+]
 
 func module(_ name: String, _ dependencies: [Target.Dependency] = [], resources: [Resource]? = nil) -> Target {
     let flags = ["-cross-module-optimization"] + (testable.contains(name) ? ["-enable-testing"] : [])
@@ -112,11 +115,15 @@ let programs: [Target] = [
         ] + nio),
     tests(
         "MeshGateway",
-        ["MeshGateway", "MeshAgents", "MeshModels", "MeshAPI", "MeshCore", logging, metrics, httpClient] + http + nio),
+        ["MeshGateway", "MeshAgents", "MeshStore", "MeshModels", "MeshAPI", "MeshCore", logging, metrics, httpClient]
+            + http + nio),
     tests("MeshModels", ["MeshModels", "MeshAPI", "MeshCore", "MeshDocuments", http1] + nio),
     tests(
         "MeshAgents",
-        ["MeshAgents", "MeshCore", "MeshAPI", "MeshDocuments", "MeshModels", "MeshWorkers", http1, logging] + nio),
+        [
+            "MeshAgents", "MeshEngine", "MeshStore", "MeshAstromesh", "MeshCore", "MeshAPI", "MeshDocuments",
+            "MeshModels", "MeshWorkers", http1, logging,
+        ] + nio),
     tests("MeshDaemon", ["MeshDaemon", "MeshAPI", "MeshDocuments", "MeshCore", "MeshRuntime", "MeshTransport"]),
     tests(
         "meshnode",
@@ -195,13 +202,20 @@ let package = Package(
         module("MeshWorkers", ["MeshAPI", "MeshCore", logging, subprocess, systemPackage] + collections),
         module("MeshModels", ["MeshAPI", "MeshCore", "MeshDocuments", "MeshSupport", httpClient, http1] + nio),
         module("MeshRuns", ["MeshAPI", "MeshCore", "MeshDocuments"]),
+        module("MeshStore", ["MeshRuns", "MeshAPI", "MeshCore"]),
+        module(
+            "MeshEngine",
+            [
+                "MeshStore", "MeshRuns", "MeshCore", "MeshAPI", "MeshDocuments", "MeshModels", "MeshWorkers",
+                "MeshSupport", httpClient, http1, logging, metrics,
+            ] + collections + nio),
+        module("MeshAstromesh", ["MeshRuns", "MeshAPI", "MeshDocuments"]),
         module(
             "MeshAgents",
             [
-                "MeshRuns", "MeshSupport",
+                "MeshEngine", "MeshStore", "MeshAstromesh", "MeshRuns", "MeshSupport",
                 "MeshCore", "MeshAPI", "MeshDocuments", "MeshModels", "MeshWorkers", "CSodium", httpClient, http1,
-                logging, metrics,
-            ] + collections + nio),
+            ] + nio),
         module(
             "MeshGateway",
             [

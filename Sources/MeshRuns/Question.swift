@@ -80,6 +80,6 @@ public struct Budget: Codable, Hashable, Sendable {
             } else if let cost = self.cost, usage.cost > cost {
                 "a cost of \(usage.cost), and its budget is \(cost)"
             } else { nil }
-        return excess.map { AgentError("budget_exceeded", "the run has used \($0)", hint: "raise the budget") }
+        return excess.map { AgentError(.budgetExceeded, "the run has used \($0)", hint: "raise the budget") }
     }
 }

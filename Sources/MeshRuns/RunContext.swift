@@ -156,7 +156,7 @@ public final class RunContext: Sendable {
         _ elements: [Element], until end: RaceEnd = .firstSuccess,
         _ body: @escaping @Sendable (Element, RunContext) async throws -> Value
     ) async throws -> Value {
-        guard !elements.isEmpty else { throw AgentError("invalid_argument", "a race needs at least one branch") }
+        guard !elements.isEmpty else { throw AgentError(.invalidArgument, "a race needs at least one branch") }
         let start = self.start("race")
         let contexts = elements.map { _ in self.branch() }
         if let winner = try await self.host.recordedResult(of: start.key)?.integer, elements.indices.contains(winner) {

@@ -9,6 +9,8 @@ package protocol RunHost: AnyObject, Sendable {
     var variables: [String: JSONValue] { get }
     /// The whole execution must stop, and not just one of its branches.
     var isOver: Bool { get }
+    /// Nil in a worker and in a process without a mesh.
+    var node: (any NodeRun)? { get }
 
     /// Returns the step's recorded result, or executes `body` and records its result.
     func step<Value: Codable & Sendable>(_ step: StepIdentity, once: Bool, _ body: (RunStep) async throws -> Value)
@@ -25,6 +27,8 @@ package protocol RunHost: AnyObject, Sendable {
 }
 
 extension RunHost {
+    package var node: (any NodeRun)? { nil }
+
     package func addBranches(_ count: Int) {}
 }
 

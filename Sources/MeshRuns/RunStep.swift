@@ -1,5 +1,5 @@
 public import MeshAPI
-internal import Synchronization
+package import Synchronization
 
 /// What the body of a step can do besides returning its result.
 public final class RunStep: Sendable {
@@ -8,6 +8,8 @@ public final class RunStep: Sendable {
     /// The same in every execution of this step. Pass it on, so that others can recognize a repeat.
     public let idempotencyKey: String
     package let output: any StepOutput
+    /// What the step has written below `/state`.
+    package let files = Mutex<[String: FileWrite]?>(nil)
     private let counted = Mutex<Usage?>(nil)
 
     package init(key: String, idempotencyKey: String, output: any StepOutput) {

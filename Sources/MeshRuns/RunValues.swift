@@ -25,11 +25,11 @@ public enum AgentLimits {
 
 extension AgentError {
     /// Recorded for a step that was interrupted by a cancel, a timeout or the end of a race.
-    package static let canceled = AgentError("canceled", "the step was canceled")
+    package static let canceled = AgentError(.canceled, "the step was canceled")
 
     fileprivate static func tooLarge(_ name: String, bytes: Int) -> AgentError {
         AgentError(
-            "too_large", "\(name) has \(bytes) bytes as JSON; the limit is \(AgentLimits.valueBytesMax >> 20) MiB",
+            .tooLarge, "\(name) has \(bytes) bytes as JSON; the limit is \(AgentLimits.valueBytesMax >> 20) MiB",
             hint: "store it as an artifact, and pass its key")
     }
 
@@ -39,7 +39,7 @@ extension AgentError {
         case let error as AgentError: self = error
         case is CancellationError: self = .canceled
         case let error as MeshError: self.init(error.code.rawValue, error.message, hint: error.hint)
-        default: self.init("internal", "\(error)")
+        default: self.init(.internal, "\(error)")
         }
         func clipped(_ text: String, _ count: Int) -> String {
             String(String.UnicodeScalarView(text.unicodeScalars.prefix(count)))
@@ -66,7 +66,7 @@ extension JSONValue {
 
     package func checkSize(as name: String) throws(AgentError) {
         guard self.depth <= AgentLimits.valueDepthMax else {
-            throw AgentError("too_large", "\(name) is nested more than \(AgentLimits.valueDepthMax) levels deep")
+            throw AgentError(.tooLarge, "\(name) is nested more than \(AgentLimits.valueDepthMax) levels deep")
         }
         let bytes = JSON.encode(self).count
         guard bytes <= AgentLimits.valueBytesMax else { throw .tooLarge(name, bytes: bytes) }

@@ -3,6 +3,8 @@ import MeshCore
 import Testing
 
 @testable import MeshAgents
+@testable import MeshEngine
+@testable import MeshStore
 
 @Suite("Callers and their budgets")
 struct AccessTests {

@@ -2,6 +2,7 @@ import MeshAPI
 import Testing
 
 @testable import MeshAgents
+@testable import MeshEngine
 
 /// These tests only classify text; none of them connects anywhere.
 @Suite struct AddressGuardTests {

@@ -4,6 +4,8 @@ import MeshDocuments
 import Testing
 
 @testable import MeshAgents
+@testable import MeshEngine
+@testable import MeshStore
 
 @Suite struct AgentReaderTests {
     /// `field` is on line 6.

@@ -5,6 +5,9 @@ import Synchronization
 import Testing
 
 @testable import MeshAgents
+@testable import MeshAstromesh
+@testable import MeshEngine
+@testable import MeshStore
 
 @Suite struct FlowTests {
     static func spec(_ fields: String, kind: String = "Flow") throws -> FlowSpec {

@@ -3,6 +3,7 @@ import MeshDocuments
 import Testing
 
 @testable import MeshAgents
+@testable import MeshEngine
 
 @Suite struct GuardrailTests {
     private static func guardrails(_ rules: String) throws -> Guardrails {

@@ -5,6 +5,8 @@ import MeshModels
 import Testing
 
 @testable import MeshAgents
+@testable import MeshEngine
+@testable import MeshStore
 
 struct LargeValueTests {
     private static let large = String(repeating: "x", count: AgentLimits.inlineBytesMax + 1)

@@ -2,6 +2,7 @@ import MeshCore
 import Testing
 
 @testable import MeshAgents
+@testable import MeshEngine
 
 @Suite struct MemoryTests {
     private static func block(_ source: String, _ version: String, first: Int = 0, _ vectors: [[Float]])

@@ -3,6 +3,8 @@ import MeshCore
 import Testing
 
 @testable import MeshAgents
+@testable import MeshEngine
+@testable import MeshStore
 
 @Suite("Questions and budgets", .timeLimit(.minutes(15)))
 struct QuestionTests {

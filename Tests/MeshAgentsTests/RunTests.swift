@@ -5,6 +5,8 @@ import Synchronization
 import Testing
 
 @testable import MeshAgents
+@testable import MeshEngine
+@testable import MeshStore
 
 @Suite("Runs", .timeLimit(.minutes(15)))
 struct RunTests {

@@ -5,6 +5,8 @@ import Synchronization
 import Testing
 
 @testable import MeshAgents
+@testable import MeshEngine
+@testable import MeshStore
 
 @Suite("Scheduling of runs", .timeLimit(.minutes(15)))
 struct SchedulingTests {
@@ -58,7 +60,8 @@ struct SchedulingTests {
             _ = try await service.resume(first, with: Answer(true))
             _ = try await mesh.settledActors("limit")
             #expect(try await service.run(first).view.waitingFor?.contains("max_concurrency") == true)
-            let queue = try await service.actors.call(SystemPath.limit("a"), GateActor.Command.readQueue, as: [String].self)
+            let queue = try await service.actors.call(
+                SystemPath.limit("a"), GateActor.Command.readQueue, as: [String].self)
             #expect(queue.answer == [first, third])
             open.add(true)
             for id in [first, second, third] { #expect(try await service.end(of: id).status == .completed) }
@@ -88,7 +91,9 @@ struct SchedulingTests {
             return try await run.call("a", .null, session: other)
         }
         try await TestMesh.with([agent]) { service, _ in
-            let ids = [try await service.start("a", "y", session: "x"), try await service.start("a", "x", session: "y")]
+            let ids = [
+                try await service.start("a", "y", session: "x"), try await service.start("a", "x", session: "y"),
+            ]
             let views = [try await service.end(of: ids[0]).view, try await service.end(of: ids[1]).view]
             #expect(views.compactMap(\.error?.code) == ["deadlock"] && views.compactMap(\.output) == ["inner"])
         }
@@ -101,7 +106,9 @@ struct SchedulingTests {
         try await TestMesh.with([stuck, RunTests.echo], settings: settings) { service, mesh in
             try await RunTests.untilChunk(of: service.start("stuck"), service)
             let keyed = RunStart(agent: "stuck", input: 1, idempotencyKey: "k")
-            let ids = [try await service.start(keyed), try await service.start("stuck"), try await service.start("stuck")]
+            let ids = [
+                try await service.start(keyed), try await service.start("stuck"), try await service.start("stuck"),
+            ]
             let error = await #expect(throws: MeshError.self) { try await service.start("stuck") }
             #expect(error?.code == .overloaded && error?.accepted == .no && error?.retryAfter != nil)
             #expect(try await mesh.settledActors("run").count == 4)
@@ -122,7 +129,9 @@ struct SchedulingTests {
             backlog.set(isOpen ? work : nil, of: run, in: Partition(index: 0), at: 0)
         }
         for number in [3, 1, 2] as [UInt64] { set("x\(number)", owner: "x", created: number) }
-        for number in 0..<500 { for isOpen in [true, false] { set("z\(number)", owner: "x", created: 0, isOpen: isOpen) } }
+        for number in 0..<500 {
+            for isOpen in [true, false] { set("z\(number)", owner: "x", created: 0, isOpen: isOpen) }
+        }
         set("y1", owner: "y", created: 9)
         #expect(backlog.waitingForWorker == ["a": 4])
         #expect((0..<5).map { _ in backlog.next(of: "a")?.run } == ["x1", "y1", "x2", "x3", nil])
@@ -130,17 +139,17 @@ struct SchedulingTests {
 
     @Test("a long queue at a gate keeps its order through cancels, and its record stays small")
     func longQueue() throws {
-            let (gate, ids) = (GateActor.limit { true }, (0..<700).map { "r\($0)" })
-            var turn = ActorTurn(path: SystemPath.limit("a"), now: 0, state: ActorState())
-            for id in ids + ["r699"] { try gate.handle(.enter(run: id, capacity: 1), in: &turn) }
-            #expect(turn.state["gate"]?.count ?? .max < 400)
-            let canceled = Set(ids[100..<420] + ids[690...])
-            for id in canceled.sorted() { try gate.handle(.leave(run: id), in: &turn) }
-            for id in ids where !canceled.contains(id) {
-                #expect(try turn.load("gate", as: GateActor.Record.self)?.running == [id])
-                try gate.handle(.leave(run: id), in: &turn)
-            }
-            #expect(turn.state.isEmpty)
+        let (gate, ids) = (GateActor.limit { true }, (0..<700).map { "r\($0)" })
+        var turn = ActorTurn(path: SystemPath.limit("a"), now: 0, state: ActorState())
+        for id in ids + ["r699"] { try gate.handle(.enter(run: id, capacity: 1), in: &turn) }
+        #expect(turn.state["gate"]?.count ?? .max < 400)
+        let canceled = Set(ids[100..<420] + ids[690...])
+        for id in canceled.sorted() { try gate.handle(.leave(run: id), in: &turn) }
+        for id in ids where !canceled.contains(id) {
+            #expect(try turn.load("gate", as: GateActor.Record.self)?.running == [id])
+            try gate.handle(.leave(run: id), in: &turn)
+        }
+        #expect(turn.state.isEmpty)
     }
 
     @Test("a request that is repeated after its start was recorded keeps its place in the session")
@@ -150,9 +159,11 @@ struct SchedulingTests {
                 var last = ""
                 for number in 0..<6 {
                     // The node that took the first try died after the run actor's commit.
-                    let start = RunStart(agent: "echo", input: .integer(number), session: "s", idempotencyKey: "k\(number)")
+                    let start = RunStart(
+                        agent: "echo", input: .integer(number), session: "s", idempotencyKey: "k\(number)")
                     let command = RunActor.Command.start(try service.request(for: start))
-                    _ = try await service.actors.call(SystemPath.run(digest("echo", "k\(number)")), command, as: Bool.self)
+                    _ = try await service.actors.call(
+                        SystemPath.run(digest("echo", "k\(number)")), command, as: Bool.self)
                     last = try await service.start(start)
                 }
                 _ = try await service.end(of: last)
@@ -165,7 +176,7 @@ struct SchedulingTests {
     func lease() async throws {
         let (effects, thawed) = (Recorder<String>(), Recorder<Bool>())
         let agent = Agent("a") { run in
-            let attempt = run.attempt
+            let attempt = try #require(run.host as? Attempt)
             if attempt.number == 1 { await Task { try? await eventually { !thawed.all.isEmpty } }.value }
             defer { effects.add("left \(attempt.number)") }
             return try await attempt.execute(StepStart(key: "pay", kind: "step"), mode: .lazy) { _ in
@@ -181,7 +192,8 @@ struct SchedulingTests {
             // These turns are not committed.
             try await eventually {
                 var turn = ActorTurn(
-                    path: SystemPath.run(id), now: wallClock(), state: mesh.memory.contents.actors[SystemPath.run(id)] ?? ActorState())
+                    path: SystemPath.run(id), now: wallClock(),
+                    state: mesh.memory.contents.actors[SystemPath.run(id)] ?? ActorState())
                 try RunActor(engine: service.engine).handle(.release(token: claim.token, .silent), in: &turn)
                 let isOver = turn.now > claim.leaseEnd ?? 0
                 #expect(try (JSON.decode(RunActor.Verdict.self, from: turn.answer.reply) == .declined) != isOver)
@@ -198,7 +210,7 @@ struct SchedulingTests {
     @Test("a failure of the mesh in a step or in the function is no result", arguments: [false, true])
     func meshFailure(inStep: Bool) async throws {
         let agent = Agent("a") { run in
-            let (error, isFirst) = (MeshError(.unavailable, "no leader"), run.attempt.number == 1)
+            let (error, isFirst) = (MeshError(.unavailable, "no leader"), (run.host as? Attempt)?.number == 1)
             if isFirst, !inStep { throw error }
             return try await run.step("tool") { _ -> JSONValue in
                 if isFirst { throw error }

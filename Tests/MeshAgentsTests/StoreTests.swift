@@ -4,6 +4,8 @@ import Synchronization
 import Testing
 
 @testable import MeshAgents
+@testable import MeshEngine
+@testable import MeshStore
 
 /// An in-memory mesh that can lose the answers to writes.
 private final class LossyMesh: MeshClient {

@@ -5,6 +5,8 @@ import Synchronization
 import Testing
 
 @testable import MeshAgents
+@testable import MeshEngine
+@testable import MeshStore
 
 /// What happens to one command that an attempt sends.
 enum Fault: CaseIterable, Sendable {
@@ -116,7 +118,8 @@ final class TestMesh: PartitionedMesh {
         case .begin(let attempt, _, _, _), .end(let attempt, _), .record(let attempt, _, _, _, _),
             .cancelWait(let attempt, _), .park(let attempt, _, _), .finish(let attempt, _):
             return try await self.disturb(message, of: "\(message.path) \(attempt)")
-        case .release where self.state.withLock({ $0.unreleased.remove(message.path) }) != nil: throw CancellationError()
+        case .release where self.state.withLock({ $0.unreleased.remove(message.path) }) != nil:
+            throw CancellationError()
         default: return try await self.memory.call(message)
         }
     }

@@ -2,6 +2,7 @@ import MeshAPI
 import Testing
 
 @testable import MeshAgents
+@testable import MeshEngine
 
 @Suite struct ValuesTests {
     /// A parser would refuse the first number, with another error.

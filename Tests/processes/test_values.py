@@ -3,7 +3,6 @@
 import json
 from typing import Any
 
-import agent_client
 from agent_support import AgentCase
 from scripted import echo
 from sdk_support import start_worker
@@ -74,7 +73,8 @@ class Values(AgentCase):
 
     def test_a_model_reads_schemas_as_they_were_written(self) -> None:
         model = self.model(echo)
-        agent_client.apply(self.nodes, "judge", AGENT.replace("URL", model.url))
+        self.succeed(self.node.command("apply", "-f", "-", input=AGENT.replace("URL", model.url)))
+        self.node.wait_until("it is applied", lambda: self.node.request("GET", "/v1/agents/judge").status == 200)
         self.ask("judge")
         grade, show = (tool["function"]["parameters"]["properties"] for tool in model.requests[0].body["tools"])
         self.assertEqual(list(grade), ["reasoning", "grade"])

@@ -48,7 +48,7 @@ extension Agent {
 
     /// For a caller that knows only the agent's name.
     func execute(converting input: some Encodable, in run: RunContext) async throws -> Payload {
-        try await self.execute(convert(input, code: "invalid_input", as: "the input of \(self.name)"), in: run)
+        try await self.execute(convert(input, code: .invalidInput, as: "the input of \(self.name)"), in: run)
     }
 }
 
@@ -117,7 +117,7 @@ public struct AgentReference<Input: Codable & Sendable, Output: Codable & Sendab
     public func execute(_ input: Input, in run: RunContext) async throws -> Output {
         guard let local = run.host as? LocalRun, local.agent == self.name else { return try await run.ask(self, input) }
         let output = try await local.become(self.name, input, in: run)
-        return try convert(output, code: "invalid_output", as: "the output of \(self.name)")
+        return try convert(output, code: .invalidOutput, as: "the output of \(self.name)")
     }
 }
 

@@ -58,6 +58,6 @@ public struct AgentEvent: Sendable {
 
     /// The event's value. In one process, a value that has this type is returned without a conversion.
     public func value<Value: Decodable>(as type: Value.Type = Value.self) throws(AgentError) -> Value {
-        try convert(self.payload, code: "invalid_value", as: "the data of the event '\(self.kind.rawValue)'")
+        try convert(self.payload, code: .invalidValue, as: "the data of the event '\(self.kind.rawValue)'")
     }
 }

@@ -19,7 +19,7 @@ extension RunContext {
         get throws(AgentError) {
             if let local = self.host as? LocalRun { return local }
             if let worker = self.host as? WorkerRun { return worker }
-            throw AgentError("unsupported", "typed agents run in an AgentSystem or a MeshWorker")
+            throw AgentError(.unsupported, "typed agents run in an AgentSystem or a MeshWorker")
         }
     }
 }

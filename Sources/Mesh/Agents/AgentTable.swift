@@ -43,11 +43,11 @@ struct AgentTable: Sendable {
     static func check(name: String) throws(AgentError) {
         guard !ActorDefinition.isDottedName(name) else { return }
         throw AgentError(
-            "invalid_argument", "'\(name.prefix(64))' is not a valid name for an agent",
+            .invalidArgument, "'\(name.prefix(64))' is not a valid name for an agent",
             hint: "give it a `name` of up to 63 letters, digits and '_.-', beginning with a letter or a digit")
     }
 
     private static func duplicate(_ name: String) -> AgentError {
-        AgentError("duplicate_name", "two agents have the name '\(name)'", hint: "give one of them another `name`")
+        AgentError(.duplicateName, "two agents have the name '\(name)'", hint: "give one of them another `name`")
     }
 }

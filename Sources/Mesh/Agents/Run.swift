@@ -29,7 +29,7 @@ public struct Run<Output: Codable & Sendable>: AsyncSequence, Sendable {
     /// Canceling the waiting task aborts a run in this process. A run on a mesh continues.
     public var output: Output {
         get async throws {
-            try convert(try await self.handle.output(), code: "invalid_output", as: "the output of run \(self.id)")
+            try convert(try await self.handle.output(), code: .invalidOutput, as: "the output of run \(self.id)")
         }
     }
 

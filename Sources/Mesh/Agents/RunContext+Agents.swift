@@ -25,7 +25,7 @@ extension RunContext {
         _ prompt: String, for type: Value.Type = Value.self, timeout: Duration? = nil
     ) async throws -> Value {
         let answer = try await self.ask(prompt, schema: ExactJSON.schema(of: type), timeout: timeout)
-        return try convert(answer.exactInput, code: "invalid_input", as: "the answer")
+        return try convert(answer.exactInput, code: .invalidInput, as: "the answer")
     }
 
     /// Runs an agent as a child, and returns its output.
@@ -82,13 +82,13 @@ extension RunContext {
         let failed = branch.start("failed_stream", name: agent.name)
         let what = "a chunk of \(agent.name)"
         if let recorded = try await host.recordedResult(of: early.key) {
-            chunks.finish(with: try convert(recorded, code: "invalid_output", as: what))
+            chunks.finish(with: try convert(recorded, code: .invalidOutput, as: what))
             return try await body(ChunkSequence(inbox: chunks.inbox))
         }
         return try await withThrowingTaskGroup(of: Void.self) { group in
             group.addTask {
                 let receiver: AgentHost.ChunkReceiver = {
-                    chunks.add(try convert($0, code: "invalid_output", as: what), at: $1)
+                    chunks.add(try convert($0, code: .invalidOutput, as: what), at: $1)
                 }
                 do {
                     chunks.finish(with: try await host.ask(agent, input, timeout: nil, chunks: receiver, in: branch))

@@ -3,24 +3,21 @@ internal import MeshClient
 internal import NIOHTTP1
 
 extension AgentError {
-    /// The code of an error after which another connection may succeed.
-    static let connectionFailed = "connection_failed"
-
     init(_ failure: NodeFailure, at address: NodeAddress) {
         let node = address.description
         switch failure {
         case .refused(let answer): self.init(status: answer.status.code, body: answer.body, at: address)
         case .unreachable(let cause):
             self.init(
-                Self.connectionFailed, "no node answers at \(node): \(cause)", hint: "start one with 'meshnode dev'")
+                .connectionFailed, "no node answers at \(node): \(cause)", hint: "start one with 'meshnode dev'")
         case .tls(let cause, _):
             self.init(
-                "tls_failed", "the TLS handshake with \(node) failed: \(cause)",
+                .tlsFailed, "the TLS handshake with \(node) failed: \(cause)",
                 hint: "check the host name and the certificate file")
-        case .silent: self.init(Self.connectionFailed, "the connection to \(node) has been silent for too long")
-        case .broken(let cause): self.init(Self.connectionFailed, "the connection to \(node) failed: \(cause)")
-        case .answerTooLarge: self.init("too_large", "a response is too large")
-        case .eventTooLarge: self.init("too_large", "an event is too large")
+        case .silent: self.init(.connectionFailed, "the connection to \(node) has been silent for too long")
+        case .broken(let cause): self.init(.connectionFailed, "the connection to \(node) failed: \(cause)")
+        case .answerTooLarge: self.init(.tooLarge, "a response is too large")
+        case .eventTooLarge: self.init(.tooLarge, "an event is too large")
         }
     }
 

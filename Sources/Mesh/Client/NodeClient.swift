@@ -78,7 +78,7 @@ public final class NodeClient: Sendable {
             post: .object(body), to: "/v1/agents/\(agent)/run",
             headers: [("Prefer", "respond-async"), try Self.idempotency(key)])
         guard let id = try await self.send(request)["id"]?.string else {
-            throw AgentError("invalid_response", "the node's response has no run")
+            throw AgentError(.invalidResponse, "the node's response has no run")
         }
         return id
     }
@@ -92,7 +92,7 @@ public final class NodeClient: Sendable {
         try await self.retrying(isRepeatable: isRepeatable) { node in
             let body = try await node.send(request, timeout: patience + NodeAPI.silenceDefault).body
             guard let json = try? JSON.decode(ExactJSON.self, from: body) else {
-                throw AgentError("invalid_response", "the response of \(node.address.description) is not JSON")
+                throw AgentError(.invalidResponse, "the response of \(node.address.description) is not JSON")
             }
             return json
         }
@@ -108,7 +108,7 @@ public final class NodeClient: Sendable {
             let index = self.current.load(ordering: .relaxed)
             do { return try await ask(self.nodes[index]) } catch let failure as NodeFailure {
                 let error = AgentError(failure, at: self.nodes[index].address)
-                guard [AgentError.connectionFailed, "unavailable", "overloaded"].contains(error.code) else {
+                guard [.connectionFailed, .unavailable, .overloaded].contains(where: error.has) else {
                     throw error
                 }
                 self.current.store((index + 1) % self.nodes.count, ordering: .relaxed)
@@ -125,7 +125,7 @@ public final class NodeClient: Sendable {
     static func idempotency(_ key: String?) throws(AgentError) -> (String, String) {
         let key = key ?? UUID().uuidString
         guard 1...128 ~= key.utf8.count, key.utf8.allSatisfy({ 0x20..<0x7F ~= $0 }) else {
-            throw AgentError("invalid_argument", "a key has 1 to 128 printable ASCII characters")
+            throw AgentError(.invalidArgument, "a key has 1 to 128 printable ASCII characters")
         }
         return ("Idempotency-Key", key)
     }

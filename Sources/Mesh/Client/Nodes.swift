@@ -46,15 +46,15 @@ public struct Nodes: Sendable {
     func resolve() throws(AgentError) -> [NodeAddress] {
         guard !self.addresses.isEmpty else {
             throw AgentError(
-                "invalid_argument", "no node is named", hint: "set MESHNODE_NODE or MESHNODE_DATA, or pass `nodes`")
+                .invalidArgument, "no node is named", hint: "set MESHNODE_NODE or MESHNODE_DATA, or pass `nodes`")
         }
         guard self.tokens.count <= 1 || self.tokens.count == self.addresses.count else {
             throw AgentError(
-                "invalid_argument", "there are \(self.tokens.count) tokens for \(self.addresses.count) nodes",
+                .invalidArgument, "there are \(self.tokens.count) tokens for \(self.addresses.count) nodes",
                 hint: "give one for all, or one for each")
         }
         guard self.tokens.joined().utf8.allSatisfy({ 0x21..<0x7F ~= $0 }) else {
-            throw AgentError("invalid_argument", "the token contains characters that are not printable ASCII")
+            throw AgentError(.invalidArgument, "the token contains characters that are not printable ASCII")
         }
         let roots = self.addresses.contains { $0.hasPrefix("https://") } ? try self.trustRoots() : nil
         var resolved: [NodeAddress] = []
@@ -68,7 +68,7 @@ public struct Nodes: Sendable {
     private func trustRoots() throws(AgentError) -> [NIOSSLCertificate]? {
         guard let file = self.certificateFile else { return nil }
         do { return try NIOSSLCertificate.fromPEMFile(file) } catch {
-            throw AgentError("invalid_argument", "cannot read the certificates in \(file): \(error)")
+            throw AgentError(.invalidArgument, "cannot read the certificates in \(file): \(error)")
         }
     }
 
@@ -79,7 +79,7 @@ public struct Nodes: Sendable {
             1...65_535 ~= url.port ?? 1
         else {
             throw AgentError(
-                "invalid_argument", "'\(text.prefix(200))' is not the address of a node",
+                .invalidArgument, "'\(text.prefix(200))' is not the address of a node",
                 hint: "write it as http://HOST:PORT, https://HOST:PORT or unix:PATH")
         }
         return .host(host.filter { !"[]".contains($0) }, port: url.port ?? 7_950, isTLS: url.scheme == "https")

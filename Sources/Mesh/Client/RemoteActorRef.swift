@@ -28,7 +28,7 @@ public struct RemoteActorRef<Actor: VirtualActor>: Sendable {
         var request = try self.request("call", message)
         request.headers.append(("Meshnode-Deadline-Ms", "\(timeout.timerMilliseconds)"))
         let reply = try await self.client.send(request, patience: .milliseconds(timeout.timerMilliseconds))
-        return try convert(reply, code: "invalid_output", as: "the reply of \(self.path)")
+        return try convert(reply, code: .invalidOutput, as: "the reply of \(self.path)")
     }
 
     private func request(_ verb: String, _ message: Actor.Message) throws -> NodeAPI.Request {

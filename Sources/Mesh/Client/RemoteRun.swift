@@ -25,7 +25,7 @@ struct RemoteRun: RunHandle {
             var questions: [Question]
         }
         let state: State = try convert(
-            await self.client.send(.init("GET", self.path)), code: "invalid_response", as: "the run")
+            await self.client.send(.init("GET", self.path)), code: .invalidResponse, as: "the run")
         return (state.status, state.questions)
     }
 
@@ -92,8 +92,8 @@ private struct RemoteEvents: EventSource {
             }
         } catch let failure as NodeFailure {
             let error = AgentError(failure, at: connection.address)
-            guard error.code == AgentError.connectionFailed else { throw error }
-        } catch let error as AgentError where error.code == AgentError.connectionFailed {}
+            guard error.has(.connectionFailed) else { throw error }
+        } catch let error as AgentError where error.has(.connectionFailed) {}
         if self.outcome == nil { try await Task.sleep(for: .milliseconds(100)) }
         return []
     }
@@ -101,7 +101,7 @@ private struct RemoteEvents: EventSource {
     private mutating func connect() async throws -> (events: NodeEvents, address: NodeAddress) {
         let (path, position) = (self.run.path + "/events", self.cursor ?? "")
         guard position.utf8.allSatisfy({ 0x20..<0x7F ~= $0 }) else {
-            throw AgentError("invalid_argument", "the cursor is not that of an event")
+            throw AgentError(.invalidArgument, "the cursor is not that of an event")
         }
         let connection = try await self.run.client.retrying(waitsForNodes: self.hasConnected) {
             (try await $0.events(path, after: position), $0.address)
@@ -113,7 +113,7 @@ private struct RemoteEvents: EventSource {
     private mutating func convert(_ event: EventParser.Event) throws -> AgentEvent? {
         guard let kind = AgentEvent.Kind(rawValue: event.kind) else { return nil }
         guard let body = try? JSON.decode(ExactJSON.self, from: event.data), let id = body["run"]?.string else {
-            throw AgentError("invalid_response", "the node sent an event without a run")
+            throw AgentError(.invalidResponse, "the node sent an event without a run")
         }
         let data = body["data"] ?? .null
         let payload: ExactJSON? =

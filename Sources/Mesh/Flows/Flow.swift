@@ -50,7 +50,7 @@ public struct Flow<Input: Codable & Sendable, Output: Codable & Sendable>: Agent
             let parts = try DocumentParser.parse(Array(text.utf8))
             guard parts.count == 1 else { throw DocumentError("it has \(parts.count) documents instead of 1", at: nil) }
             definition = try parts[0].document.decode(FlowDefinition.self)
-        } catch { throw AgentError("invalid_flow", "the flow's definition is invalid: \(error)") }
+        } catch { throw AgentError(.invalidFlow, "the flow's definition is invalid: \(error)") }
         self.init { builder in
             builder.callees = agents
             return definition.node
@@ -88,7 +88,7 @@ public struct Flow<Input: Codable & Sendable, Output: Codable & Sendable>: Agent
     public func execute(_ input: Input, in run: RunContext) async throws -> Output {
         let json = try ExactJSON(input, as: "the input of \(self.name)")
         let output = try await FlowInterpreter().run(self.checked(), json, in: run.branch(input: json))
-        return try convert(output, code: "invalid_output", as: "the output of \(self.name)")
+        return try convert(output, code: .invalidOutput, as: "the output of \(self.name)")
     }
 
     /// The flow has passed the checks of `meshnode apply`.
@@ -98,7 +98,7 @@ public struct Flow<Input: Codable & Sendable, Output: Codable & Sendable>: Agent
             let node = try self.built.get()
             _ = try AgentTable([], callees: self.callees)
             do { _ = try Document(node.json).decode(FlowNode.self) } catch {
-                throw AgentError("invalid_flow", "the flow is invalid: \(error)")
+                throw AgentError(.invalidFlow, "the flow is invalid: \(error)")
             }
             return node
         }
@@ -131,7 +131,7 @@ protocol AnyFlow {
 /// For an agent that will be found by its name, which all unnamed flows share.
 func requireName(of agent: some Agent) throws(AgentError) {
     guard try (agent as? any AnyFlow)?.inlined() != nil else { return }
-    throw AgentError("invalid_flow", "this flow needs a name", hint: "give it one with `named`")
+    throw AgentError(.invalidFlow, "this flow needs a name", hint: "give it one with `named`")
 }
 
 /// Turns the parts of a flow into nodes, and collects the agents among them.
@@ -143,7 +143,7 @@ struct FlowBuilder {
         if let node = try flow?.inlined() {
             guard timeout == nil else {
                 throw AgentError(
-                    "invalid_flow", "a flow without a name has no timeout", hint: "give it one with `named`")
+                    .invalidFlow, "a flow without a name has no timeout", hint: "give it one with `named`")
             }
             self.callees += agent.callees
             return node
@@ -173,7 +173,7 @@ struct FlowBuilder {
 
     static func expression(_ source: String, isText: Bool = false) throws(AgentError) -> FlowExpression {
         do { return isText ? try FlowExpression(text: source) : try FlowExpression(parsing: source) } catch {
-            throw AgentError("invalid_flow", "the expression '\(source.prefix(200))' is invalid: \(error)")
+            throw AgentError(.invalidFlow, "the expression '\(source.prefix(200))' is invalid: \(error)")
         }
     }
 }

@@ -47,9 +47,9 @@ public final class AgentSystem: Service {
         let tree = RunTree()
         let root = LocalRun(agent, input, system: self, id: id, tree: tree)
         return try self.state.withLock { state throws(AgentError) in
-            guard !state.isShutDown else { throw AgentError("unavailable", "the agent system has been shut down") }
+            guard !state.isShutDown else { throw AgentError(.unavailable, "the agent system has been shut down") }
             guard state.runs[root.id] == nil else {
-                throw AgentError("duplicate_run", "the run '\(root.id)' is in progress", hint: "choose another id")
+                throw AgentError(.duplicateRun, "the run '\(root.id)' is in progress", hint: "choose another id")
             }
             let task = Task<Result<Payload, AgentError>, Never> {
                 let result: Result<Payload, AgentError>

@@ -46,7 +46,7 @@ final class LocalRun: AgentHost, StepOutput {
     func execute<Body: Agent>(_ agent: Body, _ input: Body.Input, timeout: Duration?) async throws -> Body.Output {
         try Task.checkCancellation()
         guard self.depth <= AgentLimits.callDepthMax else {
-            throw AgentError("too_deep", "agents call agents more than \(AgentLimits.callDepthMax) levels deep")
+            throw AgentError(.tooDeep, "agents call agents more than \(AgentLimits.callDepthMax) levels deep")
         }
         self.emit(.started, self.payload)
         do {
@@ -80,7 +80,7 @@ final class LocalRun: AgentHost, StepOutput {
     private func limited<Value: Sendable>(to limit: Duration, _ body: @escaping @Sendable () async throws -> Value)
         async throws -> Value
     {
-        try await withTimeout(limit, throwing: AgentError("timeout", "\(self.agent) took longer than \(limit)"), body)
+        try await withTimeout(limit, throwing: AgentError(.timeout, "\(self.agent) took longer than \(limit)"), body)
     }
 
     private func find(_ name: String) throws(AgentError) -> any Agent {
@@ -88,7 +88,7 @@ final class LocalRun: AgentHost, StepOutput {
         if let known { return known }
         if let parent = self.parent { return try parent.find(name) }
         if let registered = self.system.table.agents[name] { return registered }
-        throw AgentError("not_found", "there is no agent '\(name.prefix(64))'", hint: "pass it to AgentSystem(agents:)")
+        throw AgentError(.notFound, "there is no agent '\(name.prefix(64))'", hint: "pass it to AgentSystem(agents:)")
     }
 
     private func emit(_ kind: AgentEvent.Kind, _ payload: @autoclosure () -> Payload, step: String? = nil) {
@@ -106,10 +106,10 @@ final class LocalRun: AgentHost, StepOutput {
 
     func call(_ child: ChildCall, as step: StepIdentity) async throws -> ExactJSON {
         guard child.session == nil, child.budget == nil else {
-            throw AgentError("unsupported", "sessions and budgets need a mesh", hint: "attach a MeshWorker")
+            throw AgentError(.unsupported, "sessions and budgets need a mesh", hint: "attach a MeshWorker")
         }
         func call<Child: Agent>(_ agent: Child) async throws -> ExactJSON {
-            let input: Child.Input = try convert(child.input, code: "invalid_input", as: "the input of \(child.agent)")
+            let input: Child.Input = try convert(child.input, code: .invalidInput, as: "the input of \(child.agent)")
             let run = LocalRun(agent, input, system: self.system, parent: self, variables: child.variables)
             let output = try await run.execute(agent, input, timeout: child.timeout)
             return try ExactJSON(output, as: "the output of \(child.agent)")
@@ -154,7 +154,7 @@ final class LocalRun: AgentHost, StepOutput {
     func ask(_ prompt: String, schema: ExactJSON, timeout: Duration?, as step: StepIdentity) async throws -> Answer {
         guard let tree = self.tree else {
             throw AgentError(
-                "not_durable", "a run started by `ask` cannot wait for a person",
+                .notDurable, "a run started by `ask` cannot wait for a person",
                 hint: "start it with `run`, and answer with `resume`")
         }
         let question = Question(
@@ -164,7 +164,7 @@ final class LocalRun: AgentHost, StepOutput {
             try await tree.ask(question) { self.emit(.inputRequired, question, step: step.key) }
         }
         guard let timeout else { return try await ask() }
-        let expired = AgentError("question_expired", "nobody answered within \(timeout)")
+        let expired = AgentError(.questionExpired, "nobody answered within \(timeout)")
         return try await withTimeout(timeout, throwing: expired, ask)
     }
 

@@ -25,7 +25,7 @@ final class RunTree: Sendable {
 
     func finish(_ result: Result<Payload, AgentError>) {
         let error: AgentError? = if case .failure(let error) = result { error } else { nil }
-        self.state.withLock { $0.end = error.map { $0.code == "canceled" ? .canceled : .failed } ?? .completed }
+        self.state.withLock { $0.end = error.map { $0.has(.canceled) ? .canceled : .failed } ?? .completed }
         self.events.finish(throwing: error)
     }
 
@@ -33,7 +33,7 @@ final class RunTree: Sendable {
     func ask(_ question: Question, announce: () -> Void) async throws -> Answer {
         let open: Open
         do { open = Open(question: question, schema: try JSONSchema(question.exactSchema)) } catch {
-            throw AgentError("invalid_argument", "the schema of the question is invalid: \(error)")
+            throw AgentError(.invalidArgument, "the schema of the question is invalid: \(error)")
         }
         self.state.withLock { $0.open.append(open) }
         defer { self.state.withLock { $0.open.removeAll { $0.question.id == question.id } } }
@@ -44,15 +44,15 @@ final class RunTree: Sendable {
     func answer(_ id: String?, with answer: Answer) throws(AgentError) {
         let open = try self.state.withLock { state throws(AgentError) in
             guard let index = state.open.firstIndex(where: { id == nil || $0.question.id == id }) else {
-                throw AgentError("conflict", "the run has no such open question")
+                throw AgentError(.conflict, "the run has no such open question")
             }
             guard id != nil || state.open.count == 1 else {
-                throw AgentError("invalid_argument", "several questions are open", hint: "name one by its id")
+                throw AgentError(.invalidArgument, "several questions are open", hint: "name one by its id")
             }
             let violations = state.open[index].schema.violations(in: answer.exactInput)
             guard violations.isEmpty else {
                 throw AgentError(
-                    "invalid_argument", "the answer does not match its schema: \(violations.joined(separator: "; "))")
+                    .invalidArgument, "the answer does not match its schema: \(violations.joined(separator: "; "))")
             }
             return state.open.remove(at: index)
         }

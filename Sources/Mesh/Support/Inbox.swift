@@ -35,7 +35,7 @@ final class Inbox<Element: Sendable>: Sendable {
             if state.elements.count < Self.countMax {
                 state.elements.append(element)
             } else {
-                state.end = .failure(AgentError("too_slow", "the reader is more than \(Self.countMax) events behind"))
+                state.end = .failure(AgentError(.tooSlow, "the reader is more than \(Self.countMax) events behind"))
             }
             return state.waiter.take()
         }?.resume(returning: true)
@@ -57,7 +57,7 @@ final class Inbox<Element: Sendable>: Sendable {
             if !elements.isEmpty { return elements }
             if let end { return try end.map { [] }.get() }
             guard await self.wait() else {
-                throw AgentError("conflict", "another task is reading this stream", hint: "read it in one task")
+                throw AgentError(.conflict, "another task is reading this stream", hint: "read it in one task")
             }
         }
     }

@@ -13,7 +13,7 @@ extension ExactJSON {
         case let value as String: self = .string(value)
         default:
             do { self = try JSON.decode(from: JSON.encode(checking: value)) } catch {
-                throw AgentError("invalid_value", "\(what()) cannot be encoded as JSON: \(error)")
+                throw AgentError(.invalidValue, "\(what()) cannot be encoded as JSON: \(error)")
             }
         }
     }
@@ -39,7 +39,7 @@ extension Array: List {
 
 /// The value itself if it has the wanted type, and otherwise what its JSON decodes to.
 func convert<Value: Decodable>(
-    _ value: some Encodable, to type: Value.Type = Value.self, code: String, as what: @autoclosure () -> String
+    _ value: some Encodable, to type: Value.Type = Value.self, code: AgentError.Code, as what: @autoclosure () -> String
 ) throws(AgentError) -> Value {
     if let value = value as? Value { return value }
     let json = try ExactJSON(value, as: what())
@@ -60,7 +60,7 @@ extension AgentError {
     init(thrown error: any Error) {
         guard error is AgentError || error is CancellationError else {
             self.init(
-                wrapping: AgentError("handler_error", "\(error)", details: ["type": .string("\(type(of: error))")]))
+                wrapping: AgentError(.handlerError, "\(error)", details: ["type": .string("\(type(of: error))")]))
             return
         }
         self.init(wrapping: error)
@@ -73,5 +73,5 @@ extension AgentError {
             details: json["details"])
     }
 
-    static func aborted(_ id: String) -> AgentError { AgentError("canceled", "the run \(id) was aborted") }
+    static func aborted(_ id: String) -> AgentError { AgentError(.canceled, "the run \(id) was aborted") }
 }

@@ -30,7 +30,7 @@ final class FrameWriter: Sendable {
     /// A node ends a worker that sends a message over its limit, so such a frame is refused here.
     func send(encoded bytes: [UInt8]) throws(AgentError) {
         guard bytes.count <= Self.frameBytesMax else {
-            throw AgentError("too_large", "a value has \(bytes.count) bytes as JSON; the limit is 16 MiB")
+            throw AgentError(.tooLarge, "a value has \(bytes.count) bytes as JSON; the limit is 16 MiB")
         }
         let (isFirst, backlog) = self.state.withLock { state in
             let isFirst = state.messages.isEmpty

@@ -74,12 +74,12 @@ public struct MeshWorker: Service {
         let agents = try AgentTable(self.agents).agents
         for case let flow as any AnyFlow in agents.values { try flow.validate() }
         guard self.slots > 0, !agents.isEmpty || !self.actors.isEmpty else {
-            throw AgentError("invalid_argument", "a worker needs a slot, and at least one agent or actor")
+            throw AgentError(.invalidArgument, "a worker needs a slot, and at least one agent or actor")
         }
         var actors: [String: AnyVirtualActor] = [:]
         for actor in try self.actors.map({ try AnyVirtualActor($0) }) {
             guard actors.updateValue(actor, forKey: actor.name) != nil else { continue }
-            throw AgentError("duplicate_name", "two actors have the name '\(actor.name)'")
+            throw AgentError(.duplicateName, "two actors have the name '\(actor.name)'")
         }
         let process = ProcessInfo.processInfo
         var hello: Frame = [

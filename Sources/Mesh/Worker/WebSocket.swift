@@ -81,7 +81,7 @@ final class WebSocket: Sendable {
             case .body(let buffer): body += buffer.readableBytesView.prefix((64 << 10) - body.count)
             case .end where status < 300:
                 let text = "\(address.description) does not take workers"
-                handshake.finish(throwing: AgentError(AgentError.connectionFailed, text))
+                handshake.finish(throwing: AgentError(.connectionFailed, text))
             case .end: handshake.finish(throwing: AgentError(status: status, body: body, at: address))
             }
         }
@@ -131,7 +131,7 @@ private final class Receiver<Message, Element: Sendable>: ChannelDuplexHandler, 
 
     func channelInactive(context: ChannelHandlerContext) {
         let text = "the connection to \(self.address.description) was closed"
-        self.inbox.finish(throwing: AgentError(AgentError.connectionFailed, text))
+        self.inbox.finish(throwing: AgentError(.connectionFailed, text))
     }
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) {

@@ -19,7 +19,7 @@ struct WorkerActivation: Work {
         var last: Frame = ["type": "stopped", "id": self.frame["id"] ?? .null]
         do {
             guard let actor = self.setup.actors[self.frame["actor"]?.string ?? ""] else {
-                throw AgentError("not_found", "this worker has no actor for \(path)")
+                throw AgentError(.notFound, "this worker has no actor for \(path)")
             }
             var (activation, turns) = (try actor.activate(path: path), Inbox.Reader(self.turns))
             while let turn = try await turns.next() {

@@ -100,9 +100,11 @@ final class WorkerConnection: Sendable {
             entry.work.stop()
             return entry.task.cancel()
         }
+        if header.type == "run" {
+            return self.begin(id, WorkerRun(id, try JSON.decode(from: line), writer: self.writer, setup: self.setup))
+        }
         let frame = (try? JSON.decode(Frame.self, from: line)) ?? [:]
         switch header.type {
-        case "run": self.begin(id, WorkerRun(frame, writer: self.writer, setup: self.setup))
         case "activate": self.begin(id, WorkerActivation(frame, writer: self.writer, setup: self.setup))
         case "welcome":
             self.state.withLock { $0.welcomed = .now }
@@ -111,7 +113,7 @@ final class WorkerConnection: Sendable {
         case "drain":
             self.end(
                 AgentError(
-                    AgentError.connectionFailed, "the node at \(self.connection.address.description) is going away"))
+                    .connectionFailed, "the node at \(self.connection.address.description) is going away"))
             self.drain()
         case "error":
             self.end(AgentError(json: frame["error"] ?? .null), isFinal: frame["retry"] != true)

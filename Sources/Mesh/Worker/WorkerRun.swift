@@ -7,56 +7,53 @@ internal import Synchronization
 final class WorkerRun: AgentHost, StepOutput, Work {
     private struct State {
         /// The node's frames for each step in progress.
-        var answers: [String: Inbox<Frame>] = [:]
+        var answers: [String: Inbox<NodeFrame.Answer>] = [:]
         /// Nothing more may be sent about its steps, not even that they were canceled.
         var isStopped = false
         /// A chunk was lost, so the run must not complete.
         var failure: AgentError?
     }
 
-    private static let body = "body"
-
     let id: String
     let agent: String
     let session: String?
     let input: ExactJSON
     let variables: [String: ExactJSON]
-    private let number: ExactJSON
+    private let number: Int
     private let writer: FrameWriter
     private let setup: WorkerSetup
     private let state = Mutex(State())
 
-    init(_ frame: Frame, writer: FrameWriter, setup: WorkerSetup) {
-        (self.id, self.agent) = (frame["run"]?.string ?? "", frame["agent"]?.string ?? "")
-        (self.session, self.input) = (frame["session"]?.string, frame["input"] ?? .null)
-        (self.variables, self.number) = (frame["context"]?.object?.dictionary ?? [:], frame["id"] ?? .null)
+    init(_ number: Int, _ frame: NodeFrame.Run, writer: FrameWriter, setup: WorkerSetup) {
+        (self.id, self.agent, self.session) = (frame.run, frame.agent, frame.session)
+        (self.input, self.variables, self.number) = (frame.input, frame.context, number)
         (self.writer, self.setup) = (writer, setup)
     }
 
     var isOver: Bool { self.state.withLock { $0.isStopped } }
 
     func serve() async {
-        var last: Frame = ["type": "finish", "id": self.number]
+        var last = WorkerFrame.Outcome()
         do {
             guard let agent = self.setup.agents[self.agent] else {
-                throw AgentError("not_found", "this worker has no agent '\(self.agent)'")
+                throw AgentError(.notFound, "this worker has no agent '\(self.agent)'")
             }
             let output = try await agent.execute(converting: self.input, in: RunContext(self))
             if let failure = self.state.withLock({ $0.failure }) { throw failure }
-            last["output"] = try Self.checked(output, as: "the output of \(self.agent)")
+            last.output = try Self.checked(output, as: "the output of \(self.agent)")
         } catch {
-            last["error"] = ExactJSON(encoding: AgentError(thrown: error))
+            last.error = FrameFailure(AgentError(thrown: error))
             if !self.isOver { self.setup.logger.warning("run \(self.id) of \(self.agent) failed: \(error)") }
         }
         let wasStopped = self.state.withLock { exchange(&$0.isStopped, with: true) }
-        try? self.writer.send(wasStopped ? ["type": "stopped", "id": self.number] : last)
+        try? self.write(wasStopped ? .stopped : .finish(last))
     }
 
     func stop() { self.state.withLock { $0.isStopped = true } }
 
     func receive(_ line: [UInt8], type: String) {
-        guard let frame = try? JSON.decode(Frame.self, from: line), let key = frame["key"]?.string else { return }
-        self.state.withLock { $0.answers[key] }?.add(frame)
+        guard case .answer(let key, let answer)? = try? JSON.decode(NodeFrame.self, from: line) else { return }
+        self.state.withLock { $0.answers[key] }?.add(answer)
     }
 
     // MARK: Steps
@@ -65,40 +62,36 @@ final class WorkerRun: AgentHost, StepOutput, Work {
         async throws -> RunContext.Recorded<Value>
     {
         let what = "the result of step \(step.key)"
-        var start: Frame = ["kind": .string(step.kind), "once": .bool(once)]
-        (start["name"], start["digest"]) = (step.name.map(ExactJSON.string), step.inputDigest.map(ExactJSON.string))
-        let result = try await self.request("step", key: step.key, start) { answers in
+        let start = WorkerFrame.step(key: step.key, WorkerFrame.Step(step, once: once))
+        let result = try await self.request(start, key: step.key) { answers in
             let answer = try await Self.answer(&answers)
-            guard answer["type"] == "execute" else { return answer["value"] ?? .null }
-            let running = RunStep(key: step.key, idempotencyKey: answer["idempotency_key"]?.string ?? "", output: self)
-            var end: Frame = [:]
-            do { end["value"] = try Self.checked(await body(running), as: what) } catch {
+            guard case .execute(let order) = answer else { return answer.value ?? .null }
+            let running = RunStep(key: step.key, idempotencyKey: order.idempotencyKey, output: self)
+            var end = WorkerFrame.Outcome()
+            do { end.value = try Self.checked(await body(running), as: what) } catch {
                 try Task.checkCancellation()
-                end["error"] = ExactJSON(encoding: AgentError(thrown: error))
+                end.error = FrameFailure(AgentError(thrown: error))
             }
-            end["usage"] = running.usage.map(Self.json)
-            try self.send("end", key: step.key, end)
+            end.usage = running.usage.map(FrameUsage.init)
+            try self.send(.end(key: step.key, end))
             _ = try await Self.answer(&answers)
-            if let error = end["error"] { throw AgentError(json: error) }
-            return end["value"] ?? .null
+            if let failure = end.error { throw failure.error }
+            return end.value ?? .null
         }
         // The value always passes through JSON, so that the first execution sees what a replay will see.
-        return RunContext.Recorded(key: step.key, value: try convert(result, code: "invalid_output", as: what))
+        return RunContext.Recorded(key: step.key, value: try convert(result, code: .invalidOutput, as: what))
     }
 
-    func recordedResult(of key: String) async throws -> ExactJSON? {
-        try await self.request("peek", key: key, [:]) { try await Self.answer(&$0)["value"] }
-    }
+    func recordedResult(of key: String) async throws -> ExactJSON? { try await self.result(of: .peek, key: key) }
 
     func sleep(for duration: Duration, as step: StepIdentity) async throws {
-        _ = try await self.request("sleep", key: step.key, ["ms": duration.json]) { try await Self.answer(&$0) }
+        _ = try await self.result(of: .sleep(milliseconds: duration.timerMilliseconds), key: step.key)
     }
 
     func ask(_ prompt: String, schema: ExactJSON, timeout: Duration?, as step: StepIdentity) async throws -> Answer {
-        var question: Frame = ["prompt": .string(prompt), "schema": schema]
-        question["timeout_ms"] = timeout?.json
-        let answer = try await self.request("ask", key: step.key, question) { try await Self.answer(&$0) }
-        return try convert(answer["value"] ?? .null, code: "invalid_response", as: "the answer")
+        let answer = try await self.result(
+            of: .ask(WorkerFrame.Ask(prompt, schema: schema, timeout: timeout)), key: step.key)
+        return try convert(answer ?? .null, code: .invalidResponse, as: "the answer")
     }
 
     // MARK: Children
@@ -107,31 +100,35 @@ final class WorkerRun: AgentHost, StepOutput, Work {
         _ agent: Child, _ input: Child.Input, timeout: Duration?, chunks: ChunkReceiver?, in run: RunContext
     ) async throws -> Child.Output {
         let name = agent.name
-        var call: Frame = ["agent": .string(name), "input": try Self.checked(input, as: "the input of \(name)")]
-        call["timeout_ms"] = timeout?.json
+        let call = WorkerFrame.Call(name, input: try Self.checked(input, as: "the input of \(name)"), timeout: timeout)
         let output = try await self.call(call, key: run.key("agent"), chunks: chunks)
-        return try convert(output, code: "invalid_output", as: "the output of \(name)")
+        return try convert(output, code: .invalidOutput, as: "the output of \(name)")
     }
 
     func call(_ child: ChildCall, as step: StepIdentity) async throws -> ExactJSON {
-        var call: Frame = [
-            "agent": .string(child.agent), "input": try Self.checked(child.input, as: "the input of \(child.agent)"),
-            "context": .object(child.variables),
-        ]
-        (call["session"], call["timeout_ms"]) = (child.session.map(ExactJSON.string), child.timeout?.json)
-        call["budget"] = try child.budget.map { try ExactJSON($0, as: "the budget") }
+        var call = WorkerFrame.Call(
+            child.agent, input: try Self.checked(child.input, as: "the input of \(child.agent)"), timeout: child.timeout
+        )
+        (call.context, call.session, call.budget) = (child.variables, child.session, child.budget)
+        // A cost that is not finite cannot be sent.
+        _ = try child.budget.map { try ExactJSON($0, as: "the budget") }
         return try await self.call(call, key: step.key, chunks: nil)
     }
 
-    private func call(_ call: Frame, key: String, chunks: ChunkReceiver?) async throws -> ExactJSON {
-        try await self.request("call", key: key, call.merging(["stream": .bool(chunks != nil)]) { $1 }) { answers in
+    private func call(_ call: WorkerFrame.Call, key: String, chunks: ChunkReceiver?) async throws -> ExactJSON {
+        var call = call
+        call.stream = chunks != nil
+        return try await self.request(.request(key: key, .call(call)), key: key) { answers in
             var position = 0
             while true {
-                let frame = try await Self.answer(&answers)
-                if frame["type"] == "result" { return frame["value"] ?? .null }
-                guard frame["step"]?.string == Self.body else { continue }
-                if frame["type"] == "chunk" { try chunks?(frame["data"] ?? ExactJSON.null, position) }
-                position = frame["type"] == "reset" ? 0 : position + 1
+                switch try await Self.answer(&answers) {
+                case .result(let result): return result.value ?? .null
+                case .chunk(WorkerFrame.body, let data):
+                    try chunks?(data, position)
+                    position += 1
+                case .reset(WorkerFrame.body): position = 0
+                default: break
+                }
             }
         }
     }
@@ -144,68 +141,78 @@ final class WorkerRun: AgentHost, StepOutput, Work {
                 name, body: ["input": input, "context": .object(variables)], key: id)
         default:
             throw AgentError(
-                "unsupported", "in a worker, divert_to takes one agent or named flow", hint: "give that flow a name")
+                .unsupported, "in a worker, divert_to takes one agent or named flow", hint: "give that flow a name")
         }
     }
 
     // MARK: Events
 
     func yield(_ chunk: Payload) async throws {
-        try self.send("chunk", key: Self.body, ["data": Self.checked(chunk, as: "a chunk of \(self.agent)")])
+        try self.send(.output(key: WorkerFrame.body, .chunk(Self.checked(chunk, as: "a chunk of \(self.agent)"))))
         try await self.writer.waitForRoom()
     }
 
     func report(progress: Payload) {
-        if let value = try? ExactJSON(progress, as: "") { self.progress(value, key: Self.body) }
+        if let value = try? ExactJSON(progress, as: "") { self.progress(value, key: WorkerFrame.body) }
     }
 
     func chunk(_ text: String, key: String) {
-        do { try self.send("chunk", key: key, ["data": .string(text)]) } catch {
+        do { try self.send(.output(key: key, .chunk(.string(text)))) } catch {
             self.state.withLock { $0.failure = AgentError(thrown: error) }
         }
     }
 
-    func reset(key: String) { try? self.send("reset", key: key, [:]) }
+    func reset(key: String) { try? self.send(.output(key: key, .reset)) }
 
     func progress(_ value: ExactJSON, key: String) {
-        if value.depth <= AgentLimits.valueDepthMax { try? self.send("progress", key: key, ["data": value]) }
+        if value.depth <= AgentLimits.valueDepthMax { try? self.send(.output(key: key, .progress(value))) }
     }
 
     // MARK: Frames
 
+    /// Nil if the node has none.
+    private func result(of request: WorkerFrame.Request, key: String) async throws -> ExactJSON? {
+        try await self.request(.request(key: key, request), key: key) { try await Self.answer(&$0).value }
+    }
+
     /// Sends a frame, and gives `read` the node's answers. A step that is left early is canceled.
     private func request<Value>(
-        _ type: String, key: String, _ fields: Frame, _ read: (inout Inbox<Frame>.Reader) async throws -> Value
+        _ frame: WorkerFrame, key: String, _ read: (inout Inbox<NodeFrame.Answer>.Reader) async throws -> Value
     ) async throws -> Value {
         try Task.checkCancellation()
-        let answers = Inbox<Frame>()
+        let answers = Inbox<NodeFrame.Answer>()
         // The node would end the whole worker for such a key.
         try self.state.withLock { state in
-            guard 1...512 ~= key.utf8.count, key != Self.body, state.answers[key] == nil else {
-                throw AgentError("invalid_argument", "the step key '\(key.prefix(64))' is too long or in use")
+            guard 1...WorkerFrame.keyBytesMax ~= key.utf8.count, key != WorkerFrame.body, state.answers[key] == nil
+            else {
+                throw AgentError(.invalidArgument, "the step key '\(key.prefix(64))' is too long or in use")
             }
             state.answers[key] = answers
         }
         defer { self.state.withLock { $0.answers[key] = nil } }
-        try self.send(type, key: key, fields)
+        try self.send(frame)
         var reader = Inbox.Reader(answers)
         do { return try await read(&reader) } catch {
             // The node ignores this for a step that has ended.
-            try? self.send("cancel", key: key, [:])
+            try? self.send(.cancel(key: key))
             throw error
         }
     }
 
     /// The node's next frame about a step. Its `error` is thrown.
-    private static func answer(_ answers: inout Inbox<Frame>.Reader) async throws -> Frame {
-        guard let frame = try await answers.next() else { throw CancellationError() }
-        if let error = frame["error"], error != .null { throw AgentError(json: error) }
-        return frame
+    private static func answer(_ answers: inout Inbox<NodeFrame.Answer>.Reader) async throws -> NodeFrame.Answer {
+        guard let answer = try await answers.next() else { throw CancellationError() }
+        if case .result(let result) = answer, let failure = result.error { throw failure.error }
+        return answer
     }
 
-    private func send(_ type: String, key: String, _ fields: Frame) throws {
+    private func send(_ frame: WorkerFrame) throws {
         guard !self.isOver else { throw CancellationError() }
-        try self.writer.send(fields.merging(["type": .string(type), "id": self.number, "key": .string(key)]) { $1 })
+        try self.write(frame)
+    }
+
+    private func write(_ frame: WorkerFrame) throws {
+        try self.writer.send(encoded: Array("{\"id\":\(self.number),".utf8) + JSON.encode(frame).dropFirst())
     }
 
     private static func checked(_ value: some Encodable, as what: String) throws -> ExactJSON {
@@ -213,15 +220,9 @@ final class WorkerRun: AgentHost, StepOutput, Work {
         try json.checkSize(as: what)
         return json
     }
-
-    /// The node takes counts of up to 32 bits, and a finite cost.
-    private static func json(_ usage: Usage) -> ExactJSON {
-        let (tokensIn, tokensOut) = (UInt32(clamping: usage.tokensIn), UInt32(clamping: usage.tokensOut))
-        let cost = usage.cost.isFinite ? usage.cost : 0
-        return ["tokens_in": .integer(Int(tokensIn)), "tokens_out": .integer(Int(tokensOut)), "cost": .number(cost)]
-    }
 }
 
-extension Duration {
-    fileprivate var json: ExactJSON { .integer(Int(self.timerMilliseconds)) }
+extension NodeFrame.Answer {
+    /// Nil unless it is a result.
+    fileprivate var value: ExactJSON? { if case .result(let result) = self { result.value ?? .null } else { nil } }
 }

@@ -10,6 +10,8 @@ package struct RawJSON: Hashable, Sendable {
 
     package init(_ value: JSONValue) { self.bytes = JSON.encode(value) }
 
+    package init(encoding value: some Encodable) { self.bytes = JSON.encode(value) }
+
     init(reading reader: inout JSONReader) throws { self.bytes = try reader.compactBytes() }
 
     /// Parses the bytes at each use.

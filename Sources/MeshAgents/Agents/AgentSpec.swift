@@ -41,7 +41,7 @@ public struct AgentSpec: Sendable {
         do { spec = try Document(JSON.decode(JSONValue.self, from: compiled)).decode(Tolerated<AgentSpec>.self) } catch
         {
             throw AgentError(
-                "invalid_definition", "this node cannot read the agent's definition: \(error)",
+                .invalidDefinition, "this node cannot read the agent's definition: \(error)",
                 hint: "upgrade the node if a newer version applied the definition, or apply it again")
         }
         self = try spec.get()
@@ -50,13 +50,5 @@ public struct AgentSpec: Sendable {
     /// Up to 63 letters, digits, `_`, `.` and `-`, beginning with a letter or digit.
     public static func isName(_ text: String) -> Bool {
         text.isIdentifier(bytesMax: 63, punctuation: "_.-") && text.first?.isPunctuation == false
-    }
-}
-
-extension String {
-    /// Whether the string is not empty, and has only ASCII letters, digits and the given punctuation.
-    func isIdentifier(bytesMax: Int, punctuation: String) -> Bool {
-        (1...bytesMax).contains(self.utf8.count)
-            && self.allSatisfy { ($0.isASCII && ($0.isLetter || $0.isNumber)) || punctuation.contains($0) }
     }
 }

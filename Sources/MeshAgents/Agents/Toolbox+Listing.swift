@@ -62,11 +62,12 @@ extension Toolbox {
 
     private static func contract(of function: String, in run: RunContext) throws -> ListedTool {
         do {
-            let contract = try run.attempt.service.agent(function)
-            return ListedTool(name: function, description: contract.description, parameters: contract.inputSchema)
+            let contract = try run.host.node?.signature(of: function)
+            return ListedTool(
+                name: function, description: contract?.description ?? "", parameters: contract?.input ?? [:])
         } catch let error as MeshError where error.code == .notFound {
             throw AgentError(
-                "unknown_tool", "no worker has registered the function '\(function)'", hint: "start its worker")
+                .unknownTool, "no worker has registered the function '\(function)'", hint: "start its worker")
         }
     }
 }

@@ -74,9 +74,7 @@ struct Toolbox: Sendable {
                 try await builtin.call(tool.name, arguments, timeout: tool.timeout, in: self.context(of: $0, in: run))
             }
         case .client:
-            let start = StepStart(key: key, kind: "tool", name: tool.name, arguments: arguments)
-            let end = try await run.attempt.execute(start, mode: .lazy) { _ in #"{"ok":true}"# }
-            return end.result?.value.text ?? ""
+            return try await run.host.node?.showToolCall(tool.name, arguments: arguments, key: key) ?? ""
         case .function(let name, let wrapsInput):
             let input = wrapsInput ? arguments["input"] ?? .null : arguments
             let output = try await run.call(name, input, variables: run.variables, timeout: tool.timeout, key: key)
@@ -87,7 +85,7 @@ struct Toolbox: Sendable {
             return try await run.call(name, input, variables: variables, timeout: tool.timeout, key: key).text
         case .remote(let agent):
             return try await agent.call(tool, arguments, key: key, in: run, using: self.environment.http)
-        case .mcp: throw AgentError("unknown_tool", "\(tool.name) is an MCP server, not one of its tools")
+        case .mcp: throw AgentError(.unknownTool, "\(tool.name) is an MCP server, not one of its tools")
         }
     }
 
@@ -115,24 +113,24 @@ struct Toolbox: Sendable {
             timeout: tool.approvalTimeout, key: key + "/approval")
         guard answer.input != true else { return }
         let reason = answer.comment.map { ": \($0)" } ?? ""
-        throw AgentError("rejected", "\(answer.by ?? "a person") rejected the call of \(tool.name)\(reason)")
+        throw AgentError(.rejected, "\(answer.by ?? "a person") rejected the call of \(tool.name)\(reason)")
     }
 
     private func check(_ call: ToolCall) throws(AgentError) -> (tool: ToolSpec, arguments: JSONValue) {
         guard let tool = self.tools.first(where: { $0.name == call.name }) else {
             let names = self.permitted.map(\.name).joined(separator: ", ")
             throw AgentError(
-                "unknown_tool", "there is no tool '\(call.name.prefix(64))'",
+                .unknownTool, "there is no tool '\(call.name.prefix(64))'",
                 hint: names.isEmpty ? "answer without tools" : "the tools are: \(names)")
         }
         guard self.permissions.permits(tool.name, tool.entry) else {
-            throw AgentError("not_permitted", "the agent's permissions do not allow \(tool.name)")
+            throw AgentError(.notPermitted, "the agent's permissions do not allow \(tool.name)")
         }
         let text = call.arguments.allSatisfy(\.isWhitespace) ? "{}" : call.arguments
         guard let arguments = try? JSON.decode(JSONValue.self, from: text.utf8),
             arguments.depth <= AgentLimits.valueDepthMax
         else {
-            throw AgentError("invalid_arguments", "the arguments of \(tool.name) are not valid JSON")
+            throw AgentError(.invalidArguments, "the arguments of \(tool.name) are not valid JSON")
         }
         try tool.check(arguments)
         return (tool, arguments)
@@ -145,7 +143,7 @@ struct Toolbox: Sendable {
         guard let text = try transform?.render(["data": arguments]) else { return [:] }
         guard let context = (try? JSON.decode(JSONValue.self, from: text.utf8))?.object?.dictionary else {
             throw AgentError(
-                "invalid_context", "context_transform did not render a JSON object",
+                .invalidContext, "context_transform did not render a JSON object",
                 hint: "pass values through | tojson")
         }
         return context

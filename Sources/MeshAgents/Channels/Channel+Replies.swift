@@ -57,6 +57,6 @@ extension Channel {
                 cause = error is TimedOut ? "it did not answer" : NetworkFailure(error, hiding: token).message
             }
         }
-        throw AgentError("channel_failed", "the answer could not be sent to \(url): \(cause)")
+        throw AgentError(.channelFailed, "the answer could not be sent to \(url): \(cause)")
     }
 }

@@ -29,7 +29,7 @@ struct WhatsApp: Sendable {
     private func phoneNumberID() throws -> String {
         let id = try self.writtenPhoneNumber ?? self.phoneNumber?.read().revealSecret() ?? ""
         guard id.isIdentifier(bytesMax: 64, punctuation: "") else {
-            throw AgentError("channel_failed", "phone_number_id must have only letters and digits")
+            throw AgentError(.channelFailed, "phone_number_id must have only letters and digits")
         }
         return id
     }

@@ -19,7 +19,7 @@ internal import MeshAPI
         let (keywords, values) = (CStrings(settings.map(\.keyword)), CStrings(settings.map(\.value)))
         defer { withExtendedLifetime((keywords, values)) {} }
         guard let handle = unsafe connect(keywords.pointers, values.pointers, 1) else {
-            throw AgentError("database_failed", "libpq has no memory for a connection")
+            throw AgentError(.databaseFailed, "libpq has no memory for a connection")
         }
         unsafe self.handle = handle
         (self.library, self.work) = (library, work)
@@ -76,7 +76,7 @@ internal import MeshAPI
             let field: Field = try unsafe self.library.function("PQresultErrorField")
             let message = unsafe Self.string(field(part, Int32(UInt8(ascii: "M")))) ?? "the statement is not supported"
             let state = unsafe Self.string(field(part, Int32(UInt8(ascii: "C")))) ?? ""
-            throw AgentError("database_failed", "PostgreSQL: \(message)", details: ["sqlstate": .string(state)])
+            throw AgentError(.databaseFailed, "PostgreSQL: \(message)", details: ["sqlstate": .string(state)])
         }
         let count: Status = try unsafe self.library.function("PQnfields")
         let name: Field = try unsafe self.library.function("PQfname")
@@ -113,7 +113,7 @@ internal import MeshAPI
         // A message about the URL itself may quote its password.
         let shown = line.hasPrefix("connection") || line.hasPrefix("could not") || line.hasPrefix("server")
         return AgentError(
-            "database_failed", "PostgreSQL: \(shown ? line : "the connection failed or its settings are invalid")",
+            .databaseFailed, "PostgreSQL: \(shown ? line : "the connection failed or its settings are invalid")",
             hint: "check the connection's settings, and that the server runs")
     }
 

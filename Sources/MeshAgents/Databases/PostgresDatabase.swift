@@ -52,7 +52,7 @@ struct PostgresDatabase: Sendable {
                 }
             }
         } catch is TimedOut {
-            throw AgentError("database_failed", "PostgreSQL did not answer within \(timeout)")
+            throw AgentError(.databaseFailed, "PostgreSQL did not answer within \(timeout)")
         }
     }
 

@@ -34,7 +34,7 @@ struct SQLResult: Sendable {
         // `dlopen` copies the name, and returns the same handle each time.
         guard let handle = unsafe dlopen(file, RTLD_NOW) else {
             throw AgentError(
-                "library_missing", "this node cannot load \(file)", hint: "install it; on Debian it is in \(package)")
+                .libraryMissing, "this node cannot load \(file)", hint: "install it; on Debian it is in \(package)")
         }
         unsafe self.handle = handle
         self.file = file
@@ -43,7 +43,7 @@ struct SQLResult: Sendable {
     /// `Function` must be the `@convention(c)` type that the library's header declares.
     @unsafe func function<Function>(_ name: String) throws(AgentError) -> Function {
         guard let symbol = unsafe dlsym(self.handle, name) else {
-            throw AgentError("library_missing", "\(self.file) lacks \(name)", hint: "install a newer version")
+            throw AgentError(.libraryMissing, "\(self.file) lacks \(name)", hint: "install a newer version")
         }
         return unsafe unsafeBitCast(symbol, to: Function.self)
     }

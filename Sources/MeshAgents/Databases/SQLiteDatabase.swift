@@ -20,7 +20,7 @@ struct SQLiteDatabase: Sendable {
             // SQLITE_OPEN_READONLY or SQLITE_OPEN_READWRITE.
             guard unsafe open(self.path, &database, readOnly ? 1 : 2, nil) == 0 else {
                 throw AgentError(
-                    "database_failed", "SQLite cannot open \(self.path)", hint: "check that it exists on this node")
+                    .databaseFailed, "SQLite cannot open \(self.path)", hint: "check that it exists on this node")
             }
             try unsafe Self.restrict(database, library, work)
             return try unsafe Self.execute(statement, in: database, library, rowsMax: rowsMax)
@@ -61,7 +61,7 @@ struct SQLiteDatabase: Sendable {
             // SQLITE_OK, SQLITE_ROW and SQLITE_DONE.
             guard ![0, 100, 101].contains(status) else { return }
             let text = unsafe String(cString: message(database))
-            throw AgentError("database_failed", "SQLite: \(text)")
+            throw AgentError(.databaseFailed, "SQLite: \(text)")
         }
 
         var query: OpaquePointer? = nil

@@ -64,7 +64,4 @@ extension AgentService {
 extension RunHistory {
     /// Once a workflow or a chain has ended: its `status`, and in `steps` the `status`, `output` and `error` of each.
     public var workflowSummary: JSONValue? { self.outcome(of: Workflow.summaryKey).result }
-
-    /// Of a run that has ended.
-    public var milliseconds: Int? { self.end.map { Int(clamping: $0.at - min($0.at, self.record.created)) } }
 }

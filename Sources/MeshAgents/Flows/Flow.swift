@@ -1,6 +1,3 @@
-// The run context and the flow type are shared with the `Mesh` library. To users of this module they are part of it.
-@_exported public import MeshRuns
-
 public typealias Flow = FlowNode
 
 extension Flow {
@@ -12,4 +9,8 @@ extension Flow {
         default: Set(self.parts.flatMap(\.callees)).sorted()
         }
     }
+}
+
+extension Workflow {
+    var callees: [String] { Flow.all(self.calls.map(\.callee)).callees }
 }

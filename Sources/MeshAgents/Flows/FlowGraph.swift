@@ -168,18 +168,6 @@ extension Flow {
     }
 }
 
-extension WorkflowStep {
-    fileprivate var firstStep: JSONValue? {
-        switch self.action {
-        case .agent(let call): ["name": .string(call.name)]
-        case .tool(let name, _): ["name": .string(name)]
-        case .wait, .approval: ["kind": "question"]
-        case .switch: nil
-        case .parallel(let steps): steps.sorted { $0.name < $1.name }.compactMap(\.firstStep).first
-        }
-    }
-}
-
 extension Flow.Predicate {
     fileprivate var label: String {
         switch self {

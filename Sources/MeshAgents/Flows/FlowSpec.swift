@@ -10,7 +10,7 @@ public struct FlowSpec: Sendable, Decodable {
         case workflow(Workflow)
     }
 
-    public static let kind = "Flow"
+    public static let kind = Flow.definitionKind
     public static let workflowKind = "Workflow"
 
     public var contract: AgentContract
@@ -67,7 +67,7 @@ public struct FlowSpec: Sendable, Decodable {
     public init(compiled: [UInt8]) throws(AgentError) {
         do { self = try Document(JSON.decode(JSONValue.self, from: compiled)).decode(FlowSpec.self) } catch {
             throw AgentError(
-                "invalid_definition", "this node cannot read the flow's definition: \(error)",
+                .invalidDefinition, "this node cannot read the flow's definition: \(error)",
                 hint: "upgrade the node if a newer version applied the definition, or apply it again")
         }
     }
@@ -86,12 +86,7 @@ public struct FlowSpec: Sendable, Decodable {
         return try ActorDefinition(agent: spec.contract.name, kind: spec.contract.kind, compiled: json, from: part)
     }
 
-    public static func document(_ name: String, _ flow: Flow) -> JSONValue {
-        [
-            "apiVersion": "meshnode/v1", "kind": .string(self.kind), "metadata": ["name": .string(name)],
-            "spec": ["flow": flow.json],
-        ]
-    }
+    public static func document(_ name: String, _ flow: Flow) -> JSONValue { flow.document(named: name) }
 }
 
 extension Agent {
@@ -108,7 +103,7 @@ extension Agent {
                 }
             if let violations = spec.outputSchema?.violations(in: output), !violations.isEmpty {
                 throw AgentError(
-                    "invalid_output",
+                    .invalidOutput,
                     "the flow's output does not match output_schema: \(violations.prefix(8).joined(separator: "; "))")
             }
             run.remember(ChatMessage(.assistant, output.text))

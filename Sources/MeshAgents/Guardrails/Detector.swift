@@ -28,7 +28,7 @@ struct Detector: Sendable {
             let next: Range<Int>?
             do { next = try self.regex.firstMatch(in: text, from: position, within: &allowance) } catch {
                 throw AgentError(
-                    "guardrail_failed",
+                    .guardrailFailed,
                     "the pattern \(self.regex.pattern.prefix(200)) takes too many steps on this text",
                     hint: "avoid nested repetition such as (a+)+")
             }

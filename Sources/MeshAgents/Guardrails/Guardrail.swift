@@ -105,6 +105,6 @@ struct Guardrail: Sendable, Decodable {
     }
 
     func blocked(_ reason: String) -> AgentError {
-        AgentError("guardrail_blocked", self.message ?? "the guardrail \(self.type) has blocked the run: \(reason)")
+        AgentError(.guardrailBlocked, self.message ?? "the guardrail \(self.type) has blocked the run: \(reason)")
     }
 }

@@ -17,7 +17,7 @@ struct Guardrails: Sendable {
         // A child's events would show what the rules remove from the answer.
         let enforced = self.outputRules.filter { $0.action != .warn }
         if enforced.contains(where: { !$0.detectors.isEmpty || $0.classifier != nil || $0.allowed != nil }) {
-            run.attempt.state.withLock { $0.hidesChildren = true }
+            run.host.node?.hideChildren()
         }
         guard !self.inputRules.isEmpty else { return run }
         let (input, detectors) = try await self.apply(self.inputRules, to: run.input, side: "input", in: run)
@@ -27,7 +27,7 @@ struct Guardrails: Sendable {
             message.role == .user ? ChatMessage(.user, try Self.redact(message.content, hidden)) : message
         }
         let variables = run.variables.merging(SuppliedConversation(earlier).variables) { $1 }
-        return RunContext(run.attempt, input: input, variables: variables)
+        return RunContext(run.host, input: input, variables: variables)
     }
 
     func output(_ value: JSONValue, in run: RunContext) async throws -> JSONValue {
@@ -62,20 +62,16 @@ struct Guardrails: Sendable {
     }
 
     private static func checkCost(_ rule: Guardrail, of run: RunContext, withSession: Bool) async throws {
-        guard let limit = rule.cost, let open = try await run.attempt.service.record(of: run.id)?.open else { return }
-        var excess = limit.turn.error(for: open.usage)?.message
-        if withSession, limit.session != Budget() {
-            var total = open.usage
-            if run.session != nil, let path = open.gates.first?.actor {
-                let read = GateActor.Command.read(from: nil)
-                total =
-                    try await total
-                    + (run.attempt.actors.call(path, read, as: GateActor.Record.self).answer.usage ?? Usage())
-            }
+        guard let limit = rule.cost else { return }
+        let withSession = withSession && limit.session != Budget()
+        guard let usage = try await run.host.node?.usage(withSession: withSession) else { return }
+        var excess = limit.turn.error(for: usage.run)?.message
+        if withSession {
+            let total = usage.run + usage.session
             excess = excess ?? limit.session.error(for: total).map { "with its session, \($0.message)" }
         }
         guard let excess else { return }
-        throw rule.action == .warn ? AgentError("guardrail_warning", excess) : rule.blocked(excess)
+        throw rule.action == .warn ? AgentError(.guardrailWarning, excess) : rule.blocked(excess)
     }
 
     /// All rules judge the original text. Then matches are replaced, and then the text is cut.
@@ -100,7 +96,7 @@ struct Guardrails: Sendable {
             }
             guard let reason else { continue }
             guard rule.action == .warn else { throw rule.blocked("the \(side) \(reason)") }
-            let warning = AgentError("guardrail_warning", "the \(side) \(reason)")
+            let warning = AgentError(.guardrailWarning, "the \(side) \(reason)")
             try await run.warn(warning, kind: "guardrail", name: rule.type, key: key)
         }
         let limit = Self.limit(of: rules.filter { $0.action == .redact })
@@ -133,7 +129,7 @@ struct Guardrails: Sendable {
             input["topics"] = .array((rule.blockedTopics + rule.allowedTopics).map(JSONValue.string))
         }
         func failure(_ cause: String) -> AgentError {
-            AgentError("guardrail_failed", "the classifier \(agent) \(cause)", hint: "the run's steps name its run")
+            AgentError(.guardrailFailed, "the classifier \(agent) \(cause)", hint: "the run's steps name its run")
         }
         let answer: JSONValue
         do { answer = try await run.call(agent, .object(input), timeout: self.classifierTimeout, key: key) } catch let

@@ -32,12 +32,8 @@ struct AgentMemory: Sendable {
 
     /// Not a step: repeating it changes nothing.
     private func prepareSession(in run: RunContext) async throws {
-        let (ttl, episodes) = (self.spec.timeToLive?.timerMilliseconds, self.spec.episodic != nil)
-        guard ttl != nil || episodes, let session = run.session else { return }
-        let path = try AgentService.path(ofSession: session, agent: run.agent, owner: run.owner)
-        let command = GateActor.Command.keep(run: run.id, milliseconds: ttl, episodes: episodes)
-        // A canceled run still replays its steps, so this must not throw for a cancellation.
-        _ = try await Task { try await run.attempt.actors.call(path, command, as: Bool.self).answer }.value
+        let (ttl, episodes) = (self.spec.timeToLive, self.spec.episodic != nil)
+        if ttl != nil || episodes { try await run.host.node?.keepSession(for: ttl, withEpisodes: episodes) }
     }
 
     // MARK: Recalling
@@ -115,7 +111,7 @@ struct AgentMemory: Sendable {
 
     private func recordEpisode(_ type: String, _ input: String, _ output: String, in run: RunContext) async throws {
         guard self.spec.episodic != nil else { return }
-        let calls = run.attempt.state.withLock { $0.exchange.messages }.flatMap { $0.toolCalls ?? [] }
+        let calls = run.remembered.flatMap { $0.toolCalls ?? [] }
         try await Self.optionalStep("episode", in: run) {
             let episode = Episode(
                 run: run.id, session: run.session, time: wallTime(wallClock()), type: type,
@@ -152,9 +148,4 @@ extension ChatModel {
         step.count(reply.usage)
         return reply.text
     }
-}
-
-extension String {
-    /// Counts Unicode scalars, since one character may have any number of bytes.
-    func clipped(to count: Int) -> String { String(String.UnicodeScalarView(self.unicodeScalars.prefix(count))) }
 }

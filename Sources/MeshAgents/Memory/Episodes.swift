@@ -91,9 +91,3 @@ extension MemoryService {
         return MemoryLog(actors: self.actors, path: path ?? owned ?? SystemPath.memory("episodes", agent))
     }
 }
-
-extension SystemPath {
-    static func episodes(ofSession path: ActorPath) -> ActorPath {
-        SystemPath.memory("session-episodes", digest(path.description))
-    }
-}

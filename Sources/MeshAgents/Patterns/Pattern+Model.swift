@@ -31,14 +31,14 @@ extension Pattern {
             let streamed = try output?.finish(in: step) ?? ""
             guard reply.toolCalls.count <= Self.callsMax else {
                 throw AgentError(
-                    "too_many_tool_calls",
+                    .tooManyToolCalls,
                     "\(reply.provider) asked for \(reply.toolCalls.count) tool calls at once; the limit is \(Self.callsMax)"
                 )
             }
             if reply.isTruncated {
                 guard !reply.text.isEmpty || !reply.toolCalls.isEmpty else {
                     throw AgentError(
-                        "model_truncated",
+                        .modelTruncated,
                         "\(reply.provider) model '\(reply.model)' reached its token limit before it answered",
                         hint: "raise the model's max_tokens")
                 }
@@ -71,7 +71,7 @@ extension Pattern {
                         step.retry(because: reason, after: pause)
                     }
                 }
-            } catch let error as AgentError where error.code == "model_context_length" {
+            } catch let error as AgentError where error.has(.modelContextLength) {
                 let starts = (0...earlier).filter { request.messages[$0].role == .user }
                 guard starts.count > 1 else { throw error }
                 let dropped = starts[0]..<starts[starts.count / 2]

@@ -89,21 +89,21 @@ struct Pattern: Sendable {
             guard text.contains(where: "{[".contains) else { break }
             guard repairs < self.spec.maxRepairs else {
                 throw AgentError(
-                    "invalid_plan", "the planner gave no valid JSON plan in \(repairs + 1) tries",
+                    .invalidPlan, "the planner gave no valid JSON plan in \(repairs + 1) tries",
                     hint: "give the role 'planner' a stronger model, or raise orchestration.max_repairs")
             }
             dialog = dialog.adding(text, as: .assistant).adding(
                 "That is not valid JSON of the requested form. Try again.")
         }
         try await run.warn(
-            AgentError("invalid_plan", "the planner answered without JSON, so the request is the only step"),
+            AgentError(.invalidPlan, "the planner answered without JSON, so the request is the only step"),
             kind: "plan")
         return nil
     }
 
     var exhausted: AgentError {
         AgentError(
-            "max_iterations", "the model still called tools after \(self.spec.maxIterations) iterations",
+            .maxIterations, "the model still called tools after \(self.spec.maxIterations) iterations",
             hint: "raise orchestration.max_iterations, or tell the model in its prompt when to answer")
     }
 
@@ -117,7 +117,7 @@ struct Pattern: Sendable {
             if let value, violations.isEmpty { return value }
             guard repairs < self.spec.maxRepairs else {
                 throw AgentError(
-                    "invalid_output", "the model's answer does not match output_schema: \(violations)",
+                    .invalidOutput, "the model's answer does not match output_schema: \(violations)",
                     hint: "simplify the schema, use a stronger model, or raise orchestration.max_repairs")
             }
             repairs += 1

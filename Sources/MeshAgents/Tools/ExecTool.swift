@@ -55,10 +55,10 @@ struct ExecTool: ExternalTool {
                 return ToolLimits.text(of: output)
             case .failed(let status, let lastOutput):
                 let detail = excerpt(of: lastOutput.suffix(400), hiding: nil)
-                throw AgentError("tool_failed", "\(subject) \(status)" + (detail.isEmpty ? "" : ": \(detail)"))
+                throw AgentError(.toolFailed, "\(subject) \(status)" + (detail.isEmpty ? "" : ": \(detail)"))
             case .notStarted(let reason):
                 throw AgentError(
-                    "tool_unavailable", "\(subject) cannot be started: \(reason)",
+                    .toolUnavailable, "\(subject) cannot be started: \(reason)",
                     hint: "check the tool's command and directory on every node that may run the agent")
             }
         }

@@ -31,7 +31,7 @@ public struct ToolEnvironment: Sendable {
 
     public func memory() throws(AgentError) -> MemoryService {
         guard let service = self.memoryService else {
-            throw AgentError("unavailable", "this node has no shared memory")
+            throw AgentError(.unavailable, "this node has no shared memory")
         }
         return service
     }
@@ -61,7 +61,7 @@ enum ToolLimits {
     ) async throws -> String {
         do { return try await withTimeout(timeout, work) } catch is TimedOut {
             throw AgentError(
-                "tool_timeout", "\(subject) did not finish within \(timeout)", hint: "raise the tool's timeout")
+                .toolTimeout, "\(subject) did not finish within \(timeout)", hint: "raise the tool's timeout")
         }
     }
 }

@@ -18,7 +18,7 @@ actor ProgramSlots {
         }
         guard self.waiters.count < Self.waitersMax else {
             throw AgentError(
-                "tool_unavailable", "too many tool programs are waiting on this node", hint: "try again later")
+                .toolUnavailable, "too many tool programs are waiting on this node", hint: "try again later")
         }
         let (turn, waiter) = AsyncStream<Void>.makeStream()
         self.waiters.append(waiter)

@@ -24,7 +24,7 @@ extension RemoteAgent {
                     return try await withTimeout(tool.timeout) { try await body(step.idempotencyKey) }
                 } catch is TimedOut {
                     throw AgentError(
-                        "tool_timeout", "\(self.subject) did not finish within \(tool.timeout)",
+                        .toolTimeout, "\(self.subject) did not finish within \(tool.timeout)",
                         hint: "raise the tool's timeout")
                 }
             }.value
@@ -52,13 +52,13 @@ extension RemoteAgent {
             }
         } catch {
             // An attempt is also cancelled when its run parks or moves, and then the task must go on.
-            if error is AgentError || run.attempt.isStopping { self.abandon(reply, using: http) }
+            if error is AgentError || run.host.node?.isStopping == true { self.abandon(reply, using: http) }
             throw error
         }
         guard reply.state != "completed" else { return reply.text }
         if reply.state.hasSuffix("_required") { self.abandon(reply, using: http) }
         throw AgentError(
-            "tool_failed",
+            .toolFailed,
             "the task of \(self.subject) is \(reply.state): \(excerpt(of: reply.text.utf8, hiding: nil))")
     }
 
@@ -69,7 +69,7 @@ extension RemoteAgent {
             try await Task.sleep(for: pause)
             pause = min(pause * 1.5, .seconds(2))
             do { reply = try await self.refresh(reply, using: http) } catch let error as AgentError
-                where error.code == "tool_unavailable"
+                where error.has(.toolUnavailable)
             {}
         }
         return reply

@@ -65,14 +65,14 @@ public struct RemoteAgent: Sendable {
             return Interface(url: url, isLegacy: version.hasPrefix("0."), isREST: binding != "JSONRPC", tenant: tenant)
         }
         guard let chosen = offers.first(where: { !$0.isLegacy }) ?? offers.first else {
-            throw AgentError("tool_failed", "the card of \(self.subject) offers neither JSON-RPC nor HTTP+JSON")
+            throw AgentError(.toolFailed, "the card of \(self.subject) offers neither JSON-RPC nor HTTP+JSON")
         }
         // Requests carry the key, so they go to no other server.
         guard let (own, other) = URL(string: base.url).flatMap({ own in URL(string: chosen.url).map { (own, $0) } }),
             (own.scheme, own.host, own.port) == (other.scheme, other.host, other.port)
         else {
             throw AgentError(
-                "tool_failed", "the card of \(self.subject) names another server: \(chosen.url.prefix(200))",
+                .toolFailed, "the card of \(self.subject) names another server: \(chosen.url.prefix(200))",
                 hint: "set the tool's url to that server")
         }
         return chosen
@@ -128,7 +128,7 @@ public struct RemoteAgent: Sendable {
                 version: interface.isLegacy ? "0.3" : "1.0", using: http)
             if let error = response["error"], error != .null {
                 let text = excerpt(of: (error["message"] ?? error).text.utf8, hiding: nil)
-                throw AgentError("tool_failed", "\(self.subject) refused the request: \(text)")
+                throw AgentError(.toolFailed, "\(self.subject) refused the request: \(text)")
             }
             result = response["result"] ?? .null
         }
@@ -141,7 +141,7 @@ public struct RemoteAgent: Sendable {
             return Reply(interface: interface, state: "completed", text: Self.text(of: [json]), status: "")
         }
         guard let id = json["id"]?.string, let status = json["status"], let name = status["state"]?.string else {
-            throw AgentError("tool_failed", "\(self.subject) answered with neither a task nor a message")
+            throw AgentError(.toolFailed, "\(self.subject) answered with neither a task nor a message")
         }
         let state = String(name.prefix(64)).lowercased().replacing("task_state_", with: "").replacing("-", with: "_")
         let artifacts = state == "completed" ? json["artifacts"]?.array ?? [] : []
@@ -186,7 +186,7 @@ public struct RemoteAgent: Sendable {
         } catch {
             try Task.checkCancellation()
             let failure = NetworkFailure(error, hiding: key)
-            throw AgentError("tool_unavailable", "\(self.subject): \(failure.message)", hint: failure.hint)
+            throw AgentError(.toolUnavailable, "\(self.subject): \(failure.message)", hint: failure.hint)
         }
         guard (200..<300).contains(status) else {
             throw AgentError(
@@ -194,7 +194,7 @@ public struct RemoteAgent: Sendable {
                 "\(self.subject) answered HTTP \(status): \(excerpt(of: bytes, hiding: key))")
         }
         guard let json = try? JSON.decode(JSONValue.self, from: key?.redact(bytes, parts: false) ?? bytes) else {
-            throw AgentError("tool_failed", "\(self.subject) answered with invalid JSON, or with more than 16 MiB")
+            throw AgentError(.toolFailed, "\(self.subject) answered with invalid JSON, or with more than 16 MiB")
         }
         return json
     }

@@ -48,7 +48,7 @@ struct ToolEndpoint: Sendable {
     func request(posting body: JSONValue) throws(AgentError) -> (request: HTTPClientRequest, key: APIKey?) {
         let key: APIKey?
         do { key = try self.keySource?.read() } catch {
-            throw AgentError("tool_api_key_missing", "needs a key: \(error.message)", hint: error.hint)
+            throw AgentError(.toolAPIKeyMissing, "needs a key: \(error.message)", hint: error.hint)
         }
         var request = HTTPClientRequest(posting: body, to: self.url, key: key, in: self.keyHeader)
         for (name, value) in self.headers { request.headers.replaceOrAdd(name: name, value: value) }

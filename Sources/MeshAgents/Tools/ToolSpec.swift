@@ -46,7 +46,7 @@ public struct ToolSpec: Sendable {
         let violations = self.parameters.violations(in: arguments)
         guard violations.isEmpty else {
             throw AgentError(
-                "invalid_arguments",
+                .invalidArguments,
                 "the arguments of \(self.name) are invalid: \(violations.prefix(8).joined(separator: "; "))")
         }
     }

@@ -58,7 +58,7 @@ struct RateLimit: Codable, Sendable {
         let wait = try await actors.call(SystemPath.tool("limit", name), command, as: UInt64.self).answer
         guard wait > 0 else { return }
         throw AgentError(
-            "rate_limited",
+            .rateLimited,
             "\(subject) is limited to \(self.callsMax) calls in \(Duration.milliseconds(self.milliseconds))",
             hint: "the next call is possible in \((wait + 999) / 1_000) s")
     }

@@ -30,11 +30,11 @@ struct WebhookTool: ExternalTool {
                 body = try await response.body.first(bytes: 2 * ToolLimits.resultBytesMax)
             } catch {
                 let failure = NetworkFailure(error, hiding: key)
-                throw AgentError("tool_unavailable", "\(subject): \(failure.message)", hint: failure.hint)
+                throw AgentError(.toolUnavailable, "\(subject): \(failure.message)", hint: failure.hint)
             }
             guard (200..<300).contains(status) else {
                 throw AgentError(
-                    "tool_failed", "\(subject) answered HTTP \(status): \(excerpt(of: body, hiding: key))",
+                    .toolFailed, "\(subject) answered HTTP \(status): \(excerpt(of: body, hiding: key))",
                     hint: (300..<400).contains(status) ? "redirects are not followed; set url to the final URL" : "")
             }
             return ToolLimits.text(of: key?.redact(body, parts: false) ?? body)

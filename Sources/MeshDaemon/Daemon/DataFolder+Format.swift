@@ -4,7 +4,10 @@ internal import MeshCore
 // checks, but they come after the boot counter has been raised and RocksDB has rewritten its manifest.
 extension DataFolder {
     /// Add one when a version starts to write anything in the directory that the version before it cannot read.
-    enum Format: Int { case first = 1, partitionKeys }
+    enum Format: Int {
+        case first = 1
+        case partitionKeys
+    }
 
     private static let format = Format.partitionKeys.rawValue
 

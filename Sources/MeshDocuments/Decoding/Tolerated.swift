@@ -26,13 +26,9 @@ public struct Tolerated<Value: Decodable & Sendable>: Decodable, Sendable {
             (decoder.knownKeys, decoder.nested) = (nil, [])
             let consequence = decoder.path.isEmpty ? "every run will fail" : "\(decoder.name) is left out"
             decoder.findings.warnings.append("\(error.message), so \(consequence)")
-            self.result = .failure(AgentError(AgentError.unsupportedCode, error.message, hint: error.hint))
+            self.result = .failure(AgentError(.unsupported, error.message, hint: error.hint))
         }
     }
-}
-
-extension AgentError {
-    public static let unsupportedCode = "unsupported"
 }
 
 extension Document {

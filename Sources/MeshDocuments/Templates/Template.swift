@@ -63,7 +63,7 @@ public struct TemplateSyntaxError: Error, Hashable, Sendable {
 extension AgentError {
     static func template(_ message: String) -> AgentError {
         AgentError(
-            "template_failed", "cannot render the template: \(message)",
+            .templateFailed, "cannot render the template: \(message)",
             hint: "correct the template, or the values that it is given")
     }
 }

@@ -12,8 +12,7 @@ public struct AgentRoutes: RouteGroup {
 
     public func register(in routes: inout Routes) {
         let session = "/v1/agents/{name}/sessions/{session}"
-        routes.add(.get, "/v1/agents", label: "agents", access: .read, query: ["namespace", "label"], on: self.engine)
-        {
+        routes.add(.get, "/v1/agents", label: "agents", access: .read, query: ["namespace", "label"], on: self.engine) {
             try self.list($0)
         }
         routes.add(.get, "/v1/agents/{name}", label: "agents", access: .read, on: self.engine) {

@@ -22,8 +22,7 @@ public struct RunRoutes: RouteGroup {
         routes.add(.get, "/v1/runs/{id}", label: "runs", access: .read, on: self.engine) {
             .json(try await $0.agents(self.engine).run($0["id"]).view)
         }
-        routes.add(.delete, "/v1/runs/{id}", label: "runs", access: .invoke, options: .uninterrupted, on: self.engine)
-        {
+        routes.add(.delete, "/v1/runs/{id}", label: "runs", access: .invoke, options: .uninterrupted, on: self.engine) {
             try await $0.agents(self.engine).delete($0["id"])
             return Response(status: .noContent)
         }

@@ -139,7 +139,7 @@ public struct WorkflowRoutes: RouteGroup {
             case .inputRequired: "suspended"
             case .completed: "completed"
             case .failed, .canceled:
-                summary?["status"]?.string ?? (run.error?.code == "timeout" ? "timed_out" : "failed")
+                summary?["status"]?.string ?? (run.error?.has(.timeout) == true ? "timed_out" : "failed")
             }
         let steps: JSONValue = summary?["steps"] ?? [:]
         let error: JSONValue = run.error.map { JSONValue.string($0.message) } ?? .null

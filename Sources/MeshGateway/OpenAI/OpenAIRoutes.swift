@@ -37,7 +37,9 @@ public struct OpenAIRoutes: RouteGroup {
 
     public func register(in routes: inout Routes) {
         routes.add(.get, "/v1/models", label: "openai_models", access: .read, on: self.engine) { request in
-            .json(["object": "list", "data": .array(self.names(request.agents(self.engine)).map(self.entry))] as JSONValue)
+            .json(
+                ["object": "list", "data": .array(self.names(request.agents(self.engine)).map(self.entry))] as JSONValue
+            )
         }
         routes.add(.get, "/v1/models/{name}", label: "openai_models", access: .read, on: self.engine) { request in
             _ = try self.target(named: request["name"], request.agents(self.engine))

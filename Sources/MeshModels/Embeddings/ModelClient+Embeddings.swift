@@ -22,7 +22,7 @@ extension ModelClient {
         }
         guard vectors.allSatisfy({ $0.count == spec.dimension ?? vectors[0].count }) else {
             throw AgentError(
-                "embedding_failed", "\(spec.label) returned vectors of an unexpected length, \(vectors[0].count)",
+                .embeddingFailed, "\(spec.label) returned vectors of an unexpected length, \(vectors[0].count)",
                 hint: "correct embeddings.dimension, or remove it")
         }
         return vectors
@@ -49,7 +49,7 @@ extension ModelClient {
                 (cause, hint, isTransient) = (failure.message, failure.hint, failure.kind == .closed)
             }
             guard isTransient, retries < Self.retriesMax else {
-                throw AgentError("embedding_failed", "\(spec.label): \(cause)", hint: hint)
+                throw AgentError(.embeddingFailed, "\(spec.label): \(cause)", hint: hint)
             }
             try await Task.sleep(for: .milliseconds(500 << retries))
             retries += 1
@@ -86,7 +86,7 @@ extension ModelClient {
         let lengths = vectors.map { $0.reduce(0) { $0 + $1 * $1 }.squareRoot() }
         guard vectors.count == count, lengths.allSatisfy(\.isNormal), vectors.allSatisfy({ $0.count <= 8_192 }) else {
             throw AgentError(
-                "embedding_failed", "\(spec.label) did not return one usable vector for each of \(count) texts",
+                .embeddingFailed, "\(spec.label) did not return one usable vector for each of \(count) texts",
                 hint: "check that provider and endpoint match the server")
         }
         return zip(vectors, lengths).map { vector, length in vector.map { Float($0 / length) } }

@@ -61,12 +61,12 @@ public struct APIKey: Hashable, Sendable, CustomStringConvertible {
             while let last = key.last, last <= 0x20 { key.removeLast() }
             guard !key.isEmpty else {
                 throw AgentError(
-                    "api_key_missing", "\(self) is missing, unreadable or empty on this node",
+                    .apiKeyMissing, "\(self) is missing, unreadable or empty on this node",
                     hint: "provide it to the daemon of every node that may run the agent")
             }
             guard key.allSatisfy({ (0x20..<0x7F).contains($0) }) else {
                 throw AgentError(
-                    "api_key_missing", "\(self) is not one line of ASCII", hint: "it must hold only the key")
+                    .apiKeyMissing, "\(self) is not one line of ASCII", hint: "it must hold only the key")
             }
             return APIKey(value: String(decoding: key, as: UTF8.self))
         }

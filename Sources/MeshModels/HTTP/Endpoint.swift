@@ -18,11 +18,11 @@ public struct Endpoint: Sendable, Decodable, CustomStringConvertible {
             ["http", "https"].contains(scheme), let host = parts.encodedHost, !host.isEmpty,
             (1...65535).contains(parts.port ?? 80), parts.rangeOfPort == nil || parts.port != nil
         else {
-            throw AgentError("invalid_url", "not an HTTP or HTTPS URL", hint: "write it like http://127.0.0.1:8080/v1")
+            throw AgentError(.invalidURL, "not an HTTP or HTTPS URL", hint: "write it like http://127.0.0.1:8080/v1")
         }
         let hasSecret = parts.queryItems?.contains { Self.secretParameters.contains($0.name.lowercased()) } == true
         guard parts.percentEncodedUser == nil, parts.percentEncodedPassword == nil, !hasSecret else {
-            throw AgentError("invalid_url", "the URL must not contain credentials", hint: APIKey.Source.hint)
+            throw AgentError(.invalidURL, "the URL must not contain credentials", hint: APIKey.Source.hint)
         }
         self.origin = "\(scheme)://\(host)" + (parts.port.map { ":\($0)" } ?? "")
         self.path = parts.percentEncodedPath

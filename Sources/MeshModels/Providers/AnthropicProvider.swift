@@ -102,6 +102,6 @@ struct AnthropicProvider: Provider {
     }
 
     func notFound(_ message: String, model: String) -> AgentError {
-        AgentError("model_not_found", message, hint: "check the model's name and the endpoint")
+        AgentError(.modelNotFound, message, hint: "check the model's name and the endpoint")
     }
 }

@@ -16,8 +16,6 @@ enum ModelFailure: Error {
     case tooLarge(String)
     case filtered
 
-    static let contextLengthCode = "model_context_length"
-
     /// Whether the same request may succeed later.
     var isTransient: Bool {
         switch self {
@@ -45,19 +43,19 @@ enum ModelFailure: Error {
         let checkLog = "check the model server's log"
         switch self {
         case .network(let failure):
-            let code =
+            let code: AgentError.Code =
                 switch failure.kind {
-                case .refused: "model_connection_refused"
-                case .unknownHost: "model_dns_resolution_failed"
-                case .timeout: "model_timeout"
-                case .tls: "model_tls_failed"
-                case .closed: "model_stream_interrupted"
-                case .other: "model_provider_unavailable"
+                case .refused: .modelConnectionRefused
+                case .unknownHost: .modelDNSResolutionFailed
+                case .timeout: .modelTimeout
+                case .tls: .modelTLSFailed
+                case .closed: .modelStreamInterrupted
+                case .other: .modelProviderUnavailable
                 }
             return AgentError(code, failure.message, hint: failure.hint)
         case .timeout(let limit):
             return AgentError(
-                "model_timeout", "it sent nothing for \(limit)",
+                .modelTimeout, "it sent nothing for \(limit)",
                 hint: "check the server's load, or raise the model's timeout")
         case .status(let status, let error, let retryAfter):
             let wait = retryAfter.map { " (it asks to wait for \($0))" } ?? ""
@@ -66,27 +64,27 @@ enum ModelFailure: Error {
         case .reported(let error):
             return Self.cause(status: error.status ?? 500, error, message: "it reported: \(error.message)", candidate)
         case .mesh(let error):
-            let code =
+            let code: AgentError.Code =
                 switch error.code {
-                case .notFound: "model_not_found"
-                case .overloaded: "model_rate_limited"
-                case .invalidArgument, .tooLarge: "model_request_rejected"
-                default: "model_provider_unavailable"
+                case .notFound: .modelNotFound
+                case .overloaded: .modelRateLimited
+                case .invalidArgument, .tooLarge: .modelRequestRejected
+                default: .modelProviderUnavailable
                 }
             return AgentError(code, error.message, hint: error.hint)
         case .interrupted:
-            return AgentError("model_stream_interrupted", "the response ended before the answer did", hint: checkLog)
+            return AgentError(.modelStreamInterrupted, "the response ended before the answer did", hint: checkLog)
         case .malformed(let text):
             return AgentError(
-                "model_invalid_response", "the response is not the expected JSON: \(text)",
+                .modelInvalidResponse, "the response is not the expected JSON: \(text)",
                 hint: "check that provider and endpoint match the server, and \(checkLog)")
         case .tooLarge(let limit):
             return AgentError(
-                "model_response_too_large", "the answer exceeds \(limit)",
+                .modelResponseTooLarge, "the answer exceeds \(limit)",
                 hint: "set parameters.max_tokens, or ask for a shorter answer")
         case .filtered:
             return AgentError(
-                "model_content_filtered", "its content filter stopped the answer", hint: "rephrase the input")
+                .modelContentFiltered, "its content filter stopped the answer", hint: "rephrase the input")
         }
     }
 
@@ -95,24 +93,24 @@ enum ModelFailure: Error {
     {
         if error.isContextLength, status != 429 {
             return AgentError(
-                self.contextLengthCode, "the conversation exceeds the model's context: \(message)",
+                .modelContextLength, "the conversation exceeds the model's context: \(message)",
                 hint: "shorten the input, lower memory.conversational.max_turns, or give the model a larger context")
         }
-        let (code, hint): (String, String)
+        let (code, hint): (AgentError.Code, String)
         switch status {
-        case 300..<400: (code, hint) = ("model_redirected", "redirects are not followed; set endpoint to the final URL")
+        case 300..<400: (code, hint) = (.modelRedirected, "redirects are not followed; set endpoint to the final URL")
         case 401, 403:
-            code = "model_authentication_failed"
+            code = .modelAuthenticationFailed
             hint = candidate.keySource.map { "check the key in \($0)" } ?? "name a key with api_key_env or api_key_file"
         case 404: return candidate.provider.notFound(message, model: candidate.model)
-        case 429 where error.isQuota: (code, hint) = ("model_rate_limited", "check the account's quota and billing")
+        case 429 where error.isQuota: (code, hint) = (.modelRateLimited, "check the account's quota and billing")
         case 429:
-            (code, hint) = ("model_rate_limited", "try again later, lower max_concurrency, or add a fallback model")
+            (code, hint) = (.modelRateLimited, "try again later, lower max_concurrency, or add a fallback model")
         case 408, 500...:
-            (code, hint) = ("model_provider_unavailable", "check the model server's log, or add a fallback model")
+            (code, hint) = (.modelProviderUnavailable, "check the model server's log, or add a fallback model")
         default:
             (code, hint) = (
-                "model_request_rejected", "check the model's name and parameters, and that it supports tools"
+                .modelRequestRejected, "check the model's name and parameters, and that it supports tools"
             )
         }
         return AgentError(code, message, hint: hint)

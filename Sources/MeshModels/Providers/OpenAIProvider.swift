@@ -98,6 +98,6 @@ struct OpenAIProvider: Provider {
 
     func notFound(_ message: String, model: String) -> AgentError {
         AgentError(
-            "model_not_found", message, hint: "check the model's name, and the endpoint, which usually ends in /v1")
+            .modelNotFound, message, hint: "check the model's name, and the endpoint, which usually ends in /v1")
     }
 }

@@ -57,7 +57,7 @@ struct RemoteModel: ChatModel {
     ) async throws -> Result<ChatReply, ModelFailure> {
         let key: APIKey?
         do { key = try self.candidate.keySource?.read() } catch {
-            throw AgentError("model_api_key_missing", "\(self.candidate.label): \(error.message)", hint: error.hint)
+            throw AgentError(.modelAPIKeyMissing, "\(self.candidate.label): \(error.message)", hint: error.hint)
         }
         let watchdog = Watchdog(timeout: self.candidate.timeout)
         let result = await withTaskGroup(of: Result<ChatReply, ModelFailure>?.self) { group in

@@ -1,3 +1,4 @@
+internal import MeshAPI
 internal import MeshDocuments
 
 /// The circuit breaker and the average latency of one model.
@@ -27,11 +28,10 @@ struct ModelHealth: Sendable {
         case inconclusive
     }
 
-    static let openCode = "model_circuit_open"
     /// The failures that say something about the server and not about one request.
-    static let outageCodes: Set = [
-        "model_connection_refused", "model_dns_resolution_failed", "model_timeout", "model_tls_failed",
-        "model_stream_interrupted", "model_provider_unavailable", "model_rate_limited", "model_invalid_response",
+    static let outageCodes: Set<AgentError.Code> = [
+        .modelConnectionRefused, .modelDNSResolutionFailed, .modelTimeout, .modelTLSFailed,
+        .modelStreamInterrupted, .modelProviderUnavailable, .modelRateLimited, .modelInvalidResponse,
     ]
 
     private let breaker: Breaker

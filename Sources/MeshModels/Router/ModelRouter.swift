@@ -42,11 +42,11 @@ final class ModelRouter: ChatModel {
         }
         if errors.count == 1 { throw errors[0] }
         // A caller can act on the first code by shortening the conversation.
-        let common = [ModelFailure.contextLengthCode, ModelHealth.openCode].first { code in
-            errors.allSatisfy { $0.code == code }
+        let common = [AgentError.Code.modelContextLength, .modelCircuitOpen].first { code in
+            errors.allSatisfy { $0.has(code) }
         }
         throw AgentError(
-            common ?? "model_all_providers_failed",
+            common ?? .modelAllProvidersFailed,
             "all \(errors.count) models failed: \(errors.map(\.message).joined(separator: "; "))",
             hint: errors.first?.hint ?? "")
     }
@@ -66,7 +66,7 @@ final class ModelRouter: ChatModel {
         }
         guard !chosen.isEmpty else {
             throw AgentError(
-                "model_provider_override_failed",
+                .modelProviderOverrideFailed,
                 "the request has a key for \(key.provider), but this step has no model at the key's host",
                 hint: "send a key for one of its providers, or none")
         }
@@ -86,7 +86,7 @@ final class ModelRouter: ChatModel {
         let admission = group.health.withLock { $0[index].admit(at: start) }
         if case .refused(let reason) = admission {
             throw AgentError(
-                ModelHealth.openCode, "\(candidate.label): \(reason)", hint: "fix the server, or add a fallback model")
+                .modelCircuitOpen, "\(candidate.label): \(reason)", hint: "fix the server, or add a fallback model")
         }
         if admission == .trial { candidate.retriesMax = 0 }
         var outcome = ModelHealth.Outcome.inconclusive
@@ -99,7 +99,7 @@ final class ModelRouter: ChatModel {
             }
             outcome = .answered(after: (firstText.time.withLock { $0 } ?? .now) - start)
             return reply
-        } catch let error as AgentError where ModelHealth.outageCodes.contains(error.code) {
+        } catch let error as AgentError where ModelHealth.outageCodes.contains(where: error.has) {
             outcome = .failed(error.code)
             throw error
         }

@@ -27,7 +27,7 @@ enum RoutingStrategy: String, Sendable, CaseIterable {
             let able = all.filter { candidates[$0].capabilities.isSuperset(of: needs) }
             guard able.isEmpty else { return able }
             throw AgentError(
-                "model_no_eligible_provider",
+                .modelNoEligibleProvider,
                 "no model has the capability \(needs.map(\.rawValue).sorted().joined(separator: " and "))",
                 hint: "add such a model, or correct the models' capabilities")
         }

@@ -55,7 +55,7 @@ public struct FlowInterpreter: Sendable {
             let name = try key?.value(run.scope(of: input)).plainText ?? input["type"]?.string ?? input.kindName
             guard let chosen = cases[name] ?? otherwise else {
                 throw AgentError(
-                    "no_branch", "branch has no case '\(name.prefix(64))'",
+                    .noBranch, "branch has no case '\(name.prefix(64))'",
                     hint: "add 'otherwise'; the cases are: \(cases.keys.sorted().joined(separator: ", "))")
             }
             return try await self.run(chosen, input, in: run)
@@ -64,7 +64,7 @@ public struct FlowInterpreter: Sendable {
             return try await self.run(chosen ?? .steps([]), input, in: run)
         case .filter(let test):
             if try await self.holds(test, input, in: run) { return input }
-            throw AgentError("filter_rejected", "the filter rejected \(input.json.prefix(200))")
+            throw AgentError(.filterRejected, "the filter rejected \(input.json.prefix(200))")
         case .recover(let body, let other), .fallback(let body, let other):
             switch try await self.outcome(of: body, input, in: run) {
             case .success(let value): return value
@@ -89,12 +89,12 @@ public struct FlowInterpreter: Sendable {
                 prompt.value(run.scope(of: input)).text, schema: ["type": "boolean"], timeout: timeout)
             guard answer.input == true else {
                 let reason = answer.comment.map { ": \($0)" } ?? ""
-                throw AgentError("rejected", "\(answer.by ?? "a person") did not approve\(reason)")
+                throw AgentError(.rejected, "\(answer.by ?? "a person") did not approve\(reason)")
             }
         case .ask(let prompt, let schema, let timeout):
             return JSONValue(
                 encoding: try await run.ask(prompt.value(run.scope(of: input)).text, schema: schema, timeout: timeout))
-        case .fail(let message): throw AgentError("flow_failed", try message.value(run.scope(of: input)).text)
+        case .fail(let message): throw AgentError(.flowFailed, try message.value(run.scope(of: input)).text)
         }
         return input
     }
@@ -108,7 +108,7 @@ public struct FlowInterpreter: Sendable {
     private func count(in run: RunContext) async throws {
         let nodes = self.counter.nodes.add(1, ordering: .relaxed).newValue
         guard nodes <= Counter.nodesMax else {
-            throw AgentError("too_many_steps", "a run evaluates at most \(Counter.nodesMax) nodes of its flow")
+            throw AgentError(.tooManySteps, "a run evaluates at most \(Counter.nodesMax) nodes of its flow")
         }
         // The task's own cancellation does not count: a canceled branch must still replay up to its recorded error.
         if run.host.isOver { throw CancellationError() }
@@ -158,7 +158,7 @@ public struct FlowInterpreter: Sendable {
             if control["done"] != nil { return next }
             value = next
         }
-        throw AgentError("max_iterations", "the loop was not done after \(limit) iterations", hint: "raise max_iter")
+        throw AgentError(.maxIterations, "the loop was not done after \(limit) iterations", hint: "raise max_iter")
     }
 
     /// `references` lists the outputs as numbered lines, for a prompt.
@@ -177,7 +177,7 @@ public struct FlowInterpreter: Sendable {
         }
         guard succeeded.count >= count else {
             throw AgentError(
-                "quorum_failed",
+                .quorumFailed,
                 "\(succeeded.count) succeeded, \(count) required: \(failed.map(\.message).joined(separator: "; "))")
         }
         return (["succeeded": .array(succeeded), "failed": .array(failed.map(\.json))], lines.joined(separator: "\n"))
@@ -233,7 +233,7 @@ extension RunContext {
 
 extension AgentError {
     fileprivate static func flow(_ rule: String, got value: JSONValue) -> AgentError {
-        AgentError("invalid_flow_value", "\(rule), not \(value.json.prefix(200))", hint: "convert it with a map step")
+        AgentError(.invalidFlowValue, "\(rule), not \(value.json.prefix(200))", hint: "convert it with a map step")
     }
 
     fileprivate var json: JSONValue {

@@ -93,3 +93,15 @@ extension Duration {
         return Int(exactly: seconds).map(JSONValue.integer) ?? .number(seconds)
     }
 }
+
+extension FlowNode {
+    package static let definitionKind = "Flow"
+
+    /// A definition that has only this flow.
+    package func document(named name: String) -> JSONValue {
+        [
+            "apiVersion": "meshnode/v1", "kind": .string(Self.definitionKind), "metadata": ["name": .string(name)],
+            "spec": ["flow": self.json],
+        ]
+    }
+}

@@ -107,7 +107,8 @@ public final class WorkerHub: Sendable {
         let target = WorkerTarget.agent(agent)
         return self.state.withLock { state in
             let others = Set(state.table.remoteWorkers { $0.hasRoom(for: target) }.map(\.node)).shuffled()
-            return state.table.local.values.contains { $0.hasRoom(for: target) } ? [self.mesh.localNode] + others : others
+            return state.table.local.values.contains { $0.hasRoom(for: target) }
+                ? [self.mesh.localNode] + others : others
         }
     }
 

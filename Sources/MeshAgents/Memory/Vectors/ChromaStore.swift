@@ -67,7 +67,7 @@ struct ChromaStore: ExternalVectorStore {
         ]
         guard let id = try await self.server.send(.POST, Self.collections, settings, using: http)?["id"]?.string,
             id.isIdentifier(bytesMax: 64, punctuation: "-")
-        else { throw AgentError("store_failed", "Chroma at \(self.server.url) did not name the collection's id") }
+        else { throw AgentError(.storeFailed, "Chroma at \(self.server.url) did not name the collection's id") }
         return try await self.server.send(.POST, "\(Self.collections)/\(id)/\(operation)", body, using: http)
     }
 

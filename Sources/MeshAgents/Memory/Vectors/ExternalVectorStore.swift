@@ -104,15 +104,15 @@ struct VectorServer: Sendable {
                 return (response.status.code, try await response.body.first(bytes: 16 << 20))
             }
         } catch is TimedOut {
-            throw AgentError("store_failed", "\(subject) did not answer within \(Self.timeout)")
+            throw AgentError(.storeFailed, "\(subject) did not answer within \(Self.timeout)")
         } catch {
             try Task.checkCancellation()
             let failure = NetworkFailure(error, hiding: key)
-            throw AgentError("store_failed", "\(subject): \(failure.message)", hint: failure.hint)
+            throw AgentError(.storeFailed, "\(subject): \(failure.message)", hint: failure.hint)
         }
         if status == 404, mayBeMissing { return nil }
         guard (200..<300).contains(status), let answer = try? JSON.decode(JSONValue.self, from: bytes) else {
-            throw AgentError("store_failed", "\(subject) answered HTTP \(status): \(excerpt(of: bytes, hiding: key))")
+            throw AgentError(.storeFailed, "\(subject) answered HTTP \(status): \(excerpt(of: bytes, hiding: key))")
         }
         return answer
     }

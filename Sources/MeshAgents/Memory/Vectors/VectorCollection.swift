@@ -32,7 +32,7 @@ struct VectorCollection: Sendable {
             guard !index.contains(source, version: version) else { return false }
             guard index.bytes < VectorIndexCache.collectionBytesMax else {
                 throw AgentError(
-                    "too_large", "\(self.owner) has reached \(VectorIndexCache.collectionBytesMax >> 20) MiB",
+                    .tooLarge, "\(self.owner) has reached \(VectorIndexCache.collectionBytesMax >> 20) MiB",
                     hint: "delete documents, or use the backend pgvector, qdrant or chroma")
             }
             dimension = index.dimension
@@ -87,7 +87,7 @@ struct VectorCollection: Sendable {
     private func check(_ vector: [Float], fits dimension: Int?) throws {
         guard let dimension, dimension != vector.count else { return }
         throw AgentError(
-            "dimension_mismatch",
+            .dimensionMismatch,
             "\(self.owner) holds vectors of \(dimension) numbers, and '\(self.embeddings.model)' makes \(vector.count)",
             hint: "use the earlier embedding model, or delete the stored passages and add them again")
     }

@@ -25,7 +25,7 @@ extension Builtin.Kind {
             let template: Template
             do throws(TemplateSyntaxError) { template = try Template(parsing: arguments.string(at: "template")) } catch
             {
-                throw AgentError("invalid_arguments", "the template has a syntax error: \(error.message)")
+                throw AgentError(.invalidArguments, "the template has a syntax error: \(error.message)")
             }
             return .string(try template.render(["data": arguments["data"] ?? .null]))
         }
@@ -46,7 +46,7 @@ extension Builtin.Kind {
                 default: .read
                 }
             guard JSON.encode(arguments).count <= 256 << 10 else {
-                throw AgentError("too_large", "a cached value has at most 256 KiB")
+                throw AgentError(.tooLarge, "a cached value has at most 256 KiB")
             }
             let answer = try await context.environment.memory().actors.call(
                 SystemPath.tool("cache", name), command, as: JSONValue.self
@@ -61,7 +61,7 @@ extension Builtin.Kind {
     ) { _ in
         { arguments, context in
             guard let summarize = context.summarize else {
-                throw AgentError("tool_unavailable", "text_summarize needs the model of an agent")
+                throw AgentError(.toolUnavailable, "text_summarize needs the model of an agent")
             }
             let words = arguments["max_length"]?.integer ?? 200
             return .string(
@@ -99,7 +99,7 @@ extension Builtin.Kind {
     static let sqlQuery = Self(
         "Runs one SQL statement.", ["query": "string", "params?": ["type": "array", "items": [:]]]
     ) { config in
-        guard let config else { throw AgentError("config", "must name a database in connection_string") }
+        guard let config else { throw AgentError(.config, "must name a database in connection_string") }
         let readOnly: Bool = try config.optional("read_only") ?? true
         let rowsMax = try config.integer("max_rows", in: 1...100_000) ?? 1_000
         let run: @Sendable (SQLStatement) async throws -> SQLResult
@@ -129,7 +129,7 @@ extension Builtin.Context {
     fileprivate func pipeline(named name: String?) throws -> RAGPipeline {
         guard let name = name ?? self.pipeline else {
             throw AgentError(
-                "tool_unavailable", "the tool has no RAG pipeline",
+                .toolUnavailable, "the tool has no RAG pipeline",
                 hint: "set its config.pipeline, or knowledge.pipeline")
         }
         return try self.environment.memory().pipeline(name)

@@ -31,7 +31,7 @@ private struct FileAccess: Sendable {
         self.roots = (directory.map { [$0] } ?? []) + others
         guard !self.roots.isEmpty, self.roots.allSatisfy({ $0.hasPrefix("/") && !$0.utf8.contains(0) }) else {
             throw AgentError(
-                "config", "must name the directory that the tool may use", hint: "set directory to an absolute path")
+                .config, "must name the directory that the tool may use", hint: "set directory to an absolute path")
         }
     }
 
@@ -42,7 +42,7 @@ private struct FileAccess: Sendable {
         // The call gets the buffer's size.
         let count = unsafe Glibc.read(file, &bytes, bytes.count)
         guard count >= 0 else { throw Self.failure(path) }
-        guard !bytes[..<count].contains(0) else { throw AgentError("tool_failed", "\(path) is not text") }
+        guard !bytes[..<count].contains(0) else { throw AgentError(.toolFailed, "\(path) is not text") }
         return String(decoding: bytes[..<count], as: UTF8.self)
     }
 
@@ -67,7 +67,7 @@ private struct FileAccess: Sendable {
             case let below = Array(whole.dropFirst(names(root).count)), !below.isEmpty, !below.contains("..")
         else {
             throw AgentError(
-                "path_refused", "'\(path.prefix(200))' is not a file inside \(self.roots.joined(separator: " or "))")
+                .pathRefused, "'\(path.prefix(200))' is not a file inside \(self.roots.joined(separator: " or "))")
         }
         // The calls copy their strings, and `status` outlives `fstat`.
         var file = unsafe Glibc.open(root, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
@@ -82,7 +82,7 @@ private struct FileAccess: Sendable {
         var status = stat()
         guard unsafe fstat(file, &status) == 0, status.st_mode & S_IFMT == S_IFREG else {
             close(file)
-            throw AgentError("tool_failed", "\(path) is not a regular file")
+            throw AgentError(.toolFailed, "\(path) is not a regular file")
         }
         return file
     }
@@ -92,7 +92,7 @@ private struct FileAccess: Sendable {
         // `strerror` returns a string that stays valid.
         let reason = unsafe String(cString: strerror(code))
         return AgentError(
-            "tool_failed", "\(path.prefix(200)): \(reason)",
+            .toolFailed, "\(path.prefix(200)): \(reason)",
             hint: code == ELOOP || code == ENOTDIR ? "symbolic links are not followed" : "")
     }
 }

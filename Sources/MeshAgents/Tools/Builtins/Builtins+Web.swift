@@ -54,7 +54,7 @@ extension Builtin.Kind {
         let web = try WebAccess(config)
         return { arguments, _ in
             let page = try await web.send(.GET, arguments.string(at: "url")).successful()
-            guard !page.body.contains(0) else { throw AgentError("tool_failed", "the page is not text") }
+            guard !page.body.contains(0) else { throw AgentError(.toolFailed, "the page is not text") }
             let text =
                 page.contentType.contains("html") ? HTMLText.of(page.body) : String(decoding: page.body, as: UTF8.self)
             return .string(text.clipped(to: Swift.max(0, arguments["max_length"]?.integer ?? 10_000)))
@@ -69,7 +69,7 @@ extension Builtin.Kind {
         return { arguments, _ in
             let language = arguments["language"]?.string ?? "en"
             guard language.isIdentifier(bytesMax: 16, punctuation: "-") else {
-                throw AgentError("invalid_arguments", "language must be a code such as en")
+                throw AgentError(.invalidArguments, "language must be a code such as en")
             }
             let title = arguments.string(at: "topic").utf8.map { byte -> String in
                 let character = byte == 0x20 ? "_" : String(Unicode.Scalar(byte))
@@ -114,7 +114,7 @@ private struct WebAccess: Sendable {
         if let key, method != .GET { request.headers.add(name: "Idempotency-Key", value: key) }
         for (name, value) in headers?.object ?? [:] {
             guard name.isIdentifier(bytesMax: 128, punctuation: "-_."), !Self.managedHeaders.contains(name.lowercased())
-            else { throw AgentError("invalid_arguments", "the header '\(name.prefix(64))' cannot be set") }
+            else { throw AgentError(.invalidArguments, "the header '\(name.prefix(64))' cannot be set") }
             request.headers.replaceOrAdd(name: name, value: value.text)
         }
         return try await self.addresses.send(request, bodyBytesMax: self.bytesMax)
@@ -131,7 +131,7 @@ extension AddressGuard.Answer {
 
     fileprivate func successful() throws -> Self {
         guard (200..<300).contains(self.status) else {
-            throw AgentError("tool_failed", "the server answered HTTP \(self.status)")
+            throw AgentError(.toolFailed, "the server answered HTTP \(self.status)")
         }
         return self
     }

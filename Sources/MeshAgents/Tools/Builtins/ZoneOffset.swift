@@ -16,7 +16,7 @@ enum ZoneOffset {
             let offset = Int(String(decoding: output, as: UTF8.self))
         else {
             throw AgentError(
-                "invalid_arguments", "this node does not know the time zone '\(zone.prefix(64))'",
+                .invalidArguments, "this node does not know the time zone '\(zone.prefix(64))'",
                 hint: "use an IANA name such as Europe/Berlin; the node needs the package tzdata")
         }
         return offset / 100 * 3_600 + offset % 100 * 60

@@ -31,7 +31,7 @@ extension MCPConnection {
                 if !isWaiting() { break }
             }
         }
-        if isWaiting() { throw AgentError("tool_unavailable", "ended its response without an answer") }
+        if isWaiting() { throw AgentError(.toolUnavailable, "ended its response without an answer") }
     }
 
     func endSession(at endpoint: ToolEndpoint) async {
@@ -61,7 +61,7 @@ extension MCPConnection {
                     }
                 }
             }
-            self.close(AgentError("tool_unavailable", "closed its stream of events"))
+            self.close(AgentError(.toolUnavailable, "closed its stream of events"))
         } catch {
             self.close(AgentError(wrapping: error))
         }
@@ -78,7 +78,7 @@ extension MCPConnection {
     private static func url(_ text: String, beside endpoint: Endpoint) throws -> String {
         guard let base = URL(string: endpoint.url), let url = URL(string: text, relativeTo: base)?.absoluteURL,
             (url.scheme, url.host, url.port) == (base.scheme, base.host, base.port)
-        else { throw AgentError("tool_unavailable", "asked for messages at another server") }
+        else { throw AgentError(.toolUnavailable, "asked for messages at another server") }
         return url.absoluteString
     }
 
@@ -105,12 +105,12 @@ extension MCPConnection {
             let status = response.status.code
             if status == 404, self.state.withLock({ $0.isInitialized && ($0.session ?? $0.postURL) != nil }) {
                 // Only this request is known not to have been executed.
-                self.close(AgentError("tool_unavailable", "has ended the session"))
-                throw AgentError(Self.sessionExpired, "has ended the session")
+                self.close(AgentError(.toolUnavailable, "has ended the session"))
+                throw AgentError(.mcpSessionExpired, "has ended the session")
             }
             guard (200..<300).contains(status) else {
                 let body = try await response.body.first(bytes: 4_096)
-                throw AgentError("tool_failed", "answered HTTP \(status): \(excerpt(of: body, hiding: key))")
+                throw AgentError(.toolFailed, "answered HTTP \(status): \(excerpt(of: body, hiding: key))")
             }
             try await read(response, key)
         } catch let error as AgentError {
@@ -118,7 +118,7 @@ extension MCPConnection {
         } catch {
             try Task.checkCancellation()
             let failure = NetworkFailure(error, hiding: key)
-            throw AgentError("tool_unavailable", "at \(endpoint.url): \(failure.message)", hint: failure.hint)
+            throw AgentError(.toolUnavailable, "at \(endpoint.url): \(failure.message)", hint: failure.hint)
         }
     }
 }

@@ -21,9 +21,8 @@ final class MCPConnection: Sendable {
     }
 
     static let messageBytesMax = 8 << 20
-    static let sessionExpired = "mcp_session_expired"
     static let tooLarge = AgentError(
-        "too_large", "sent a message of more than \(MCPConnection.messageBytesMax >> 20) MiB",
+        .tooLarge, "sent a message of more than \(MCPConnection.messageBytesMax >> 20) MiB",
         hint: "ask the tool for less")
     private static let versions = ["2025-11-25", "2025-06-18", "2025-03-26", "2024-11-05"]
 
@@ -51,7 +50,7 @@ final class MCPConnection: Sendable {
             for await notice in self.notices.stream {
                 try? await withTimeout(.seconds(5)) { try await self.send(notice) }
             }
-            self.close(AgentError("tool_unavailable", "was disconnected"))
+            self.close(AgentError(.toolUnavailable, "was disconnected"))
             group.cancelAll()
         }
         if case .http(let endpoint) = self.transport { await self.endSession(at: endpoint) }
@@ -107,7 +106,7 @@ final class MCPConnection: Sendable {
             ]
             let version = try await self.exchange("initialize", parameters)["protocolVersion"]?.text ?? ""
             guard Self.versions.contains(version) else {
-                throw AgentError("tool_unavailable", "speaks the unknown protocol version '\(version.prefix(32))'")
+                throw AgentError(.toolUnavailable, "speaks the unknown protocol version '\(version.prefix(32))'")
             }
             self.state.withLock { $0.version = version }
             try await self.send(["jsonrpc": "2.0", "method": "notifications/initialized"])
@@ -136,7 +135,7 @@ final class MCPConnection: Sendable {
         for try await answer in answers {
             guard let error = answer["error"] else { return answer["result"] ?? .null }
             let message = excerpt(of: (error["message"] ?? error).text.utf8, hiding: nil)
-            throw AgentError("tool_failed", "refused \(method): \(message)")
+            throw AgentError(.toolFailed, "refused \(method): \(message)")
         }
         throw CancellationError()
     }
@@ -165,12 +164,12 @@ final class MCPConnection: Sendable {
             case .notStarted(let reason):
                 self.close(
                     AgentError(
-                        "tool_unavailable", "cannot be started: \(reason)",
+                        .toolUnavailable, "cannot be started: \(reason)",
                         hint: "check its command and directory on every node that may run the agent"))
             case .failed(let status, let errors):
                 let detail = excerpt(of: errors.suffix(400), hiding: nil)
-                self.close(AgentError("tool_unavailable", status + (detail.isEmpty ? "" : ": \(detail)")))
-            case .succeeded: self.close(AgentError("tool_unavailable", "has exited"))
+                self.close(AgentError(.toolUnavailable, status + (detail.isEmpty ? "" : ": \(detail)")))
+            case .succeeded: self.close(AgentError(.toolUnavailable, "has exited"))
             }
         }
     }

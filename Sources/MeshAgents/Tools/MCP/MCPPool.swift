@@ -31,7 +31,7 @@ final class MCPPool: Sendable {
     {
         do {
             do { return try await self.attempt(method, parameters, server, timeout) } catch let error as AgentError
-                where error.code == MCPConnection.sessionExpired
+                where error.has(.mcpSessionExpired)
             {
                 // The server has not executed the request.
                 return try await self.attempt(method, parameters, server, timeout)
@@ -59,7 +59,7 @@ final class MCPPool: Sendable {
         } catch is TimedOut {
             // The server may hang, so later requests get a new connection. Those in progress keep this one.
             isSuspect = true
-            throw AgentError("tool_timeout", "did not answer within \(timeout)", hint: "raise the tool's timeout")
+            throw AgentError(.toolTimeout, "did not answer within \(timeout)", hint: "raise the tool's timeout")
         }
     }
 
@@ -72,7 +72,7 @@ final class MCPPool: Sendable {
             }
             guard entries.count < Self.connectionsMax else {
                 throw AgentError(
-                    "tool_unavailable", "cannot be reached: this node has \(Self.connectionsMax) MCP connections")
+                    .toolUnavailable, "cannot be reached: this node has \(Self.connectionsMax) MCP connections")
             }
             let connection = MCPConnection(server.transport, http: self.http, guardian: self.guardian)
             // The connection outlives the request that opens it.

@@ -50,11 +50,11 @@ public struct MCPServer: Sendable {
             parameters = ["cursor": .string(cursor)]
         }
         if let missing = self.selected?.first(where: { name in !tools.contains { $0.name == name } }) {
-            throw AgentError("unknown_tool", "\(self.subject) has no tool '\(missing)'", hint: "correct its 'tools'")
+            throw AgentError(.unknownTool, "\(self.subject) has no tool '\(missing)'", hint: "correct its 'tools'")
         }
         guard tools.count <= AgentSpec.toolsMax else {
             throw AgentError(
-                "too_large", "\(self.subject) has \(tools.count) tools; the limit is \(AgentSpec.toolsMax)",
+                .tooLarge, "\(self.subject) has \(tools.count) tools; the limit is \(AgentSpec.toolsMax)",
                 hint: "select some with 'tools'")
         }
         return tools
@@ -79,7 +79,7 @@ struct MCPTool: ExternalTool {
         }
         let text = parts.isEmpty ? result["structuredContent"]?.json ?? "" : parts.joined(separator: "\n")
         guard result["isError"] != true else {
-            throw AgentError("tool_failed", "\(self.name) failed: \(excerpt(of: text.utf8, hiding: nil))")
+            throw AgentError(.toolFailed, "\(self.name) failed: \(excerpt(of: text.utf8, hiding: nil))")
         }
         return ToolLimits.text(of: Array(text.utf8))
     }

@@ -1,0 +1,2 @@
+// Workflows are functions over the run context.
+@_exported public import MeshRuns

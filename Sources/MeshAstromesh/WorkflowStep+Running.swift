@@ -1,0 +1,140 @@
+internal import MeshAPI
+
+// The keys of a run's steps follow from the order of the calls on `RunContext`, and open runs have stored them.
+extension WorkflowStep {
+    /// How a step has ended.
+    struct Outcome: Sendable {
+        var output = JSONValue.null
+        var error: String?
+        /// Of the error, unless that is the error of a parallel step.
+        var code: String?
+        var isSkipped = false
+        /// Of the parallel steps, by name.
+        var parts: [String: Outcome] = [:]
+
+        /// What templates see in `steps`.
+        var summary: [String: JSONValue] {
+            let status = self.error != nil ? "error" : self.isSkipped ? "skipped" : "success"
+            return [
+                "status": .string(status), "output": self.output, "error": self.error.map(JSONValue.string) ?? .null,
+            ]
+        }
+
+        /// What templates see in `last`, and of a parallel step.
+        var json: JSONValue {
+            var members = self.summary
+            members["code"] = self.code.map(JSONValue.string)
+            if self.isSkipped { members["skipped"] = true }
+            if !self.parts.isEmpty { members["parts"] = .object(self.parts.mapValues(\.json)) }
+            return .object(members)
+        }
+    }
+
+    /// The step's own errors are part of the outcome.
+    func outcome(given state: JSONValue, in run: RunContext, callTool: @escaping FlowInterpreter.ToolCaller)
+        async throws -> Outcome
+    {
+        let result = try await run.catching { () -> Outcome in
+            guard try self.applies(to: state, in: run) else { return Outcome(isSkipped: true) }
+            let outcome = try await run.retrying(self.retry) {
+                try await self.perform(given: state, in: run, callTool: callTool)
+            }
+            _ = try Self.sizeCheck.value(["input": outcome.output])
+            return outcome
+        }
+        switch result {
+        case .success(let outcome): return outcome
+        case .failure(let error): return Outcome(error: error.message, code: error.code)
+        }
+    }
+
+    /// An agent's output in the shape that Astromesh's templates expect.
+    static func answer(_ output: JSONValue) throws -> JSONValue { try self.answerShape.value(["input": output]) }
+
+    private static let answerShape = FlowExpression(
+        constant: "{answer: input if input is string else input | tojson, data: none if input is string else input}")
+    /// Fails for an output that is too large for templates to read.
+    private static let sizeCheck = FlowExpression(constant: "{output: input}")
+
+    private func applies(to state: JSONValue, in run: RunContext) throws -> Bool {
+        switch self.when {
+        case nil: true
+        case .template(let template): try template.holds(run.scope(of: state))
+        case .noneMatched(let names): !names.contains { state["when"]?[$0] == true }
+        }
+    }
+
+    private func perform(given state: JSONValue, in run: RunContext, callTool: @escaping FlowInterpreter.ToolCaller)
+        async throws -> Outcome
+    {
+        let scope = run.scope(of: state)
+        switch self.action {
+        case .agent(let call):
+            return Outcome(output: try Self.answer(await call.output(for: call.input.value(scope), in: run)))
+        case .tool(let name, let arguments):
+            var values: [String: JSONValue] = [:]
+            for (key, argument) in arguments.sorted(by: { $0.key < $1.key }) {
+                switch argument {
+                case .template(let template): values[key] = try template.value(scope)
+                case .constant(let value): values[key] = value
+                }
+            }
+            try JSONValue.object(values).checkSize(as: "the input of \(name)")
+            return Outcome(output: try await callTool(name, .object(values), run))
+        case .switch(let cases):
+            let chosen = try cases.first { try $0.when?.holds(scope) ?? true }
+            return Outcome(output: ["goto": chosen.map { JSONValue.string($0.target) } ?? .null])
+        case .wait(let timeout):
+            let prompt = "The step \(self.name) waits for its payload."
+            return Outcome(
+                output: try await run.ask(prompt, schema: ["title": .string(self.name)], timeout: timeout).input)
+        case .approval(let approval): return Outcome(output: try await approval.decision(on: self.name, scope, in: run))
+        case .parallel(let steps):
+            let sorted = steps.sorted { $0.name < $1.name }
+            let outcomes = try await run.all(sorted) { try await $0.outcome(given: state, in: $1, callTool: callTool) }
+            let parts = Dictionary(zip(sorted.map(\.name), outcomes)) { first, _ in first }
+            let errors = steps.filter { $0.onError != .continue }.compactMap { parts[$0.name]?.error }
+            return Outcome(
+                output: ["results": .object(parts.mapValues(\.output))], error: errors.first { !$0.isEmpty },
+                parts: parts)
+        }
+    }
+}
+
+extension WorkflowStep.AgentCall {
+    fileprivate func output(for input: JSONValue, in run: RunContext) async throws -> JSONValue {
+        func call() async throws -> JSONValue {
+            try await run.call(self.name, input, variables: run.variables, timeout: self.timeout)
+        }
+        guard let fallback = self.fallback else { return try await call() }
+        let result = try await run.catching { try await run.retrying(fallback.retry) { try await call() } }
+        if case .success(let output) = result { return output }
+        return try await run.call(fallback.agent, input, variables: run.variables)
+    }
+}
+
+extension WorkflowStep.Approval {
+    /// The question's schema carries what the workflow routes show of the step. An expired question is a rejection.
+    fileprivate func decision(on step: String, _ scope: [String: JSONValue], in run: RunContext) async throws
+        -> JSONValue
+    {
+        func json(_ text: String?) -> JSONValue { text.map(JSONValue.string) ?? .null }
+        let schema: JSONValue = ["type": "boolean", "title": .string(step), "x-approver": json(self.approver)]
+        let result = try await run.catching {
+            try await run.ask(self.prompt.value(scope).text, schema: schema, timeout: self.timeout)
+        }
+        switch result {
+        case .success(let answer):
+            return ["approved": answer.input, "approver": json(answer.by), "comment": json(answer.comment)]
+        case .failure(let error) where error.has(.questionExpired):
+            return ["approved": false, "approver": "system:timeout", "comment": .null]
+        case .failure(let error): throw AgentError(.flowFailed, error.message)
+        }
+    }
+}
+
+extension FlowExpression {
+    fileprivate init(constant source: StaticString) {
+        do { try self.init(parsing: source.description) } catch { preconditionFailure("\(source): \(error)") }
+    }
+}

@@ -1,0 +1,64 @@
+internal import MeshAPI
+internal import MeshCore
+
+// What the service's caller may see. Whatever it may not see does not exist for it.
+extension AgentService {
+    /// The service with the sessions and the memory of another caller. An empty `owner` names the admin token's, and
+    /// nil the caller's own.
+    ///
+    /// - Parameter admitsWorkers: for files, which a worker reads for the runs that it executes.
+    public func viewing(_ owner: String?, admitsWorkers: Bool = false) throws(AccessError) -> AgentService {
+        guard let owner, owner != self.caller.id else { return self }
+        guard self.caller.seesOthers || admitsWorkers && self.caller.role == .worker else {
+            throw AccessError(.forbidden, "only admins and observers may name another owner")
+        }
+        var service = self
+        service.caller.id = owner.isEmpty ? nil : owner
+        return service
+    }
+
+    /// Throws `notFound` if the caller's patterns exclude the name, whether or not such an agent exists.
+    public func checkMayUse(_ agent: String) throws {
+        guard !self.caller.mayUse(agent) else { return }
+        throw MeshError(
+            .notFound, "there is no agent '\(agent.prefix(64))'", hint: "'meshnode agents' lists those that you may use"
+        )
+    }
+
+    /// Throws if the caller has used up today's tokens. Only a caller with a budget waits for the mesh.
+    public func checkBudget() async throws {
+        guard let owner = self.caller.id, let limit = self.caller.tokensPerDay,
+            try await self.budgets.used(by: owner) >= limit
+        else { return }
+        throw TokenBudgets.error(owner, limit)
+    }
+
+    /// Nil unless the caller has a budget.
+    public func tokensUsedToday() async throws -> Int? {
+        guard let owner = self.caller.id, self.caller.tokensPerDay != nil else { return nil }
+        return try await self.budgets.used(by: owner)
+    }
+
+    /// Counts tokens that were used outside a run against the caller's budget, also in a canceled task.
+    public func charge(tokens: Int) async {
+        guard let owner = self.caller.id, self.caller.tokensPerDay != nil else { return }
+        _ = await self.budgets.charge(tokens, to: owner)
+    }
+
+    /// The agent's definition, with an error that names no agent outside the caller's patterns.
+    func definition(of name: String) throws -> (agent: Agent, stored: StoredAgent) {
+        try self.checkMayUse(name)
+        return try self.catalog.find(name, in: self.actors.mesh, suggesting: self.caller.mayUse)
+    }
+
+    func maySee(_ record: RunRecord) -> Bool { self.caller.maySee(runOf: record.agent, owner: record.owner) }
+
+    /// Where the caller's session of this name is.
+    func path(ofSession session: String, agent: String) throws -> ActorPath {
+        try self.checkMayUse(agent)
+        return try Self.path(ofSession: session, agent: agent, owner: self.caller.id)
+    }
+}
+
+/// A different digest for each owner. Without an owner it is unchanged.
+package func scoped(_ id: String, to owner: String?) -> String { owner.map { digest("owner", $0, id) } ?? id }

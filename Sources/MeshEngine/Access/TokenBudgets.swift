@@ -1,0 +1,88 @@
+internal import MeshAPI
+internal import MeshCore
+
+/// Counts the tokens that each caller with a budget has used today, in the whole mesh.
+struct TokenBudgets: Sendable {
+    static let day: UInt64 = 86_400_000
+
+    /// Of the node's mesh, also in an ephemeral run.
+    let actors: ActorClient
+
+    static func error(_ owner: String, _ limit: Int) -> AccessError {
+        AccessError(
+            .budgetExceeded, "\(owner) has used its \(limit) tokens for today",
+            hint: "the budget starts again at 00:00 UTC", retryAfter: .milliseconds(self.day - wallClock() % self.day))
+    }
+
+    func used(by owner: String) async throws -> Int {
+        try await self.actors.call(SystemPath.budget(digest(owner)), BudgetActor.Command.read).answer
+    }
+
+    /// Returns today's total, or nil if the mesh cannot be reached. Cancellation does not interrupt it.
+    func charge(_ tokens: Int, to owner: String) async -> Int? {
+        let command = BudgetActor.Command.charge(tokens: tokens, id: String(randomID().prefix(12)))
+        return try? await Task { try await self.actors.call(SystemPath.budget(digest(owner)), command, as: Int.self) }
+            .value.answer
+    }
+}
+
+/// One caller's count. Both commands answer today's total.
+struct BudgetActor: CommandActor {
+    enum Command: Codable, Sendable {
+        case read
+        /// A repeat with the same id counts once.
+        case charge(tokens: Int, id: String)
+        case expire
+    }
+
+    /// A stored format, like `JournalEntry`.
+    private struct Count: Codable {
+        /// Since 1970.
+        var day: UInt64
+        var tokens = 0
+        var recent: [String] = []
+
+        private enum CodingKeys: String, CodingKey { case day, tokens, recent }
+    }
+
+    private static let key = "count"
+    private static let recentMax = 128
+
+    func handle(_ command: Command, in turn: inout ActorTurn) throws(MeshError) {
+        let today = turn.now / TokenBudgets.day
+        let stored = try turn.load(Self.key, as: Count.self).flatMap { $0.day >= today ? $0 : nil }
+        var count = stored ?? Count(day: today)
+        switch command {
+        case .charge(let tokens, let id) where !count.recent.contains(id):
+            // The counts come from model servers and workers.
+            count.tokens += min(max(0, tokens), Int.max - count.tokens)
+            count.recent = (count.recent + [id]).suffix(Self.recentMax)
+            turn.store(count, as: Self.key)
+            if stored == nil { turn.setTimer("expire", after: 2 * TokenBudgets.day, Command.expire) }
+        case .expire where stored == nil: turn.removeState()
+        default: break
+        }
+        turn.reply(count.tokens)
+    }
+}
+
+extension Attempt {
+    /// Counts a step against its owner's budget, and stops the run if that is exceeded.
+    func charge(_ command: RunActor.Command) async throws {
+        let step: StepEnd
+        switch command {
+        case .end(_, let end), .record(_, _, _, let end, _): step = end
+        default: return
+        }
+        guard case let record = self.record, let owner = record.owner, let limit = record.tokensPerDay else { return }
+        // A model call that was canceled reports no usage.
+        let estimate = step.error == .canceled ? (step.text?.utf8.count ?? 0) / 4 : 0
+        let tokens = max(estimate, step.usage.map { $0.tokensIn &+ $0.tokensOut } ?? 0)
+        guard tokens > 0, let total = await self.service.budgets.charge(tokens, to: owner), total > limit else {
+            return
+        }
+        let error = TokenBudgets.error(owner, limit)
+        let stop = RunActor.Command.fail(AgentError(error.code.rawValue, error.message, hint: error.hint))
+        _ = try await self.actors.call(SystemPath.run(self.id), stop, as: Ignored.self)
+    }
+}

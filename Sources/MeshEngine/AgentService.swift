@@ -1,0 +1,292 @@
+internal import Logging
+public import MeshAPI
+internal import MeshCore
+internal import MeshDocuments
+public import MeshModels
+internal import MeshWorkers
+
+/// Agents, runs and sessions, as one node offers them to one caller. Protocols translate to these calls.
+public struct AgentService: Sendable {
+    /// How long a start waits for its turn on a node that is behind.
+    private static let startWaitMax = Duration.seconds(10)
+
+    public let engine: Engine
+    /// Limits the agents, runs and sessions that this value offers.
+    public internal(set) var caller: Caller
+    /// The W3C `traceparent` that new runs continue, or an empty string.
+    public var trace = ""
+
+    package var actors: ActorClient { self.engine.actors }
+    var catalog: AgentCatalog { self.engine.catalog }
+    var settings: AgentSettings { self.engine.settings }
+    var logger: Logger { self.engine.logger }
+    var live: RunService { self.engine.live }
+    var budgets: TokenBudgets { self.engine.budgets }
+    var telemetry: Telemetry? { self.engine.telemetry }
+
+    /// Calls `body` with a service whose runs exist in this process only, and end when `body` returns.
+    public func ephemeral<Result: Sendable>(_ body: (AgentService) async throws -> Result) async throws -> Result {
+        try await self.engine.ephemeral {
+            try await body(AgentService(engine: $0, caller: self.caller, trace: self.trace))
+        }
+    }
+
+    // MARK: Agents
+
+    public func agents() -> [AgentContract] {
+        self.catalog.agents(in: self.actors.mesh).filter { self.caller.mayUse($0.contract.name) }.map(self.contract)
+    }
+
+    public func agent(_ name: String) throws -> AgentContract {
+        self.contract(of: try self.definition(of: name).agent)
+    }
+
+    private func contract(of agent: Agent) -> AgentContract {
+        var contract = agent.contract
+        guard contract.kind == WorkerRegistry.kind else { return contract }
+        let count = self.engine.workers?.workers.count { !$0.draining && $0.agents.contains(contract.name) }
+        contract.workers = count
+        return contract
+    }
+
+    // MARK: Runs
+
+    /// Throws what `start` would refuse.
+    public func check(_ start: RunStart) throws { _ = try self.request(for: start) }
+
+    /// Returns the run's id once the run is durable.
+    public func start(_ start: RunStart) async throws -> String {
+        try await self.begin(start, as: self.id(of: start)).id
+    }
+
+    /// Starts a run, and returns when it has ended or needs input. Canceling the calling task does not cancel the run.
+    public func call(_ start: RunStart) async throws -> RunHistory {
+        let id = self.id(of: start)
+        let watch = self.watch(id, topic: .status(id))
+        if try await self.begin(start, as: id).isNew { watch.skipFirstRead() }
+        return try await self.run(id, watch) { $0.end != nil || !$0.questions.isEmpty }
+    }
+
+    private func id(of start: RunStart) -> String {
+        start.id ?? start.idempotencyKey.map { scoped(digest(start.agent, $0), to: self.caller.id) } ?? randomID()
+    }
+
+    private func begin(_ start: RunStart, as id: String) async throws -> (id: String, isNew: Bool) {
+        var request = try self.request(for: start)
+        request.watchers = [self.actors.mesh.localNode.description]
+        request.traceparent = self.trace.isEmpty ? nil : self.trace
+        let mayRepeat = start.id ?? start.idempotencyKey != nil
+        do { try await self.checkBudget() } catch let error as AccessError {
+            // A repeated request still finds its run.
+            guard mayRepeat, try await self.record(of: id) != nil else { throw error }
+        }
+        let free = self.engine.commands.take()
+        var permit = free
+        if permit == nil { permit = await self.engine.commands.wait(in: start.agent, timeout: Self.startWaitMax) }
+        guard let permit else {
+            throw MeshError(
+                .overloaded, "this node gets more runs of \(start.agent) than it can store",
+                hint: "retry later, or start fewer at once", retryAfter: .seconds(2))
+        }
+        let keys = self.engine.providerKeys
+        request.keyMarker = try start.providerKey.map { try keys.hold($0, on: self.actors.mesh.localNode) }
+        defer { if let marker = request.keyMarker { keys.release(marker, after: id, of: self) } }
+        let session = start.session == nil ? nil : request.gates.first?.actor
+        if let session {
+            // These reads may wait for another partition.
+            permit.release()
+            try await self.checkSessionTakesMessages(at: session, from: id)
+        }
+        // A node that is behind only stores the run.
+        let place = free == nil ? nil : self.engine.executor.reserve(id, for: request)
+        request.claim = place?.claim
+        do {
+            let (admission, snapshot): (RunActor.Admission, _) = try await self.actors.call(
+                run: id, .start(request), holding: session == nil ? permit : self.engine.commands.force())
+            guard admission != .backlogIsFull else { throw BacklogIsFull() }
+            if let place, !snapshot.isEmpty {
+                let launch = Launch(definition: request.definition, snapshot: snapshot)
+                self.engine.executor.execute(in: place) { launch }
+            }
+            // The run enters its session by itself, but the caller's next message could overtake that. An earlier try of
+            // this request may have ended before it came here.
+            var isQueued = session != nil
+            if isQueued, admission == .repeated { isQueued = try await self.actors.record(of: id)?.open?.admitted == 0 }
+            if let session, isQueued {
+                _ = try await self.actors.call(session, GateActor.Command.enter(run: id, capacity: 1), as: Ignored.self)
+            }
+            return (id, admission == .started)
+        } catch is BacklogIsFull {
+            throw MeshError.backlogIsFull(start.agent, self.settings)
+        } catch var error as MeshError where error.code != .conflict {
+            error.message += "; the run may have started, as \(id)"
+            error.accepted = .unknown
+            throw error
+        }
+    }
+
+    private struct BacklogIsFull: Error {}
+
+    /// Checks a call against the agent's contract and the limits.
+    func request(for start: RunStart) throws -> RunRequest {
+        try self.caller.checkMayChange()
+        let (name, input, variables, session) = (start.agent, start.input, start.variables, start.session)
+        let (agent, stored) = try self.definition(of: name)
+        guard agent.contract.invocable else {
+            throw MeshError(
+                .invalidArgument, "\(name) is a background task and cannot be called",
+                hint: "subscribe to its events if it publishes any")
+        }
+        do {
+            try (variables.isEmpty ? input : [input, .object(variables)]).checkSize(as: "the input")
+        } catch {
+            throw MeshError(.tooLarge, error.message, hint: error.hint)
+        }
+        if let violations = agent.inputSchema?.violations(in: input), !violations.isEmpty {
+            throw MeshError(
+                .invalidArgument,
+                "the input breaks the contract of \(name): \(violations.prefix(8).joined(separator: "; "))",
+                hint: "'meshnode agents \(name)' shows its input schema")
+        }
+        var request = RunRequest(
+            agent: name, session: session, input: input, variables: variables, definition: stored,
+            retention: self.settings.retention)
+        if let session {
+            request.gates.append(Gate(path: try self.path(ofSession: session, agent: name).description, capacity: 1))
+        }
+        if let limit = agent.concurrencyMax {
+            request.gates.append(
+                Gate(path: SystemPath.limit(name).description, capacity: limit, isKept: agent.holdsSlot ? true : nil))
+        }
+        (request.timeout, request.budget) = (agent.timeout?.wholeMilliseconds, start.budget)
+        (request.owner, request.tokensPerDay) = (self.caller.id, self.caller.tokensPerDay)
+        return request
+    }
+
+    func record(of id: String) async throws -> RunRecord? {
+        guard SystemPath.isSegment(id) else { return nil }
+        return try await self.actors.record(of: id).flatMap { self.maySee($0) ? $0 : nil }
+    }
+
+    func find(_ id: String, detail: JournalDetail = .shown) async throws -> RunHistory? {
+        guard SystemPath.isSegment(id) else { return nil }
+        return try await self.actors.history(of: id, detail: detail).flatMap { self.maySee($0.record) ? $0 : nil }
+    }
+
+    public func run(_ id: String) async throws -> RunHistory {
+        guard let history = try await self.find(id) else { throw MeshError.noRun(id) }
+        return history
+    }
+
+    /// Returns when the run has ended. Canceling the calling task does not cancel the run.
+    public func end(of id: String) async throws -> RunHistory { try await self.run(id) { $0.end != nil } }
+
+    /// Returns when the run has ended or needs input.
+    public func endOrQuestion(of id: String) async throws -> RunHistory {
+        try await self.run(id) { $0.end != nil || !$0.questions.isEmpty }
+    }
+
+    private func run(_ id: String, _ watch: RunWatch? = nil, until condition: (RunHistory) -> Bool) async throws
+        -> RunHistory
+    {
+        guard SystemPath.isSegment(id) else { throw MeshError.noRun(id) }
+        let watch = watch ?? self.watch(id, topic: .status(id))
+        var known: RunHistory?
+        while let page = try await watch.next(from: known?.count ?? 0), self.maySee(page.record) {
+            var history = known.take() ?? RunHistory(id: id, record: page.record)
+            history.record = page.record
+            for entry in page.entries { history.apply(entry) }
+            if condition(history) { return history }
+            known = history
+        }
+        throw MeshError.noRun(id)
+    }
+
+    /// Returns the run once it has ended. Canceling a run that has ended changes nothing.
+    public func cancel(_ id: String) async throws -> RunHistory {
+        try self.caller.checkMayChange()
+        guard SystemPath.isSegment(id) else { throw MeshError.noRun(id) }
+        if self.caller.role != .admin, try await self.record(of: id) == nil { throw MeshError.noRun(id) }
+        _ = try await self.actors.call(SystemPath.run(id), RunActor.Command.cancel, as: Ignored.self)
+        return try await self.end(of: id)
+    }
+
+    /// Deletes a run that has ended, and the runs below it.
+    public func delete(_ id: String) async throws {
+        try self.caller.checkMayChange()
+        guard let history = try await self.find(id, detail: .none) else { throw MeshError.noRun(id) }
+        _ = try await self.actors.call(SystemPath.run(id), RunActor.Command.delete, as: Ignored.self)
+        for child in history.steps.values.compactMap(\.start.child) {
+            // A child that is gone or still stopping expires by itself.
+            do { try await self.delete(child) } catch let error as MeshError
+                where [.notFound, .conflict].contains(error.code)
+            {}
+        }
+    }
+
+    /// Checks the run and the cursor. The stream begins after `cursor`, or at the start of the run.
+    public func events(of id: String, after cursor: String? = nil) async throws -> RunEvents {
+        guard try await self.record(of: id) != nil else { throw MeshError.noRun(id) }
+        return RunEvents(service: self, id: id, cursor: try cursor.map { try EventCursor($0, of: id) } ?? EventCursor())
+    }
+
+    func watch(_ id: String, topic: Topic? = nil) -> RunWatch {
+        RunWatch(
+            id, topic: topic ?? .journal(id), actors: self.actors.persistent, service: self.live,
+            period: self.settings.pollPeriod)
+    }
+}
+
+/// A call of an agent.
+public struct RunStart: Sendable {
+    public var agent: String
+    public var input: JSONValue
+    /// For templates.
+    public var variables: [String: JSONValue]
+    public var session: String?
+    /// The same caller, agent and key give the same run, for as long as that run is kept.
+    public var idempotencyKey: String?
+    /// Replaces the key for a protocol that must find the run without knowing its agent: 32 hexadecimal digits.
+    package var id: String?
+    /// For the models of this run, but not of its children. Only this node's memory has it.
+    public var providerKey: ProviderKey?
+    public var budget: Budget?
+
+    public init(
+        agent: String, input: JSONValue, variables: [String: JSONValue] = [:], session: String? = nil,
+        idempotencyKey: String? = nil
+    ) {
+        self.agent = agent
+        self.input = input
+        self.variables = variables
+        self.session = session
+        self.idempotencyKey = idempotencyKey
+    }
+}
+
+/// The events of a run and its descendants, from a position.
+public struct RunEvents: Sendable {
+    let service: AgentService
+    let id: String
+    let cursor: EventCursor
+
+    /// Delivers batches until the run has ended. An empty batch comes at least every few seconds.
+    public func read(_ deliver: ([RunEvent]) async throws -> Void) async throws {
+        var reader = EventReader(service: self.service, root: self.id, cursor: self.cursor)
+        try await reader.read(deliver)
+    }
+}
+
+extension MeshError {
+    static func backlogIsFull(_ agent: String, _ settings: AgentSettings) -> MeshError {
+        MeshError(
+            .overloaded, "about \(settings.backlogMax) runs of \(agent) already wait",
+            hint: "retry later, start more workers, or raise --max-backlog", retryAfter: .seconds(5))
+    }
+
+    static func noRun(_ id: String) -> MeshError {
+        MeshError(
+            .notFound, "there is no run '\(id.prefix(64))'",
+            hint: "give all 32 digits of an id that 'meshnode runs list' shows; finished runs expire")
+    }
+}

@@ -1,0 +1,73 @@
+internal import MeshAPI
+internal import MeshCore
+internal import MeshDocuments
+internal import Synchronization
+
+/// The copy of a definition that a run keeps. A stored format, like `JournalEntry`.
+struct StoredAgent: Codable, Hashable, Sendable {
+    var kind: String
+    var spec: String
+
+    private enum CodingKeys: String, CodingKey { case kind, spec }
+}
+
+/// Makes agents out of definitions, and keeps the ones in use.
+public final class AgentCatalog: Sendable {
+    public typealias Loader = @Sendable (_ spec: [UInt8]) throws -> Agent
+
+    private static let cachedMax = 1_024
+
+    private let loaders: [String: Loader]
+    private let cache = Mutex<[StoredAgent: Agent]>([:])
+
+    /// - Parameter loaders: by the `kind` of the definition.
+    public init(_ loaders: [String: Loader]) { self.loaders = loaders }
+
+    /// Agents have their own set of names in the table of definitions.
+    public static func key(of name: String) -> String { "agent/" + name }
+
+    func agents(in mesh: any MeshClient) -> [Agent] {
+        self.loaders.keys.flatMap(mesh.definitions).compactMap { StoredAgent($0).flatMap { try? self.load($0) } }
+            .sorted { $0.contract.name < $1.contract.name }
+    }
+
+    func find(_ name: String, in mesh: any MeshClient, suggesting isShown: (String) -> Bool = { _ in true }) throws -> (
+        agent: Agent, stored: StoredAgent
+    ) {
+        guard let stored = mesh.definition(named: Self.key(of: name)).flatMap(StoredAgent.init) else {
+            let guess = nearest(to: name, among: self.agents(in: mesh).map(\.contract.name).filter(isShown))
+            throw MeshError(
+                .notFound, "there is no agent '\(name.prefix(64))'",
+                hint: guess.map { "did you mean '\($0)'?" }
+                    ?? "'meshnode agents' lists them, and 'meshnode apply -f FILE' or a worker adds one")
+        }
+        return (try self.load(stored), stored)
+    }
+
+    func load(_ stored: StoredAgent) throws -> Agent {
+        if let agent = self.cache.withLock({ $0[stored] }) { return agent }
+        guard let loader = self.loaders[stored.kind] else {
+            throw AgentError(.unknownKind, "this node cannot run the kind \(stored.kind)", hint: "upgrade it")
+        }
+        let agent: Agent
+        do { agent = try loader(Array(stored.spec.utf8)) } catch let error as AgentError
+            where error.has(.unsupported)
+        {
+            // An Astromesh file that was applied with a warning.
+            let name = try JSON.decode(JSONValue.self, from: stored.spec.utf8)["metadata"]?["name"]?.text
+            agent = Agent(AgentContract(name: name ?? "")) { _ in throw error }
+        }
+        self.cache.withLock { cache in
+            if cache.count >= Self.cachedMax { cache.removeAll() }
+            cache[stored] = agent
+        }
+        return agent
+    }
+}
+
+extension StoredAgent {
+    init?(_ definition: ActorDefinition) {
+        guard case .named(let kind, let spec) = definition.handler else { return nil }
+        self.init(kind: kind, spec: String(decoding: spec, as: UTF8.self))
+    }
+}

@@ -1,0 +1,117 @@
+internal import MeshAPI
+internal import MeshCore
+internal import MeshDocuments
+internal import Synchronization
+
+// What a `RunContext` does in the daemon.
+extension Attempt: RunHost {
+    var node: (any NodeRun)? { self }
+    var isOver: Bool { self.isStopping || self.state.withLock { $0.isOver } }
+
+    func step<Value: Codable & Sendable>(_ step: StepIdentity, once: Bool, _ body: (RunStep) async throws -> Value)
+        async throws -> RunContext.Recorded<Value>
+    {
+        try Self.recorded(
+            try await self.execute(StepStart(step), mode: once ? .once : .plain) {
+                JSONValue(encoding: try await body($0))
+            })
+    }
+
+    func addBranches(_ count: Int) { self.change { $0.branches += count } }
+
+    func call(_ child: ChildCall, as step: StepIdentity) async throws -> JSONValue {
+        var start = StepStart(step)
+        if self.state.withLock({ $0.hidesChildren }) { start.isHidden = true }
+        let end = try await self.wait(start) {
+            // A child has its parent's owner, but is not limited to that owner's agents.
+            let service = self.service.engine.service(
+                for: Caller(id: self.record.owner, role: .admin, tokensPerDay: self.record.tokensPerDay))
+            var request = try service.request(
+                for: RunStart(
+                    agent: child.agent, input: child.input, variables: child.variables, session: child.session))
+            request.parent = try self.parent(of: request, step: start.key)
+            request.budget = child.budget
+            request.timeout = [request.timeout, child.timeout?.timerMilliseconds].compactMap(\.self).min()
+            return .child(request)
+        }
+        return try Self.recorded(end).value
+    }
+
+    func sleep(for duration: Duration, as step: StepIdentity) async throws {
+        let end = try await self.wait(StepStart(step)) { .sleep(milliseconds: duration.timerMilliseconds) }
+        _ = try Self.recorded(end) as RunContext.Recorded<JSONValue>
+    }
+
+    func ask(_ prompt: String, schema: JSONValue, timeout: Duration?, as step: StepIdentity) async throws -> Answer {
+        let end = try await self.wait(StepStart(step)) {
+            guard !self.service.settings.isEphemeral else {
+                throw AgentError(
+                    .notDurable, "an ephemeral run cannot wait for a person", hint: "make a durable call")
+            }
+            guard schema.depth <= AgentLimits.valueDepthMax,
+                JSON.encode([.string(prompt), schema]).count <= AgentLimits.answerBytesMax
+            else { throw AgentError(.tooLarge, "a question has at most \(AgentLimits.answerBytesMax >> 10) KiB") }
+            do { _ = try JSONSchema(schema) } catch {
+                throw AgentError(.invalidArgument, "the schema of the question is invalid: \(error)")
+            }
+            return .question(prompt: prompt, schema: schema, timeout: timeout?.timerMilliseconds)
+        }
+        return try Self.recorded(end).value
+    }
+
+    func recordedResult(of key: String) -> JSONValue? { self.recordedEnd(of: key)?.result?.value }
+
+    /// The run has this run's agent name, and `flow` as its definition.
+    func detach(_ flow: FlowNode, _ input: JSONValue, variables: [String: JSONValue], id: String) async throws -> String
+    {
+        let value = JSONValue.array([input, .object(variables)])
+        try value.checkSize(as: "the input of divert_to")
+        // The request travels in one message, and not as a blob.
+        guard JSON.encode(value).count <= 256 << 10 else {
+            throw AgentError(.tooLarge, "the input of divert_to has at most 256 KiB, with the context")
+        }
+        var request = RunRequest(
+            agent: self.agent, input: input, variables: variables,
+            definition: StoredAgent(kind: FlowNode.definitionKind, spec: flow.document(named: self.agent).json),
+            retention: self.service.settings.retention)
+        (request.owner, request.tokensPerDay) = (self.record.owner, self.record.tokensPerDay)
+        var backoff = PollBackoff(for: self.actors.timeout)
+        while try await self.actors.call(SystemPath.run(id), RunActor.Command.start(request)).answer
+            == RunActor.Admission.backlogIsFull
+        {
+            guard try await backoff.wait() else { throw MeshError.backlogIsFull(self.agent, self.service.settings) }
+        }
+        return id
+    }
+
+    private func parent(of child: RunRequest, step: String) throws(AgentError) -> RunParent {
+        let record = self.state.withLock { $0.history.record }
+        let held = (record.parent?.gates ?? []) + (record.open?.gates ?? []).map(\.path)
+        let depth = (record.parent?.depth ?? 0) + 1
+        guard depth <= AgentLimits.callDepthMax else {
+            throw AgentError(.tooDeep, "agents call agents more than \(AgentLimits.callDepthMax) levels deep")
+        }
+        if let gate = child.gates.first(where: { $0.capacity == 1 && held.contains($0.path) }) {
+            throw AgentError(
+                .deadlock, "the call of \(child.agent) would wait for \(gate.path), which one of its callers holds",
+                hint: gate.isSession ? "give the child another session, or none" : "raise its max_concurrency")
+        }
+        let budgets = (record.parent?.budgets ?? []) + (record.open?.budget == nil ? [] : [self.id])
+        return RunParent(
+            run: self.id, agent: self.agent, step: step, depth: depth, gates: held,
+            budgets: budgets.isEmpty ? nil : budgets)
+    }
+
+    /// The value always passes through JSON, so that the first execution sees what a replay will see.
+    private static func recorded<Value: Decodable & Sendable>(_ end: StepEnd) throws -> RunContext.Recorded<Value> {
+        if let error = end.error { throw error == .canceled ? CancellationError() : error }
+        let value = try JSON.decode(Value.self, from: (end.result ?? RawJSON.null).bytes)
+        return RunContext.Recorded(key: end.key, value: value, text: end.text ?? "")
+    }
+}
+
+extension StepStart {
+    fileprivate init(_ step: StepIdentity) {
+        self.init(key: step.key, kind: step.kind, name: step.name, digest: step.inputDigest)
+    }
+}

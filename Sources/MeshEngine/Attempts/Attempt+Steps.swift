@@ -1,0 +1,261 @@
+internal import MeshAPI
+internal import MeshModels
+internal import Synchronization
+
+// How an attempt takes a step: it returns the recorded end, or executes the step and records it.
+extension Attempt {
+    enum StepMode {
+        /// Its start is recorded before it executes.
+        case plain
+        /// Like `plain`, and it is not executed again after an interruption.
+        case once
+        /// Its start is recorded when it streams or takes long. A short step then needs one commit instead of two.
+        case lazy
+        /// Like `lazy`, and it does not keep the run from parking.
+        case background
+    }
+
+    /// A lazy step shows in its run after this time.
+    private static let announceAfter = Duration.milliseconds(50)
+
+    /// The end of a step that this attempt executes itself.
+    func execute(_ start: StepStart, mode: StepMode = .plain, _ body: (RunStep) async throws -> JSONValue) async throws
+        -> StepEnd
+    {
+        let known = try await self.knownStep(start)
+        if let end = known?.end { return self.noted(end) }
+        if mode == .background { return try await self.executeLazily(start, body) }
+        return try await self.whileBusy(with: start) {
+            guard mode != .lazy else {
+                try await self.holdLease()
+                return try await self.executeLazily(start, body)
+            }
+            let step = try await self.withLiveStep(start) { live in
+                try await self.begin(start, nil)
+                guard mode != .once || known == nil else {
+                    return await self.observing(start) { StepEnd(key: start.key, error: .outcomeUnknown(start)) }
+                }
+                try await self.holdLease()
+                let step = RunStep(key: start.key, run: self.identity, live: live)
+                return await self.observing(start) { await self.end(of: step, live, body) }
+            }
+            try await self.commit(.end(attempt: self.number, step: step.end), reporting: step)
+            return self.noted(step.end)
+        }
+    }
+
+    /// Returns once no other attempt can have taken the run, and none can for a moment.
+    ///
+    /// An accepted command proves that only until its lease ends, since the node may have been frozen meanwhile.
+    private func holdLease() async throws {
+        var lease = self.service.settings.lease
+        while self.state.withLock({ $0.leaseEnd <= .now }) {
+            guard self.record.open?.isScheduled == true else {
+                // A run actor of protocol 7 grants no leases.
+                if try await self.actors.record(of: self.id).map({ $0.open == nil || $0.attempts != self.number })
+                    ?? true
+                {
+                    self.abandon()
+                    throw CancellationError()
+                }
+                return
+            }
+            try await self.commit(.renew(attempt: self.number, milliseconds: lease.wholeMilliseconds), lease: lease)
+            lease = min(lease * 2, Self.leaseMax)
+        }
+    }
+
+    private func executeLazily(_ start: StepStart, _ body: (RunStep) async throws -> JSONValue) async throws -> StepEnd
+    {
+        let (ordinal, since) = (self.nextOrdinal(), ContinuousClock.now)
+        let step = await self.withLiveStep(start) { live in
+            let streams = Signal(period: Self.announceAfter)
+            // The run actor ignores this command if it arrives after the step's end.
+            let announcer = Task {
+                try await streams.wait(after: 0)
+                try await self.commit(.begin(attempt: self.number, ordinal: ordinal, step: start, wait: nil))
+            }
+            defer { announcer.cancel() }
+            let step = RunStep(key: start.key, run: self.identity, live: live) { streams.fire() }
+            return await self.observing(start) { await self.end(of: step, live, body) }
+        }
+        let lasted = (ContinuousClock.now - since).wholeMilliseconds
+        let end = self.noted(step.end)
+        try await self.commit(
+            .record(attempt: self.number, ordinal: ordinal, start: start, end: end, milliseconds: lasted),
+            reporting: step)
+        return end
+    }
+
+    /// Gives the step's requests its trace context, and collects what they report.
+    private func observing(_ start: StepStart, _ body: () async -> StepEnd) async -> Telemetry.Step {
+        let activity = StepActivity(
+            traceparent: self.record.trace?.traceparent(of: start.key),
+            keepsContent: self.service.telemetry?.capturesContent == true)
+        let began = wallClock()
+        var end = await StepActivity.$current.withValue(activity) { await body() }
+        let notes = activity.notes
+        if end.usage != nil { end.model = notes.model?.clipped(to: 128) }
+        return Telemetry.Step(start: start, end: end, notes: notes, began: began, ended: wallClock())
+    }
+
+    /// Readers learn of a step from the journal, so its buffer exists first.
+    private func withLiveStep<Result>(_ start: StepStart, _ body: (LiveStep) async throws -> Result) async rethrows
+        -> Result
+    {
+        let name = RunService.name(ofStep: start.key, attempt: self.number, run: self.id)
+        return try await self.service.live.withLiveStep(named: name, body)
+    }
+
+    /// Differs between two runs that had the same id, one after the other.
+    private var identity: String { "\(self.id) \(self.state.withLock { $0.history.record.created })" }
+
+    /// The end of a step that the run actor carries out: a child run, a sleep or a question.
+    func wait(_ start: StepStart, for makeWait: () throws -> RunActor.Wait) async throws -> StepEnd {
+        let known = try await self.knownStep(start)
+        if let end = known?.end { return end }
+        if known?.start.isWait != true {
+            let wait: RunActor.Wait
+            do { wait = try makeWait() } catch {
+                // The failure is recorded, so that a replay sees it even if its cause is gone.
+                return try await self.execute(start) { _ in throw error }
+            }
+            let refusal = try await self.whileBusy(with: start) {
+                if case .child(let request) = wait {
+                    try await self.begin(start, child: request)
+                } else {
+                    try await self.begin(start, wait)
+                }
+                return StepEnd(key: start.key)
+            }
+            if refusal.error != nil { return refusal }
+        }
+        self.change { ($0.changed, _) = (.now, $0.awaited.insert(start.key)) }
+        defer { self.change { ($0.changed, _) = (.now, $0.awaited.remove(start.key)) } }
+        do {
+            while true {
+                let version = self.inbox.signal.version
+                if let end = self.recordedEnd(of: start.key) { return end }
+                try await self.inbox.signal.wait(after: version)
+            }
+        } catch {
+            try await self.commit(.cancelWait(attempt: self.number, key: start.key))
+            throw error
+        }
+    }
+
+    func recordedEnd(of key: String) -> StepEnd? {
+        self.state.withLock { $0.history.steps[key]?.end } ?? self.inbox.end(of: key)
+    }
+
+    /// What the journal has under the step's key. Does not return if that is another step.
+    private func knownStep(_ start: StepStart) async throws -> RunHistory.Step? {
+        guard let known = self.state.withLock({ $0.history.steps[start.key] }) else { return nil }
+        guard known.start.digest != start.digest || known.start.kind != start.kind else { return known }
+        let reason = "step \(start.key) was recorded with a different input"
+        self.change { $0.stall = $0.stall ?? reason }
+        try await self.suspend()
+    }
+
+    /// On a node or a worker that is being drained, an attempt that has made progress begins no further step.
+    ///
+    /// A step beyond the limit is recorded as failed, since a replay might find room for it.
+    private func whileBusy(with start: StepStart, _ body: () async throws -> StepEnd) async throws -> StepEnd {
+        try Task.checkCancellation()
+        let isDraining = self.actors.mesh.isDraining
+        let (stops, isFull) = self.state.withLock { state in
+            if isDraining && state.ordinal > 0 || state.shouldYield { state.isYielding = true }
+            state.busy += 1
+            return (state.isYielding || state.stall != nil, state.busy + state.awaited.count > AgentLimits.openStepsMax)
+        }
+        do {
+            defer { self.change { ($0.busy, $0.changed) = ($0.busy - 1, .now) } }
+            if isFull, !stops {
+                let error = AgentError(
+                    .tooManySteps, "a run has at most \(AgentLimits.openStepsMax) steps in progress at once")
+                let end = StepEnd(key: start.key, error: error)
+                try await self.commit(
+                    .record(attempt: self.number, ordinal: self.nextOrdinal(), start: start, end: end, milliseconds: 0))
+                return end
+            }
+            if !stops { return try await body() }
+        }
+        try await self.suspend()
+    }
+
+    /// Until the function is canceled, which happens at the latest when the attempt ends.
+    private func suspend() async throws -> Never {
+        while true { try await self.inbox.signal.wait(after: self.inbox.signal.version) }
+    }
+
+    func begin(_ start: StepStart, _ wait: RunActor.Wait?) async throws {
+        try await self.commit(.begin(attempt: self.number, ordinal: self.nextOrdinal(), step: start, wait: wait))
+    }
+
+    private func nextOrdinal() -> Int {
+        self.state.withLock { state in
+            defer { state.ordinal += 1 }
+            return state.ordinal
+        }
+    }
+
+    /// Also in a canceled task, which still records its partial text. Throws unless the command was accepted.
+    private func commit(_ command: RunActor.Command, reporting step: Telemetry.Step? = nil, lease: Duration? = nil)
+        async throws
+    {
+        guard !self.state.withLock({ $0.isOver }) else { throw CancellationError() }
+        let leaseEnd = Self.end(ofLease: lease ?? self.service.settings.lease, from: .now)
+        let verdict = try? await Task(operation: { try await self.send(command) }).value
+        // The end of a step is recorded even if the answer is `declined`.
+        if let step, let verdict, verdict != .stale { self.service.telemetry?.report(step, of: self) }
+        switch verdict {
+        case .accepted: self.state.withLock { $0.leaseEnd = max($0.leaseEnd, leaseEnd) }
+        case .declined:
+            // The run is stopping. The supervisor cancels the function once it has read why.
+            self.inbox.invalidate()
+            try await self.suspend()
+        case .stale, nil:
+            self.change { $0.isOver = true }
+            throw CancellationError()
+        }
+    }
+
+    private func end(of step: RunStep, _ live: LiveStep, _ body: (RunStep) async throws -> JSONValue) async -> StepEnd {
+        var end = StepEnd(key: step.key)
+        do {
+            let result = try await body(step)
+            try result.checkSize(as: "the result of step \(step.key)")
+            end.result = result == .null ? nil : RawJSON(result)
+        } catch {
+            self.abandon(ifMeshFailed: error)
+            end.error = Task.isCancelled ? .canceled : AgentError(wrapping: error)
+        }
+        end.usage = step.usage
+        end.files = step.files.withLock { $0 }
+        if let (text, first) = live.text, (try? JSONValue.string(text).checkSize(as: "")) != nil {
+            (end.text, end.firstItem) = (text.isEmpty ? nil : text, first == 0 ? nil : first)
+        } else {
+            end.error = AgentError(
+                .tooLarge,
+                "step \(step.key) streamed more than \(AgentLimits.valueBytesMax >> 20) MiB or a million chunks")
+        }
+        return end
+    }
+
+    private func noted(_ end: StepEnd) -> StepEnd {
+        guard end.text != nil else { return end }
+        self.state.withLock { state in
+            state.lastText = end
+            if end.error == .canceled { state.partialText = end }
+        }
+        return end
+    }
+}
+
+extension AgentError {
+    fileprivate static func outcomeUnknown(_ step: StepStart) -> AgentError {
+        AgentError(
+            .outcomeUnknown, "\(step.name ?? step.key) was interrupted, and may or may not have taken effect",
+            hint: "it is marked 'once', so it was not executed again")
+    }
+}

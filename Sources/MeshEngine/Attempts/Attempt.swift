@@ -1,0 +1,251 @@
+internal import Logging
+internal import MeshAPI
+internal import MeshCore
+internal import MeshModels
+internal import Synchronization
+
+/// One execution of a run's function, from the top, on this node.
+///
+/// The function runs in a task of its own, and takes its steps in `Attempt+Steps.swift`. This file supervises it: it
+/// follows the run actor, and decides when the attempt finishes the run, parks it or leaves it to another node.
+final class Attempt: Sendable {
+    /// Wakes the supervisor and the waiting branches.
+    final class Inbox: Sendable {
+        let signal: Signal
+        private let isOutdated = Atomic(false)
+        private let ends = Mutex<[String: StepEnd]>([:])
+
+        init(period: Duration) { self.signal = Signal(period: period) }
+
+        /// The run actor knows something that the attempt has not read.
+        func invalidate() {
+            self.isOutdated.store(true, ordering: .releasing)
+            self.signal.fire()
+        }
+
+        /// A notice of the run actor, which may bring the end of a wait.
+        func receive(_ lines: [[UInt8]]) {
+            guard let end = lines.first.flatMap({ try? JSON.decode(StepEnd.self, from: $0) }) else {
+                return self.invalidate()
+            }
+            self.ends.withLock { $0[end.key] = end }
+            self.signal.fire()
+        }
+
+        func end(of key: String) -> StepEnd? { self.ends.withLock { $0[key] } }
+
+        func takeIsOutdated() -> Bool { self.isOutdated.exchange(false, ordering: .acquiringAndReleasing) }
+    }
+
+    struct State {
+        /// As last read. It need not contain the steps that this attempt has executed.
+        var history: RunHistory
+        /// Until then no other attempt can have taken the run.
+        var leaseEnd: ContinuousClock.Instant
+        /// The ids of the children that it has started, by their steps' keys.
+        var children: [String: String] = [:]
+        /// How many steps this attempt has begun.
+        var ordinal = 0
+        /// Steps that are executing or being recorded.
+        var busy = 0
+        /// The keys of the waits at which branches are suspended.
+        var awaited: Set<String> = []
+        /// Branches in progress. The run parks only if each of them is suspended at a wait.
+        var branches = 1
+        /// When `busy` or `awaited` last changed.
+        var changed = ContinuousClock.now
+        /// The node is being drained, and a branch has stopped before its next step.
+        var isYielding = false
+        /// The worker is being drained.
+        var shouldYield = false
+        /// Children whose chunks the function is reading.
+        var streams = 0
+        /// Children are left out of the run's events.
+        var hidesChildren = false
+        var stall: String?
+        /// Nothing more may be recorded.
+        var isOver = false
+        var outcome: Result<JSONValue, AgentError>?
+        var exchange = Exchange()
+        var files: [FileChange] = []
+        /// The latest step that had text, and the latest one that was canceled with text.
+        var lastText: StepEnd?
+        var partialText: StepEnd?
+    }
+
+    private enum Decision {
+        case wait
+        /// With a reason if the run actor must be told.
+        case leave(RunActor.Release?)
+        case park(RunActor.Command)
+        case finish(RunEnd, exchange: [UInt8]?)
+    }
+
+    /// How long a function that reads a child's stream waits for the next chunk before it parks.
+    private static let streamSilenceMax = Duration.seconds(60)
+
+    /// The longest lease that an attempt asks for when commits are slow.
+    static let leaseMax = Duration.seconds(64)
+
+    let id: String
+    let agent: String
+    let session: String?
+    let input: JSONValue
+    let variables: [String: JSONValue]
+    let number: Int
+    let inbox: Inbox
+    let actors: ActorClient
+    let service: AgentService
+    let state: Mutex<State>
+
+    init(history: RunHistory, place: Place, engine: Engine) {
+        (self.id, self.agent, self.session) = (history.id, history.record.agent, history.record.session)
+        (self.input, self.variables) = (history.input, history.variables)
+        self.number = history.record.attempts
+        self.inbox = place.inbox
+        self.actors = engine.actors.persistent
+        self.service = engine.service(for: .admin)
+        self.state = Mutex(
+            State(history: history, leaseEnd: Self.end(ofLease: engine.settings.lease, from: place.since)))
+    }
+
+    /// The run actor counts from a later moment, and the rest allows for its clock and for the way to a worker.
+    static func end(ofLease lease: Duration, from sent: ContinuousClock.Instant) -> ContinuousClock.Instant {
+        sent + lease * 0.75
+    }
+
+    var record: RunRecord { self.state.withLock { $0.history.record } }
+    var isStopping: Bool { self.state.withLock { $0.history.record.open?.stop != nil } }
+
+    /// Returns nil if the run has ended, is parked or has another attempt.
+    func run(_ body: @escaping @Sendable (RunContext) async throws -> JSONValue) async throws -> RunActor.Release? {
+        // Not a child task: a cancel of this turn must not look like a cancel of the run, which steps would record.
+        let function = Task {
+            let outcome = await self.outcome(of: body)
+            self.change { $0.outcome = outcome }
+        }
+        self.service.telemetry?.metrics.countExecuting(1)
+        defer {
+            self.service.telemetry?.metrics.countExecuting(-1)
+            self.state.withLock { $0.isOver = true }
+            function.cancel()
+        }
+        var lastRead = ContinuousClock.now
+        while true {
+            let version = self.inbox.signal.version
+            if self.inbox.takeIsOutdated() || .now - lastRead >= self.service.settings.pollPeriod {
+                await self.refresh()
+                lastRead = .now
+            }
+            if self.isStopping { function.cancel() }
+            switch self.state.withLock({ self.decide($0) }) {
+            case .wait: try await self.inbox.signal.wait(after: version)
+            case .leave(let reason): return reason
+            // The history lacks the steps that this attempt has taken since it was read.
+            case .park where lastRead < self.state.withLock({ $0.changed }): self.inbox.invalidate()
+            case .park(let command):
+                guard try await self.send(command) == .declined else { return nil }
+                self.change { $0.changed = .now }
+                self.inbox.invalidate()
+            case .finish(let end, let exchange):
+                _ = try await self.send(.finish(attempt: self.number, end: end), entries: exchange.map { [$0] } ?? [])
+                return nil
+            }
+        }
+    }
+
+    func change(_ body: (inout State) -> Void) {
+        self.state.withLock { body(&$0) }
+        self.inbox.signal.fire()
+    }
+
+    /// The function is working outside its steps, so the run must not park yet.
+    func noteActivity() { self.state.withLock { $0.changed = .now } }
+
+    /// Ends the attempt without recording anything more. The run actor dispatches the run again.
+    func abandon() { self.change { $0.isOver = true } }
+
+    /// A failure of the mesh is no result of a step or of the run, so it ends the attempt. An ephemeral run has no other.
+    func abandon(ifMeshFailed error: any Error) {
+        guard let code = (error as? MeshError)?.code, [.unavailable, .overloaded, .deadlineExceeded].contains(code),
+            !self.service.settings.isEphemeral
+        else { return }
+        self.service.logger.warning("an attempt ended early", metadata: ["run": "\(self.id)", "reason": "\(error)"])
+        self.abandon()
+    }
+
+    func send(_ command: RunActor.Command, entries: [[UInt8]] = []) async throws -> RunActor.Verdict {
+        try await self.charge(command)
+        return try await self.actors.call(
+            run: self.id, command, entries: entries, hasParent: self.record.parent != nil,
+            holding: self.service.engine.commands.force()
+        ).answer
+    }
+
+    private func outcome(of function: (RunContext) async throws -> JSONValue) async -> Result<JSONValue, AgentError> {
+        do {
+            let output = try await function(RunContext(self))
+            try output.checkSize(as: "the run's output")
+            return .success(output)
+        } catch {
+            self.abandon(ifMeshFailed: error)
+            return .failure(AgentError(wrapping: error))
+        }
+    }
+
+    /// A run actor that cannot be reached does not interrupt the step in progress.
+    private func refresh() async {
+        let count = self.state.withLock { $0.history.count }
+        do {
+            let page = try await self.service.actors.journal(of: self.id, from: count)
+            self.change { state in
+                // An idempotency key may have created another run with this id.
+                guard let page, page.record.created == state.history.record.created else {
+                    state.isOver = true
+                    return
+                }
+                state.history.record = page.record
+                for entry in page.entries { state.history.apply(entry) }
+            }
+        } catch {}
+    }
+
+    private func decide(_ state: State) -> Decision {
+        guard let open = state.history.record.open, open.claim != nil, state.history.record.attempts == self.number
+        else { return .leave(nil) }
+        guard !state.isOver else { return .leave(state.shouldYield ? .yielded : .interrupted) }
+        if let outcome = state.outcome {
+            // Canceled children report their usage first.
+            return open.stop != nil && !open.waits.isEmpty ? .wait : self.finish(outcome, state, stop: open.stop)
+        }
+        guard state.busy == 0, open.stop == nil else { return .wait }
+        if state.isYielding { return .leave(.yielded) }
+        let isWaiting =
+            state.awaited.count >= state.branches
+            && state.awaited.allSatisfy { state.history.steps[$0]?.end ?? self.inbox.end(of: $0) == nil }
+        let isStreaming = state.streams > 0 && open.questions == nil
+        let isDue =
+            .now - state.changed >= max(self.service.settings.parkAfter, isStreaming ? Self.streamSilenceMax : .zero)
+        guard state.stall != nil || isWaiting && isDue else { return .wait }
+        return .park(.park(attempt: self.number, entries: state.history.count, stall: state.stall))
+    }
+
+    private func finish(_ outcome: Result<JSONValue, AgentError>, _ state: State, stop: RunEnd?) -> Decision {
+        let hasSession = state.history.record.session != nil
+        switch outcome {
+        case .success(let output):
+            let step = output.string != nil && output.string == state.lastText?.text ? state.lastText?.key : nil
+            return .finish(
+                RunEnd(
+                    status: .completed, output: RawJSON(output), outputStep: step,
+                    files: state.files.isEmpty ? nil : state.files
+                ),
+                exchange: hasSession ? state.exchange.encoded() : nil)
+        case .failure(let error):
+            let partial = stop?.status == .canceled ? state.partialText : nil
+            return .finish(
+                RunEnd(status: .failed, outputStep: partial?.key, error: error),
+                exchange: hasSession ? state.exchange.encoded(isCanceled: true, partialText: partial?.text) : nil)
+        }
+    }
+}

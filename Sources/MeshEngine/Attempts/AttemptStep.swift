@@ -1,0 +1,32 @@
+internal import MeshAPI
+
+/// Takes what the body of a step produces in the daemon.
+final class AttemptStep: StepOutput {
+    private let live: LiveStep
+    /// Makes sure that readers know of the step.
+    private let announce: @Sendable () -> Void
+
+    fileprivate init(live: LiveStep, announce: @escaping @Sendable () -> Void) {
+        self.live = live
+        self.announce = announce
+    }
+
+    func chunk(_ text: String, key: String) {
+        self.announce()
+        self.live.add(text: text)
+    }
+
+    func reset(key: String) { self.live.withdraw() }
+
+    func progress(_ value: JSONValue, key: String) {
+        self.announce()
+        self.live.add(progress: value)
+    }
+}
+
+extension RunStep {
+    /// `run` must differ between two runs that had the same id, one after the other.
+    convenience init(key: String, run: String, live: LiveStep, announce: @escaping @Sendable () -> Void = {}) {
+        self.init(key: key, idempotencyKey: digest(run, key), output: AttemptStep(live: live, announce: announce))
+    }
+}

@@ -1,0 +1,3 @@
+// To users of the engine, the run context and the store are part of it.
+@_exported public import MeshRuns
+@_exported public import MeshStore

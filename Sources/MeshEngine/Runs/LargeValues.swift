@@ -1,0 +1,113 @@
+internal import MeshAPI
+internal import MeshCore
+
+/// The content of a journal entry's blob: the values that are too large to stand in the entry.
+private struct LargeValues: Codable {
+    /// An input, a result or an output.
+    var value: RawJSON?
+    var variables: RawJSON?
+    var text: String?
+    var files: [String: FileWrite]?
+
+    private enum CodingKeys: String, CodingKey { case value, variables, text, files }
+}
+
+/// Which of its large values a reader of a journal needs.
+enum JournalDetail {
+    /// For a listing.
+    case none
+    /// What the run and its events show: the input, the output and streamed text.
+    case shown
+    case all
+}
+
+extension JournalEntry {
+    /// The actor that holds the entry owns it.
+    var blob: Blob? {
+        switch self {
+        case .accepted(_, _, let blob): blob
+        case .ended(let end): end.blob
+        case .finished(let end): end.blob
+        default: nil
+        }
+    }
+}
+
+// Values move into blobs just before a command is sent to a run actor, and back as its journal is read.
+extension ActorClient {
+    /// Astromesh's answer shows results of steps too, up to this size.
+    private static let shownResultBytesMax = 512 << 10
+
+    /// Calls a run actor. The permit is released after the first try, so that a partition without a leader holds none.
+    func call<Answer: Decodable>(
+        run id: String, _ command: RunActor.Command, entries: [[UInt8]] = [], hasParent: Bool = false,
+        holding permit: Permits.Permit? = nil
+    ) async throws -> (answer: Answer, entries: [[UInt8]]) {
+        var line = JSON.encode(command)
+        // An in-memory mesh has no limit on a turn.
+        if line.count > AgentLimits.inlineBytesMax, !(self.mesh is InMemoryMesh) {
+            line = JSON.encode(try await self.storingLargeValues(of: command, hasParent: hasParent))
+        }
+        let body = entries.reduce(into: line) { $0 += [0x0A] + $1 }
+        return try Lines.answer(
+            Answer.self, in: try await self.send(body, to: SystemPath.run(id), tried: { permit?.release() }))
+    }
+
+    func loadingLargeValues(of entry: JournalEntry, _ detail: JournalDetail) async throws -> JournalEntry {
+        guard let blob = entry.blob, detail != .none else { return entry }
+        if case .ended(let end) = entry, detail == .shown, end.text == nil, blob.size > Self.shownResultBytesMax {
+            return entry
+        }
+        let values = try JSON.decode(LargeValues.self, from: try await self.read(StoredBytes(blob: blob)))
+        switch entry {
+        case .accepted: return .accepted(input: values.value ?? RawJSON.null, variables: values.variables)
+        case .ended(var end):
+            (end.result, end.text, end.files, end.blob) = (values.value, values.text, values.files, nil)
+            return .ended(end)
+        case .finished(var end):
+            (end.output, end.blob) = (values.value, nil)
+            return .finished(end)
+        default: return entry
+        }
+    }
+
+    private func storingLargeValues(of command: RunActor.Command, hasParent: Bool) async throws -> RunActor.Command {
+        switch command {
+        case .start(let request): return .start(try await self.storing(request))
+        case .begin(let attempt, let ordinal, let step, .child(let request)?):
+            return .begin(attempt: attempt, ordinal: ordinal, step: step, wait: .child(try await self.storing(request)))
+        case .end(let attempt, let step): return .end(attempt: attempt, step: try await self.storing(step))
+        case .record(let attempt, let ordinal, let start, let end, let milliseconds):
+            let end = try await self.storing(end)
+            return .record(attempt: attempt, ordinal: ordinal, start: start, end: end, milliseconds: milliseconds)
+        case .finish(let attempt, var end):
+            let bytes = JSON.encode(LargeValues(value: end.output))
+            guard bytes.count > AgentLimits.inlineBytesMax else { return command }
+            end.output = nil
+            if end.outputStep == nil { end.blob = try await self.writeBlob(bytes) }
+            // The parent may outlive this run.
+            if hasParent { end.parentBlob = try await self.writeBlob(bytes) }
+            return .finish(attempt: attempt, end: end)
+        default: return command
+        }
+    }
+
+    private func storing(_ request: RunRequest) async throws -> RunRequest {
+        let bytes = JSON.encode(LargeValues(value: request.input, variables: request.variables))
+        guard bytes.count > AgentLimits.inlineBytesMax else { return request }
+        var request = request
+        let large = RunRequest.LargeInput(blob: try await self.writeBlob(bytes), fingerprint: request.fingerprint)
+        (request.input, request.variables, request.large) = (RawJSON.null, nil, large)
+        return request
+    }
+
+    private func storing(_ end: StepEnd) async throws -> StepEnd {
+        let bytes = JSON.encode(LargeValues(value: end.result, text: end.text, files: end.files))
+        guard bytes.count > AgentLimits.inlineBytesMax else { return end }
+        var end = end
+        end.blob = try await self.writeBlob(bytes)
+        // An empty text tells readers that the blob has one.
+        (end.result, end.text, end.files) = (nil, end.text.map { _ in "" }, nil)
+        return end
+    }
+}

@@ -1,0 +1,180 @@
+public import MeshAPI
+internal import MeshCore
+
+/// What the first entries of a run's journal say, together with the latest record that was read.
+public struct RunHistory: Sendable {
+    struct Step: Sendable {
+        var start: StepStart
+        /// The index of `start` in the journal.
+        var index: Int
+        var attempt: AttemptStart?
+        var end: StepEnd?
+
+        var node: String { self.start.node ?? self.attempt?.node ?? "" }
+    }
+
+    let id: String
+    var record: RunRecord
+    /// How many entries were applied.
+    private(set) var count = 0
+    private(set) var input = JSONValue.null
+    private(set) var variables: [String: JSONValue] = [:]
+    private(set) var attempt: AttemptStart?
+    private(set) var steps: [String: Step] = [:]
+    /// The keys of the steps that are in progress.
+    private(set) var openSteps: [String] = []
+    /// Those that are open, and all that were ever asked.
+    private(set) var questions: [Question] = []
+    private(set) var asked: [String: Question] = [:]
+    private(set) var end: RunEnd?
+
+    init(id: String, record: RunRecord) {
+        self.id = id
+        self.record = record
+    }
+
+    mutating func apply(_ entry: JournalEntry) {
+        switch entry {
+        case .accepted(let input, let variables, _):
+            (self.input, self.variables) = (input.value, variables?.value.object?.dictionary ?? [:])
+        case .attempt(let attempt):
+            self.attempt = attempt
+            self.openSteps = self.openSteps.filter { self.steps[$0]?.start.isWait == true }
+        case .began(let start):
+            self.steps[start.key] = Step(start: start, index: self.count, attempt: self.attempt)
+            self.openSteps.append(start.key)
+        case .ended(let end):
+            self.steps[end.key]?.end = end
+            self.openSteps.removeAll { $0 == end.key }
+        case .asked(let question):
+            self.questions.append(question)
+            self.asked[question.id] = question
+        case .settled(let ids): self.questions.removeAll { ids.contains($0.id) }
+        case .finished(let end):
+            self.end = end
+            (self.openSteps, self.questions) = ([], [])
+        }
+        self.count += 1
+    }
+
+    /// The recorded result and text of a step that has ended.
+    public func outcome(of key: String) -> (result: JSONValue?, text: String?) {
+        (self.steps[key]?.end?.result?.value, self.steps[key]?.end?.text)
+    }
+
+    public var agent: String { self.record.agent }
+
+    /// Of a run that has ended.
+    public var milliseconds: Int? { self.end.map { Int(clamping: $0.at - min($0.at, self.record.created)) } }
+
+    /// The events after this cursor are what has happened since, and the chunks of the steps that were in progress.
+    public var eventCursor: String {
+        var cursor = EventCursor()
+        cursor[self.id].entries = self.count
+        return cursor.text
+    }
+
+    public var status: RunStatus {
+        self.end?.status ?? (self.attempt == nil ? .pending : self.questions.isEmpty ? .running : .inputRequired)
+    }
+
+    private var output: JSONValue? {
+        guard let step = self.end?.outputStep.flatMap({ self.steps[$0] }) else { return self.end?.output?.value }
+        return ChunkText.output(step.end?.text ?? "", values: step.start.values == true)
+    }
+
+    public var view: RunView {
+        let steps = self.steps.values.sorted { $0.index < $1.index }.map(self.view)
+        return RunView(
+            id: self.id, agent: self.record.agent, session: self.record.session, owner: self.record.owner,
+            status: self.status, input: self.input, output: self.output,
+            error: self.end?.error, usage: steps.reduce(Usage()) { $0 + $1.usage }, attempts: self.attempt?.number ?? 0,
+            parent: self.record.parent?.run, question: self.questions.first, questions: self.questions, steps: steps,
+            created: wallTime(self.record.created),
+            ended: self.end.map { wallTime($0.at) }, waitingFor: self.end == nil ? self.waitingFor : nil,
+            traceID: self.record.trace?.id)
+    }
+
+    func view(of step: Step) -> StepView {
+        let question =
+            step.start.kind == "question" ? self.asked[RunMachine.question(at: step.start.key, of: self.id)] : nil
+        let answer = question.flatMap { _ in step.end?.result }.flatMap {
+            try? JSON.decode(Answer.self, from: $0.bytes)
+        }
+        // A step that was in progress when the run ended is never recorded.
+        return StepView(
+            key: step.start.key, kind: step.start.kind, name: step.start.name, arguments: step.start.arguments,
+            node: step.node,
+            started: wallTime(step.start.at), ended: (step.end?.at ?? self.end?.at).map(wallTime),
+            usage: step.end?.usage ?? Usage(), child: step.start.child,
+            error: step.end == nil && self.end != nil ? .canceled : step.end?.error, question: question, answer: answer)
+    }
+
+    private var waitingFor: String? {
+        guard let open = self.record.open else { return nil }
+        if let gate = open.awaitedGate {
+            return gate.isSession
+                ? "an earlier run of its session" : "one of the \(gate.capacity) slots of max_concurrency"
+        }
+        if let stall = open.stall { return "code that matches its journal: \(stall)" }
+        guard open.claim != nil || open.isParked else {
+            if open.needsWorker == true {
+                return "a worker of \(self.record.agent) with a free slot ('meshnode workers')"
+            }
+            return "a node to execute it ('meshnode explain \(SystemPath.attempt(self.record.agent, self.id))')"
+        }
+        let steps = self.openSteps.compactMap { self.steps[$0] }.filter { $0.start.kind != "body" }.map { step in
+            if step.start.kind == "question" {
+                return "an answer to question \(RunMachine.question(at: step.start.key, of: self.id))"
+            }
+            if let child = step.start.child { return "run \(child) of \(step.start.name ?? "")" }
+            let name = step.start.name.map { " (\($0))" } ?? ""
+            return "step \(step.start.key)\(name)"
+                + (step.start.isWait == true ? "" : " on \(step.node)")
+        }
+        guard !steps.isEmpty else { return "attempt \(self.record.attempts) on \(open.claim?.node ?? "")" }
+        return steps.joined(separator: ", ") + (open.isParked ? " (parked)" : "")
+    }
+}
+
+extension ActorClient {
+    func record(of id: String) async throws -> RunRecord? {
+        try await self.call(SystemPath.run(id), RunActor.Command.read(from: nil), as: RunRecord?.self).answer
+    }
+
+    /// A run's record, and its journal from `index` up to the length that the record gives. Nil if there is no such run.
+    ///
+    /// - Parameter snapshot: the record and some entries from `index`, in place of the first read.
+    func journal(
+        of id: String, from index: Int, startingWith snapshot: [[UInt8]] = [], detail: JournalDetail = .all
+    ) async throws -> (record: RunRecord, entries: [JournalEntry])? {
+        let path = SystemPath.run(id)
+        let (found, first): (RunRecord?, [[UInt8]]) =
+            if let line = snapshot.first {
+                (try JSON.decode(from: line), Array(snapshot.dropFirst()))
+            } else {
+                try await self.call(path, RunActor.Command.read(from: index), as: RunRecord?.self)
+            }
+        guard let record = found else { return nil }
+        var lines = first
+        while index + lines.count < record.journal.count {
+            let page = try await self.page(of: record.journal, at: path, from: index + lines.count)
+            guard !page.isEmpty else { return nil }
+            lines += page.prefix(record.journal.count - index - lines.count)
+        }
+        var entries: [JournalEntry] = []
+        for line in lines { entries.append(try await self.loadingLargeValues(of: JSON.decode(from: line), detail)) }
+        return (record, entries)
+    }
+
+    /// Nil if there is no such run.
+    func history(of id: String, startingWith snapshot: [[UInt8]] = [], detail: JournalDetail = .all) async throws
+        -> RunHistory?
+    {
+        guard let (record, entries) = try await self.journal(of: id, from: 0, startingWith: snapshot, detail: detail)
+        else { return nil }
+        var history = RunHistory(id: id, record: record)
+        for entry in entries { history.apply(entry) }
+        return history
+    }
+}

@@ -1,0 +1,212 @@
+internal import MeshAPI
+internal import MeshCore
+
+// The commands of attempts. All but a claim are fenced by the attempt's number.
+extension RunMachine {
+    mutating func handleAttempt(_ command: RunActor.Command) -> RunActor.Verdict {
+        let verdict = self.carryOut(command)
+        if case .accepted = verdict { self.extendLease(by: self.settings.lease.wholeMilliseconds) }
+        return verdict
+    }
+
+    private mutating func extendLease(by milliseconds: UInt64) {
+        let end = max(self.record.open?.claim?.leaseEnd ?? 0, self.turn.now + milliseconds)
+        self.record.open?.claim?.leaseEnd = end
+    }
+
+    private mutating func carryOut(_ command: RunActor.Command) -> RunActor.Verdict {
+        switch command {
+        case .renew(let attempt, let milliseconds) where self.isCurrent(attempt):
+            guard self.record.open?.stop == nil else { return .declined }
+            self.extendLease(by: min(milliseconds, Attempt.leaseMax.wholeMilliseconds))
+        case .release(let token, let reason) where self.record.open?.claim?.token == token:
+            return self.release(reason)
+        case .claim(let dispatch, let token, let host, let node):
+            return self.claim(dispatch: dispatch, RunRecord.Claim(token: token, host: host, node: node))
+        case .begin(let attempt, let ordinal, let step, let wait) where self.isCurrent(attempt):
+            return self.begin(step, wait, ordinal: ordinal)
+        case .end(let attempt, let step) where self.isCurrent(attempt):
+            self.end(step)
+        case .record(let attempt, let ordinal, var start, let end, let milliseconds) where self.isCurrent(attempt):
+            if self.record.open?.claim?.admit(ordinal) == true {
+                start.at = self.turn.now - min(self.turn.now, milliseconds)
+                self.record.open?.claim?.steps.append(start.key)
+                self.append(.began(start))
+            }
+            self.end(end)
+            // The next step would execute before it is begun, so this is where the attempt hears of a stop.
+            if self.record.open?.stop != nil { return .declined }
+        case .cancelWait(let attempt, let key) where self.isCurrent(attempt):
+            if let open = self.record.open, open.waits[key]?.child != nil, open.canceledWaits?.contains(key) != true {
+                self.record.open?.canceledWaits = (open.canceledWaits ?? []) + [key]
+            }
+            self.cancelWait(key)
+        case .park(let attempt, let entries, let stall) where self.isCurrent(attempt):
+            return self.park(entries: entries, stall: stall)
+        case .finish(let attempt, let end) where self.isCurrent(attempt):
+            self.record.open?.claim = nil
+            self.finish(end, exchange: self.turn.entries)
+        default: return .stale
+        }
+        return self.accepted
+    }
+
+    private var accepted: RunActor.Verdict { .accepted(attempt: self.record.attempts) }
+
+    private func isCurrent(_ attempt: Int) -> Bool { self.record.open?.claim != nil && attempt == self.record.attempts }
+
+    mutating func claim(dispatch: Int, _ claim: RunRecord.Claim) -> RunActor.Verdict {
+        guard let open = self.record.open, open.dispatch == dispatch, !open.isParked else { return .stale }
+        guard open.claim?.token != claim.token else { return self.accepted }
+        if let previous = open.claim {
+            // Only a repeated turn of the attempt actor replaces an attempt, which may be alive on a node that was cut off.
+            guard open.isScheduled != true else { return .stale }
+            self.turn.notify(previous.host, of: .attempt(self.turn.runID))
+        }
+        guard open.failures < self.settings.attemptsMax else {
+            let error = AgentError(
+                .attemptsExhausted, "\(open.failures) attempts in a row were interrupted before they recorded a step",
+                hint: "'meshnode logs --all' shows why nodes or workers stopped; then start the run again")
+            self.finish(open.stop ?? RunEnd(status: .failed, error: error))
+            return .stale
+        }
+        self.record.open?.failures += 1
+        self.record.attempts += 1
+        self.record.status = .running
+        self.record.open?.claim = claim
+        self.record.open?.stall = nil
+        self.record.open?.wasParked = nil
+        self.record.open?.due = nil
+        self.extendLease(by: self.settings.lease.wholeMilliseconds)
+        let start = AttemptStart(
+            number: self.record.attempts, host: claim.host, node: claim.node, wasParked: open.wasParked)
+        self.append(.attempt(start))
+        return self.accepted
+    }
+
+    private mutating func release(_ reason: RunActor.Release) -> RunActor.Verdict {
+        guard let open = self.record.open, let claim = open.claim else { return .stale }
+        switch reason {
+        case .silent:
+            guard claim.leaseEnd ?? 0 < self.turn.now else { return .declined }
+            self.turn.notify(claim.host, of: .attempt(self.turn.runID))
+        case .yielded: self.record.open?.failures = max(0, open.failures - 1)
+        case .interrupted: break
+        }
+        self.dispatchAgain()
+        return self.accepted
+    }
+
+    private mutating func begin(_ step: StepStart, _ wait: RunActor.Wait?, ordinal: Int) -> RunActor.Verdict {
+        guard self.record.open?.stop == nil else { return .declined }
+        guard self.record.open?.claim?.admit(ordinal) == true, self.record.open?.waits[step.key] == nil else {
+            return self.accepted
+        }
+        var (step, question) = (step, Question?.none)
+        step.at = self.turn.now
+        switch wait {
+        case nil: self.record.open?.claim?.steps.append(step.key)
+        case .sleep(let milliseconds):
+            let end = RunActor.Command.waitEnded(StepEnd(key: step.key))
+            self.turn.setTimer(Self.timer(ofSleep: step.key), after: milliseconds, end)
+            let latest = self.record.open?.waits.isEmpty == true ? 0 : self.record.open?.sleepEnd ?? 0
+            self.record.open?.sleepEnd = max(latest, self.turn.now + milliseconds)
+        case .question(let prompt, let schema, let timeout):
+            question = Question(
+                id: Self.question(at: step.key, of: self.turn.runID), prompt: prompt, schema: schema,
+                run: self.turn.runID, agent: self.record.agent, step: step.key,
+                deadline: timeout.map { wallTime(self.turn.now + $0) })
+            guard let timeout else { break }
+            let error = AgentError(.questionExpired, "nobody answered within \(Duration.milliseconds(timeout))")
+            let end = RunActor.Command.waitEnded(StepEnd(key: step.key, error: error))
+            self.turn.setTimer(Self.timer(ofSleep: step.key), after: timeout, end)
+        case .child(var request):
+            let child =
+                step.child.flatMap { SystemPath.isSegment($0) ? $0 : nil }
+                ?? self.record.child(at: step.key, of: self.turn.runID)
+            step.child = child
+            request.watchers = self.record.open?.watchers ?? []
+            request.traceparent = self.record.trace?.traceparent()
+            self.turn.tell(SystemPath.run(child), RunActor.Command.start(request))
+        }
+        if wait != nil {
+            step.isWait = true
+            self.record.open?.waits[step.key] = step.child.map(RunRecord.Wait.child) ?? .timer
+            self.noteWait(step)
+        }
+        self.append(.began(step))
+        if let question { self.asked(question) }
+        return self.accepted
+    }
+
+    private mutating func end(_ step: StepEnd) {
+        guard let index = self.record.open?.claim?.steps.firstIndex(of: step.key) else { return }
+        self.record.open?.claim?.steps.remove(at: index)
+        _ = self.recordEnd(of: step)
+        guard let usage = step.usage else { return }
+        self.addUnreported(usage, model: step.model)
+        self.spend(usage)
+    }
+
+    /// Returns the end as the journal has it.
+    private mutating func recordEnd(of step: StepEnd) -> StepEnd {
+        guard let open = self.record.open else { return step }
+        var step = step
+        step.at = self.turn.now
+        self.record.open?.usage = open.usage + (step.usage ?? Usage())
+        self.record.open?.failures = 0
+        self.append(.ended(step))
+        return step
+    }
+
+    private mutating func park(entries: Int, stall: String?) -> RunActor.Verdict {
+        guard let open = self.record.open, open.stop == nil else { return .declined }
+        if stall == nil {
+            guard entries == self.record.journal.count, !open.waits.isEmpty else { return .declined }
+        } else {
+            // Another node may run the code that wrote the journal.
+            self.turn.setTimer(
+                "stall", after: self.settings.stallPause.wholeMilliseconds, RunActor.Command.retryStalled)
+        }
+        self.reportUsage()
+        self.record.open?.claim = nil
+        self.record.open?.isParked = true
+        self.record.open?.wasParked = true
+        self.record.open?.stall = stall
+        self.record.open?.failures = 0
+        self.releasePlace()
+        return self.accepted
+    }
+
+    // MARK: Waits
+
+    static func timer(ofSleep key: String) -> String { "sleep-" + digest(key) }
+
+    mutating func endWait(_ step: StepEnd) {
+        guard self.record.open?.waits.removeValue(forKey: step.key) != nil else { return }
+        var step = step
+        // A replay must see what the function saw, also if the child completed before the cancel reached it.
+        if let canceled = self.record.open?.canceledWaits, canceled.contains(step.key) {
+            self.record.open?.canceledWaits = canceled.count == 1 ? nil : canceled.filter { $0 != step.key }
+            step = StepEnd(key: step.key, error: .canceled, usage: step.usage)
+        }
+        step = self.recordEnd(of: step)
+        self.reportWait(step)
+        let isOnlyChange = self.record.open?.questions == nil && self.record.open?.stop == nil
+        if self.record.open?.questions != nil {
+            if step.token != nil { self.turn.cancelTimer(Self.timer(ofSleep: step.key)) }
+            self.settled([Self.question(at: step.key, of: self.turn.runID)])
+        }
+        self.wake(with: isOnlyChange ? step : nil)
+    }
+
+    /// A sleep or a question ends at once. A child's step ends when the child has, so that its usage is counted.
+    mutating func cancelWait(_ key: String) {
+        guard let wait = self.record.open?.waits[key] else { return }
+        if let child = wait.child { return self.cancelChild(child) }
+        self.turn.cancelTimer(Self.timer(ofSleep: key))
+        self.endWait(StepEnd(key: key, error: .canceled))
+    }
+
+    mutating func cancelChild(_ id: String) { self.turn.tell(SystemPath.run(id), RunActor.Command.cancel) }
+}

@@ -1,0 +1,257 @@
+internal import MeshAPI
+internal import MeshCore
+
+/// One turn of a run: the state machine behind `RunActor`.
+///
+/// An open run always has something that will move it on: a gate that will admit it, its `RunWork` with the
+/// dispatcher, a wait, or a timer.
+struct RunMachine {
+    private static let watchersMax = 16
+    /// Of the journal in an answer to a claim. The attempt reads the rest.
+    private static let snapshotBytesMax = 256 << 10
+
+    var record: RunRecord
+    var turn: ActorTurn
+    let engine: Engine
+    /// What the turn began with. Nil for a new run.
+    private let before: RunRecord?
+    private var isDeleted = false
+
+    var settings: AgentSettings { self.engine.settings }
+
+    init(_ record: RunRecord, _ turn: ActorTurn, _ engine: Engine, isNew: Bool = false) {
+        self.record = record
+        self.turn = turn
+        self.engine = engine
+        self.before = isNew ? nil : record
+    }
+
+    static func start(_ request: RunRequest, _ turn: ActorTurn, _ engine: Engine) throws(MeshError) -> ActorTurn {
+        guard turn.path.segments.count == 3, SystemPath.isSegment(request.agent) else {
+            throw MeshError(.invalidArgument, "\(turn.path) cannot run this agent", accepted: .yes)
+        }
+        // A claim proves that the sender has seen every member upgraded.
+        let isScheduled = engine.mesh.usesPartitionKeys || request.claim != nil
+        // A child belongs to work that was accepted.
+        if request.claim == nil, request.parent == nil, engine.dispatcher.isFull(for: request.agent) {
+            var turn = turn
+            turn.reply(RunActor.Admission.backlogIsFull)
+            return turn
+        }
+        var open = RunRecord.Open(gates: request.gates, timeout: request.timeout, watchers: request.watchers)
+        open.budget = request.budget
+        if request.needsWorker { open.needsWorker = true }
+        if isScheduled { open.isScheduled = true }
+        var record = RunRecord(
+            agent: request.agent, session: request.session, parent: request.parent, fingerprint: request.fingerprint,
+            created: turn.now, retention: request.retention, open: open)
+        record.keyMarker = request.keyMarker
+        record.trace = RunTrace(
+            run: turn.runID, created: turn.now, continuing: request.traceparent,
+            sampler: engine.settings.telemetry?.sampler)
+        (record.owner, record.tokensPerDay) = (request.owner, request.tokensPerDay)
+        if isScheduled, !engine.settings.isEphemeral { record.order = RunIndex.order(at: turn.now) }
+        var run = RunMachine(record, turn, engine, isNew: true)
+        run.turn.store(request.definition, as: RunActor.definitionKey)
+        run.append(.accepted(input: request.input, variables: request.variables, blob: request.large?.blob))
+        if !isScheduled { run.turn.tell(IndexActor.path, IndexActor.Command.add(run: turn.runID)) }
+        // The parent is waiting, so a child's time counts while it is queued.
+        if request.parent != nil { run.startTimeout() }
+        run.enterNextGate()
+        guard let claim = request.claim, case .accepted = run.claim(dispatch: 1, claim) else {
+            run.turn.reply(RunActor.Admission.started)
+            return run.commit()
+        }
+        let snapshot = run.snapshot()
+        // A child's start is a message of its parent, whose answer nobody reads.
+        if request.parent != nil { run.turn.notify(claim.host, of: .launch(token: claim.token), lines: snapshot) }
+        run.turn.reply(RunActor.Admission.started, entries: request.parent == nil ? snapshot : [])
+        return run.commit()
+    }
+
+    /// The record and the first entries of the journal, as a `read` would answer.
+    func snapshot(bytesMax: Int = snapshotBytesMax) -> [[UInt8]] {
+        [JSON.encode(self.record)] + SegmentedLog.page(from: 0, in: self.turn.state, bytesMax: bytesMax)
+    }
+
+    mutating func handle(_ command: RunActor.Command) throws(MeshError) {
+        self.turn.reply(true)
+        switch command {
+        case .start(let request):
+            guard request.fingerprint == self.record.fingerprint, request.owner == self.record.owner else {
+                throw MeshError(
+                    .conflict, "this idempotency key belongs to run \(self.turn.runID), which has a different input",
+                    hint: "use a new key for a new request")
+            }
+            let isClaimed = request.claim != nil && request.claim?.token == self.record.open?.claim?.token
+            self.turn.reply(RunActor.Admission.repeated, entries: isClaimed ? self.snapshot() : [])
+        case .read: break
+        case .watch(let node): self.watch(from: node)
+        case .cancel: self.stop(RunEnd(status: .canceled))
+        case .webhooks(let put, let remove): try self.changeWebhooks(put: put, remove: remove)
+        case .fail(let error): self.stop(RunEnd(status: .failed, error: error))
+        case .delete, .expired: try self.delete()
+        case .claim:
+            let verdict = self.handleAttempt(command)
+            let definition = verdict == .stale ? nil : self.turn.state[RunActor.definitionKey]
+            let isRead = self.record.open?.isScheduled == true
+            self.turn.reply(verdict, entries: definition.flatMap { isRead ? [$0] + self.snapshot() : nil } ?? [])
+        case .renew, .release, .begin, .end, .record, .cancelWait, .park, .finish:
+            let verdict = self.handleAttempt(command)
+            self.turn.reply(verdict)
+        case .admitted(let gate, let history): self.admitted(by: gate, history: history)
+        case .refused(let error):
+            guard self.record.attempts == 0 || self.record.open?.awaitedGate != nil else { return }
+            self.finish(RunEnd(status: .failed, error: error))
+        case .indexed(let slot):
+            self.record.slot = slot
+            self.turn.updateIndex(slot, self.record.indexEntry(of: self.turn.runID))
+        case .waitEnded(let step), .answer(let step): self.endWait(step)
+        case .asked(let question): self.asked(question)
+        case .settled(let questions): self.settled(questions)
+        case .spent(let usage): self.spent(usage)
+        case .timedOut:
+            guard self.record.open?.questions == nil else { return }
+            let limit = Duration.milliseconds(self.record.open?.timeout ?? 0)
+            let error = AgentError(
+                .timeout, "the run did not end within \(limit)",
+                hint: (self.record.open?.needsWorker == true
+                    ? "raise its timeout" : "raise orchestration.timeout_seconds")
+                    + (self.record.parent == nil ? "" : ", or the timeout of the call"))
+            self.stop(RunEnd(status: .failed, error: error))
+        case .stopOverdue: if let stop = self.record.open?.stop { self.finish(stop) }
+        case .retryStalled: if self.record.open?.isParked == true { self.wake() }
+        }
+    }
+
+    /// Stores the record and what is derived from it, and notifies the watchers if the journal has grown.
+    consuming func commit() -> ActorTurn {
+        self.updateIndex()
+        guard !self.isDeleted else { return self.turn }
+        self.turn.store(self.record, as: RunActor.recordKey)
+        if case let work = self.record.work, work != self.before?.work {
+            let (run, bytes) = (self.turn.runID, work.map { JSON.encode($0) })
+            self.turn.write(bytes, toPartition: RunWork.prefix + run)
+            self.turn.answer.notices.append(
+                Notice(
+                    to: self.engine.mesh.localNode, service: Dispatcher.name,
+                    body: Dispatcher.notice(of: run, work: bytes)))
+        }
+        guard let before = self.before, self.record.journal.count > before.journal.count else { return self.turn }
+        let hasSettled = self.record.open == nil || self.record.open?.questions != before.open?.questions
+        if hasSettled { self.notifyWebhooks() }
+        // Only the caller of a root waits for its status.
+        let bringsEnd = self.record.open == nil && self.record.parent == nil && before.open?.isScheduled == true
+        for (index, node) in (before.open?.watchers ?? []).enumerated() {
+            self.turn.notify(node, of: .journal(self.turn.runID))
+            guard hasSettled else { continue }
+            let lines = bringsEnd && index == 0 ? self.snapshot(bytesMax: ActorTurn.noticeBytesMax) : []
+            self.turn.notify(node, of: .status(self.turn.runID), lines: lines)
+        }
+        return self.turn
+    }
+
+    mutating func append(_ entry: JournalEntry) {
+        self.record.journal.append(JSON.encode(entry), blob: entry.blob, in: &self.turn)
+    }
+
+    private mutating func watch(from node: String) {
+        guard let watchers = self.record.open?.watchers, !watchers.contains(node) else { return }
+        self.record.open?.watchers = (watchers + [node]).suffix(Self.watchersMax)
+    }
+
+    mutating func startTimeout(after left: UInt64? = nil) {
+        guard let timeout = left ?? self.record.open?.timeout else { return }
+        self.record.open?.timeoutDue = self.turn.now + timeout
+        self.turn.setTimer("timeout", after: timeout, RunActor.Command.timedOut)
+    }
+
+    // MARK: The end
+
+    /// The attempt gets a moment to record its partial text and its part of the conversation.
+    mutating func stop(_ end: RunEnd) {
+        guard let open = self.record.open, open.stop == nil else { return }
+        guard self.record.attempts > 0 else { return self.finish(end) }
+        self.record.open?.stop = end
+        for key in open.waits.keys.sorted() { self.cancelWait(key) }
+        // The run does not end while its attempt may still begin a step.
+        let leaseEnd = self.settings.isEphemeral ? 0 : open.claim?.leaseEnd ?? 0
+        let lease = leaseEnd - min(leaseEnd, self.turn.now)
+        self.turn.setTimer(
+            "stop", after: max(lease, self.settings.stopGrace.wholeMilliseconds), RunActor.Command.stopOverdue)
+        self.wake()
+    }
+
+    mutating func finish(_ end: RunEnd, exchange: [[UInt8]] = []) {
+        guard let open = self.record.open else { return }
+        var end = end
+        end.at = self.turn.now
+        if let stop = open.stop { (end.status, end.error) = (stop.status, stop.error) }
+        for (key, wait) in open.waits.sorted(by: { $0.key < $1.key }) {
+            if let child = wait.child {
+                self.cancelChild(child)
+            } else {
+                self.turn.cancelTimer(Self.timer(ofSleep: key))
+            }
+        }
+        let files = end.status == .completed ? end.files : nil
+        if let files, self.record.session == nil {
+            self.turn.tell(SystemPath.files(self.record.agent), GateActor.Command.writeFiles(files))
+        }
+        for (index, gate) in open.gates.prefix(open.admitted + 1).enumerated()
+        where gate.isSession || open.place != .released {
+            let keeps = index == 0 && self.record.session != nil && end.status != .failed
+            self.turn.leave(gate, exchange: keeps ? exchange : [], files: keeps ? files : nil, usage: open.usage)
+        }
+        if let questions = open.questions { self.tellParent(.settled(questions: questions)) }
+        self.tellParent(of: end, usage: open.usage)
+        self.reportEnd(end, usage: open.usage)
+        if let claim = open.claim { self.turn.notify(claim.host, of: .attempt(self.turn.runID)) }
+        if open.timeout != nil { self.turn.cancelTimer("timeout") }
+        if open.stop != nil { self.turn.cancelTimer("stop") }
+        self.turn.setTimer("expiry", after: self.record.retention, RunActor.Command.expired)
+        self.turn.state[RunActor.definitionKey] = nil
+        if end.outputStep != nil { end.output = nil }
+        (end.parentBlob, end.files) = (nil, nil)
+        self.append(.finished(end))
+        self.record.status = end.status
+        self.record.open = nil
+        if let slot = self.record.slot { self.turn.updateIndex(slot, self.record.indexEntry(of: self.turn.runID)) }
+    }
+
+    private mutating func tellParent(of end: RunEnd, usage: Usage) {
+        guard let parent = self.record.parent else { return }
+        var step = StepEnd(key: parent.step, error: end.error, usage: usage)
+        switch end.status {
+        case .completed: (step.result, step.blob) = (end.output, end.parentBlob)
+        case .canceled: step.error = AgentError(.childCanceled, "the run of \(self.record.agent) was canceled")
+        default: break
+        }
+        self.tellParent(.waitEnded(step))
+    }
+
+    private mutating func delete() throws(MeshError) {
+        guard self.record.open == nil else {
+            throw MeshError(
+                .conflict, "run \(self.turn.runID) has not ended",
+                hint: "cancel it first: 'meshnode runs cancel \(self.turn.runID)'")
+        }
+        self.record.journal.removeSegments(in: &self.turn)
+        if let slot = self.record.slot { self.turn.updateIndex(slot, nil) }
+        self.turn.cancelTimer("expiry")
+        self.turn.removeState()
+        self.isDeleted = true
+    }
+
+    private mutating func updateIndex() {
+        guard let order = self.record.order else { return }
+        let old = self.before?.indexEntry(of: self.turn.runID)
+        let new = self.isDeleted ? nil : self.record.indexEntry(of: self.turn.runID)
+        guard old != new else { return }
+        let (keys, value) = (new.map { RunIndex.keys(of: $0, order: order) } ?? [], new.map { JSON.encode($0) })
+        for key in old.map({ RunIndex.keys(of: $0, order: order) }) ?? [] where !keys.contains(key) {
+            self.turn.write(nil, toPartition: key)
+        }
+        for key in keys { self.turn.write(value, toPartition: key) }
+    }
+}

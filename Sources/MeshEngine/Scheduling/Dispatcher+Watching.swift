@@ -1,0 +1,145 @@
+internal import MeshAPI
+internal import MeshCore
+internal import Synchronization
+
+// What the dispatcher notices by looking: new leaderships, due retries, lost attempts and cycles of waits.
+extension Dispatcher {
+    /// A member that does not answer for so long loses its attempts.
+    private static let silenceMax = Duration.seconds(10)
+    private static let keysPerRead = 1_024
+    private static let tokensPerRequest = 8_192
+
+    /// Until the task is cancelled.
+    func run() async {
+        let period = self.engine.settings.checkPeriod
+        var checked = ContinuousClock.now
+        while (try? await Task.sleep(for: period / 4)) != nil {
+            guard self.engine.mesh.usesPartitionKeys else { continue }
+            await self.followLeaderships()
+            let watched = self.shared.state.withLock { state in
+                state.backlog.watched.compactMap { run in state.backlog.entries[run].map { (run: run, entry: $0) } }
+            }
+            for (run, entry) in watched where entry.phase == .delayed {
+                guard case .ready(let due) = entry.work.stage, due ?? 0 <= wallClock() else { continue }
+                self.change(agent: entry.work.agent) { $0.move(run, from: entry, to: .queued) }
+            }
+            guard case let now = ContinuousClock.now, now - checked >= period else { continue }
+            checked = now
+            let old = watched.filter { now - $0.entry.since >= period }
+            self.checkHosts(of: old)
+            self.lookForCycles(from: old.filter { $0.entry.phase == .gated })
+        }
+    }
+
+    /// Forgets a partition before it reads it, so that the notices that arrive meanwhile are newer than the keys.
+    private func followLeaderships() async {
+        let current = self.engine.mesh.leaderships
+        let gained = self.shared.state.withLock { state -> Set<Partition> in
+            guard state.led != current else { return [] }
+            let gained = Set(current.keys.filter { state.led[$0] != current[$0] })
+            state.led = state.led.filter { current[$0] == $1 }
+            state.backlog.forget(Set(state.backlog.entries.values.map(\.partition)).subtracting(state.led.keys))
+            return gained
+        }
+        await withDiscardingTaskGroup { group in
+            for partition in gained {
+                group.addTask {
+                    guard (try? await self.load(partition)) != nil else { return }
+                    self.shared.state.withLock { $0.led[partition] = current[partition] }
+                }
+            }
+        }
+    }
+
+    private func load(_ partition: Partition) async throws {
+        try await self.engine.mesh.forEachEntry(prefix: RunWork.prefix, in: partition, pageSize: Self.keysPerRead) {
+            key, value in
+            guard let work = try? JSON.decode(RunWork.self, from: value) else { return }
+            let run = String(key.dropFirst(RunWork.prefix.count))
+            self.change(agent: work.agent) { backlog in
+                if backlog.entries[run] == nil { backlog.set(work, of: run, in: partition, at: wallClock()) }
+            }
+        }
+    }
+
+    // MARK: Hosts
+
+    private func checkHosts(of runs: [(run: String, entry: Backlog.Entry)]) {
+        var hosted: [NodeID: [String: (run: String, entry: Backlog.Entry)]] = [:]
+        for item in runs {
+            if case .hosted(let host, let token) = item.entry.phase { hosted[host, default: [:]][token] = item }
+        }
+        let idle = self.shared.state.withLock { state in
+            state.silent = state.silent.filter { hosted[$0.key] != nil }
+            return hosted.filter { state.asking.insert($0.key).inserted }
+        }
+        for (host, items) in idle {
+            self.engine.tasks.spawn {
+                let (lost, reason) = await self.lost(among: Array(items.keys), on: host)
+                _ = self.shared.state.withLock { $0.asking.remove(host) }
+                for token in lost {
+                    if let item = items[token] { await self.release(item.run, item.entry, token, reason) }
+                }
+            }
+        }
+    }
+
+    /// One request covers all attempts on a node, so a long step needs no renewal in the log.
+    private func lost(among tokens: [String], on host: NodeID) async -> ([String], RunActor.Release) {
+        let asked = ContinuousClock.now
+        do {
+            var missing: [String] = []
+            for first in stride(from: 0, to: tokens.count, by: Self.tokensPerRequest) {
+                let some = Array(tokens[first...].prefix(Self.tokensPerRequest))
+                missing += try await self.engine.executor.missing(among: some, on: host)
+            }
+            self.shared.state.withLock { $0.silent[host] = nil }
+            return (missing, .interrupted)
+        } catch {
+            let since = self.shared.state.withLock { state in
+                state.silent[host] = state.silent[host] ?? asked
+                return state.silent[host] ?? asked
+            }
+            let isGone = !self.engine.mesh.members.contains(host) || .now - since >= Self.silenceMax
+            return (isGone ? tokens : [], .silent)
+        }
+    }
+
+    private func release(_ run: String, _ entry: Backlog.Entry, _ token: String, _ reason: RunActor.Release) async {
+        guard case .claimed = entry.work.stage else {
+            // The node never claimed what it was offered, or the run had ended.
+            guard let record = try? await self.engine.actors.record(of: run) as RunRecord?? else { return }
+            return self.change(agent: entry.work.agent) {
+                $0.move(run, from: entry, to: record?.work == entry.work ? .queued : nil)
+            }
+        }
+        guard let permit = await self.engine.commands.wait(in: "lost", timeout: Self.silenceMax) else { return }
+        self.engine.tasks.spawn {
+            let verdict: RunActor.Verdict? = try? await self.engine.actors.call(
+                run: run, .release(token: token, reason), holding: permit
+            ).answer
+            if verdict == .stale { self.change(agent: nil) { $0.move(run, from: entry, to: nil) } }
+        }
+    }
+
+    // MARK: Cycles
+
+    /// Looks at a few runs each time, those first that it has not looked at for longest.
+    private func lookForCycles(from runs: [(run: String, entry: Backlog.Entry)]) {
+        var agents: Set<String> = []
+        let chosen = runs.sorted { $0.entry.since < $1.entry.since }.filter {
+            agents.insert($0.entry.work.agent).inserted
+        }
+        .prefix(16)
+        guard !chosen.isEmpty, !self.shared.state.withLock({ exchange(&$0.isLookingForCycles, with: true) }) else {
+            return
+        }
+        self.engine.tasks.spawn {
+            for (run, entry) in chosen {
+                try? await WaitGraph.breakCycle(behind: run, self.engine.actors)
+                self.change(agent: nil) { $0.move(run, from: entry, to: .gated) }
+            }
+            self.shared.state.withLock { $0.isLookingForCycles = false }
+        }
+    }
+}

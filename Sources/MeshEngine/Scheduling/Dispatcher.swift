@@ -1,0 +1,127 @@
+internal import MeshAPI
+internal import MeshCore
+internal import MeshWorkers
+internal import Synchronization
+
+/// Finds attempts for the runs of the partitions that this node leads.
+///
+/// Run actors report each change of their `RunWork` in a notice, and a new leader reads it from the partition's keys. One
+/// task for each agent offers its runs to nodes. The run actor decides every claim, so outdated knowledge does no harm.
+struct Dispatcher: MeshService {
+    final class Shared: Sendable {
+        struct State {
+            var backlog = Backlog()
+            /// The agents that have a task.
+            var pumping: Set<String> = []
+            /// The partitions whose keys were read, with their terms.
+            var led: [Partition: UInt64] = [:]
+            /// The nodes that are being asked about their attempts, and since when some have not answered.
+            var asking: Set<NodeID> = []
+            var silent: [NodeID: ContinuousClock.Instant] = [:]
+            var isLookingForCycles = false
+        }
+
+        let state = Mutex(State())
+    }
+
+    static let name = "run-dispatcher"
+    /// After no node has taken a run.
+    private static let pause = Duration.milliseconds(100)
+    /// Nodes that are asked for a run before it waits for the best one.
+    private static let hostsMax = 3
+
+    let engine: Engine
+
+    var name: String { Self.name }
+    var shared: Shared { self.engine.dispatching }
+
+    /// The body of the notice for a change of a run's work.
+    static func notice(of run: String, work: [UInt8]?) -> [UInt8] { Array(run.utf8) + [0x0A] + (work ?? []) }
+
+    func answer(_ request: [UInt8]) async -> [UInt8] { [] }
+
+    func receive(notice: [UInt8]) {
+        guard let end = notice.firstIndex(of: 0x0A) else { return }
+        let (run, rest) = (String(decoding: notice[..<end], as: UTF8.self), notice[(end + 1)...])
+        let work = rest.isEmpty ? nil : try? JSON.decode(RunWork.self, from: rest)
+        let partition = self.engine.mesh.placement.partition(of: SystemPath.run(run))
+        self.change(agent: work?.agent) { $0.set(work, of: run, in: partition, at: wallClock()) }
+    }
+
+    /// Whether runs of the agent wait here for an attempt, which a new run must not overtake.
+    func hasQueue(for agent: String) -> Bool { self.shared.state.withLock { $0.backlog.hasQueue(for: agent) } }
+
+    /// Whether this node holds its share of the agent's backlog. Runs spread evenly over the partitions.
+    func isFull(for agent: String) -> Bool {
+        let (count, led) = self.shared.state.withLock { ($0.backlog.waiting[agent] ?? 0, max(1, $0.led.count)) }
+        return Double(count) >= Double(self.engine.settings.backlogMax) * Double(led)
+            / Double(self.engine.mesh.placement.partitions)
+    }
+
+    var waitingForWorkers: [WorkerTarget: Int] {
+        let counts = self.shared.state.withLock { $0.backlog.waitingForWorker }
+        return Dictionary(uniqueKeysWithValues: counts.map { (.agent($0), $1) })
+    }
+
+    /// Changes the backlog, and starts the agent's task if it has runs to offer.
+    func change(agent: String?, _ body: (inout Backlog) -> Void) {
+        let isNew = self.shared.state.withLock { state in
+            body(&state.backlog)
+            guard let agent, state.backlog.hasQueue(for: agent) else { return false }
+            return state.pumping.insert(agent).inserted
+        }
+        if isNew, let agent { self.engine.tasks.spawn { await self.pump(agent) } }
+    }
+
+    private func pump(_ agent: String) async {
+        while !Task.isCancelled {
+            await self.refuseIfUnavailable(agent)
+            let next = self.shared.state.withLock { state in
+                let next = state.backlog.next(of: agent)
+                if next == nil { state.pumping.remove(agent) }
+                return next
+            }
+            guard let (run, entry) = next else { return }
+            let offer = Executor.Offer(
+                run: run, agent: agent, dispatch: entry.work.dispatch, needsWorker: entry.work.needsWorker)
+            let host = await self.host(of: offer, isWanted: { self.isUnchanged(run, entry) })
+            self.change(agent: nil) {
+                $0.move(run, from: entry, to: host.map { .hosted(by: $0, token: offer.token) } ?? .queued)
+            }
+            if host == nil, self.isUnchanged(run, entry) { try? await Task.sleep(for: Self.pause) }
+        }
+    }
+
+    private func isUnchanged(_ run: String, _ entry: Backlog.Entry) -> Bool {
+        self.shared.state.withLock { $0.backlog.entries[run]?.work == entry.work }
+    }
+
+    /// The node that has taken the offer.
+    private func host(of offer: Executor.Offer, isWanted: @escaping @Sendable () -> Bool) async -> NodeID? {
+        let (executor, local) = (self.engine.executor, self.engine.mesh.localNode)
+        let hosts = executor.hosts(for: offer.run, of: offer.agent, needsWorker: offer.needsWorker)
+        for host in hosts.prefix(Self.hostsMax) where await executor.send(offer, to: host) { return host }
+        // The hub waits for a worker on any node.
+        if offer.needsWorker {
+            return await executor.acceptWithNextWorker(offer, keepsWaiting: isWanted) ? local : nil
+        }
+        guard let best = hosts.first else { return nil }
+        var offer = offer
+        offer.waitsForRoom = true
+        return await executor.send(offer, to: best) ? best : nil
+    }
+
+    /// Fails the runs that have not begun, if their agent is switched off or an ephemeral call finds no worker.
+    private func refuseIfUnavailable(_ agent: String) async {
+        guard self.shared.state.withLock({ $0.backlog.waitingForWorker[agent] != nil }),
+            let error = self.engine.executor.unavailability(of: agent)
+        else { return }
+        let refused = self.shared.state.withLock { state in
+            state.backlog.entries.filter { $1.work.agent == agent && $1.phase == .queued && !$1.work.hasBegun }
+        }
+        for run in refused.keys {
+            _ = try? await self.engine.actors.call(
+                SystemPath.run(run), RunActor.Command.refused(error), as: Ignored.self)
+        }
+    }
+}

@@ -1,0 +1,209 @@
+internal import Logging
+internal import MeshAPI
+internal import MeshCore
+internal import MeshWorkers
+internal import Synchronization
+
+/// Executes attempts on this node.
+///
+/// An attempt first gets a `Place`, and then claims its run: with the run's start, or after a dispatcher has offered the
+/// run. So a run that waits for room or for a worker holds nothing and loses no attempts.
+struct Executor: MeshService {
+    struct Offer: Codable, Sendable {
+        var run: String
+        var agent: String
+        var dispatch: Int
+        var needsWorker: Bool
+        var token = randomID()
+        var waitsForRoom = false
+    }
+
+    private enum Request: Codable {
+        /// Answers whether the node will claim the run.
+        case offer(Offer)
+        /// Answers those of the tokens that have no attempt here.
+        case missing([String])
+    }
+
+    static let name = "run-executor"
+    /// How long an offer waits for room, and then for its turn to claim.
+    private static let offerWait = Duration.seconds(2)
+    private static let requestTimeout = Duration.seconds(10)
+
+    let engine: Engine
+
+    var name: String { Self.name }
+    private var mesh: any PartitionedMesh { self.engine.mesh }
+
+    func receive(notice: [UInt8]) {}
+
+    func answer(_ request: [UInt8]) async -> [UInt8] {
+        switch try? JSON.decode(Request.self, from: request) {
+        case .offer(let offer) where SystemPath.isSegment(offer.run): JSON.encode(await self.accept(offer))
+        case .missing(let tokens):
+            JSON.encode(self.engine.tokens.withLock { held in tokens.filter { !held.contains($0) } })
+        default: []
+        }
+    }
+
+    func send(_ offer: Offer, to node: NodeID) async -> Bool {
+        guard node != self.mesh.localNode else { return await self.accept(offer) }
+        return (try? await self.ask(.offer(offer), on: node)) ?? false
+    }
+
+    func missing(among tokens: [String], on node: NodeID) async throws -> [String] {
+        try await self.ask(.missing(tokens), on: node)
+    }
+
+    private func ask<Answer: Decodable>(_ request: Request, on node: NodeID) async throws -> Answer {
+        try JSON.decode(
+            from: await self.mesh.request(JSON.encode(request), of: Self.name, on: node, timeout: Self.requestTimeout))
+    }
+
+    // MARK: Choosing
+
+    /// Best first. This node comes first unless the agent prefers another, since it then needs no network.
+    func hosts(for run: String, of agent: String, needsWorker: Bool) -> [NodeID] {
+        let local = self.mesh.localNode
+        if needsWorker, let hub = self.engine.workers {
+            let nodes = hub.nodesWithRoom(for: agent)
+            return self.engine.settings.isEphemeral ? nodes.filter { $0 == local } : nodes
+        }
+        let placement = self.placement(of: agent)
+        guard !placement.isEmpty else {
+            let others = self.mesh.members.filter { $0 != local }.shuffled()
+            return self.mesh.isDraining ? others : [local] + others
+        }
+        let hosts = self.mesh.hosts(for: SystemPath.attempt(agent, run), placement)
+        return placement.prefers.isEmpty && hosts.contains(local) ? [local] + hosts.filter { $0 != local } : hosts
+    }
+
+    func placement(of agent: String) -> ActorPlacement {
+        self.mesh.definition(named: AgentCatalog.key(of: agent))?.placement ?? ActorPlacement()
+    }
+
+    /// Why a run that has not begun fails instead of waiting for a worker.
+    func unavailability(of agent: String) -> AgentError? {
+        let workers = self.engine.workers?.workers.filter { !$0.draining && $0.agents.contains(agent) } ?? []
+        guard workers.allSatisfy({ $0.inactive.contains(agent) }) else { return nil }
+        guard workers.isEmpty else {
+            return AgentError(.notAvailable, "\(agent) is not active", hint: "its 'active_when' condition is false")
+        }
+        guard self.engine.settings.isEphemeral else { return nil }
+        return AgentError(
+            .notAvailable, "no worker serves \(agent)", hint: "start one, or make a durable call, which waits for it")
+    }
+
+    // MARK: Places
+
+    /// A place for a run that is about to start, if it could begin here at once without overtaking others.
+    func reserve(_ run: String, for request: RunRequest) -> Place? {
+        let (agent, needsWorker) = (request.agent, request.needsWorker && self.engine.workers != nil)
+        guard self.mesh.usesPartitionKeys, request.gates.isEmpty, !self.mesh.isDraining,
+            !self.engine.dispatcher.hasQueue(for: agent),
+            self.placement(of: agent).isEmpty
+                || self.hosts(for: run, of: agent, needsWorker: needsWorker).first == self.mesh.localNode,
+            let room = self.engine.room.take()
+        else { return nil }
+        let lease = needsWorker ? self.engine.workers?.takeSlot(for: agent, yieldsToOthers: true) : nil
+        guard lease != nil || !needsWorker else { return nil }
+        return Place(for: run, token: randomID(), room: room, lease: lease, in: self.engine)
+    }
+
+    private func accept(_ offer: Offer) async -> Bool {
+        guard !self.mesh.isDraining else { return false }
+        let needsWorker = offer.needsWorker && self.engine.workers != nil
+        let lease = needsWorker ? self.engine.workers?.takeSlot(for: offer.agent, yieldsToOthers: false) : nil
+        guard lease != nil || !needsWorker, let (place, permit) = await self.admit(offer, lease: lease) else {
+            return false
+        }
+        self.execute(in: place) { try await self.claim(offer.dispatch, in: place, holding: permit) }
+        return true
+    }
+
+    /// Waits until a worker on any node has a free slot, for some seconds at most.
+    func acceptWithNextWorker(_ offer: Offer, keepsWaiting: @escaping @Sendable () -> Bool) async -> Bool {
+        guard let hub = self.engine.workers, !self.mesh.isDraining else { return false }
+        let (answers, answer) = AsyncStream.makeStream(of: Bool.self)
+        self.engine.tasks.spawn {
+            defer { answer.finish() }
+            let isWanted: (Duration) -> Bool = { waited in
+                keepsWaiting() && (waited < .seconds(1) || self.unavailability(of: offer.agent) == nil)
+            }
+            try? await hub.withChannel(to: .agent(offer.agent), keepsWaiting: isWanted) { channel in
+                var offer = offer
+                offer.waitsForRoom = true
+                guard let (place, permit) = await self.admit(offer, lease: nil) else { return }
+                answer.yield(true)
+                await self.attempt(in: place, on: channel) {
+                    try await self.claim(offer.dispatch, in: place, holding: permit)
+                }
+            }
+        }
+        return await answers.first { $0 } ?? false
+    }
+
+    /// A claim waits its turn among the node's commands, so a node that is behind begins no further attempts.
+    private func admit(_ offer: Offer, lease: WorkerLease?) async -> (Place, Permits.Permit)? {
+        var room = self.engine.room.take()
+        if room == nil, offer.waitsForRoom {
+            room = await self.engine.room.wait(in: offer.agent, timeout: Self.offerWait)
+        }
+        guard let room,
+            let permit = await self.engine.commands.wait(in: "claim " + offer.agent, timeout: Self.offerWait)
+        else { return nil }
+        return (Place(for: offer.run, token: offer.token, room: room, lease: lease, in: self.engine), permit)
+    }
+
+    // MARK: Attempts
+
+    /// Nil if the run needs no attempt, or has another one. A repeat with the same place gets the same attempt.
+    func claim(_ dispatch: Int, in place: Place, holding permit: Permits.Permit? = nil) async throws -> Launch? {
+        let command = RunActor.Command.claim(
+            dispatch: dispatch, token: place.claim.token, host: place.claim.host, node: place.claim.node)
+        let (verdict, lines): (RunActor.Verdict, _) = try await self.engine.actors.persistent.call(
+            run: place.run, command, holding: permit)
+        guard case .accepted = verdict, let definition = lines.first else { return nil }
+        return Launch(definition: try JSON.decode(from: definition), snapshot: Array(lines.dropFirst()))
+    }
+
+    /// Executes the run in a task of its own, once `launch` has claimed it.
+    func execute(in place: Place, _ launch: @escaping @Sendable () async throws -> Launch?) {
+        self.engine.tasks.spawn { await self.attempt(in: place, on: place.lease?.channel, launch) }
+    }
+
+    /// Returns when the attempt has ended.
+    func attempt(in place: Place, on channel: WorkerChannel?, _ launch: () async throws -> Launch?) async {
+        let actors = self.engine.actors.persistent
+        var release = RunActor.Release?.some(.interrupted)
+        do {
+            guard let launch = try await launch(),
+                let history = try await actors.history(of: place.run, startingWith: launch.snapshot),
+                history.record.open?.claim?.token == place.claim.token
+            else { return }
+            let attempt = Attempt(history: history, place: place, engine: self.engine)
+            release = try await attempt.run { [catalog = self.engine.catalog] run in
+                let agent = try catalog.load(launch.definition)
+                guard let channel else { return try await agent.function(run) }
+                return try await WorkerExecution(run, of: attempt, contract: agent.contract, channel: channel).output()
+            }
+            // The answer of the attempt actor says so.
+            if history.record.open?.isScheduled != true { return }
+        } catch {
+            guard !Task.isCancelled else { return }
+            self.engine.logger.warning(
+                "an attempt ended early", metadata: ["run": "\(place.run)", "reason": "\(error)"])
+        }
+        // If this is lost, the run's leader finds the attempt missing.
+        guard let release, self.mesh.usesPartitionKeys else { return }
+        let command = RunActor.Command.release(token: place.claim.token, release)
+        _ = try? await self.engine.actors.call(SystemPath.run(place.run), command, as: Ignored.self)
+    }
+}
+
+/// What an attempt begins with.
+struct Launch: Sendable {
+    var definition: StoredAgent
+    /// See `RunMachine.snapshot`. If it is empty, the attempt reads the run.
+    var snapshot: [[UInt8]]
+}

@@ -1,0 +1,69 @@
+internal import MeshAPI
+package import MeshCore
+public import MeshModels
+
+/// A session, as the API shows it.
+public struct SessionView: Codable, Sendable {
+    public var agent: String
+    public var session: String
+    public var messages: [ChatMessage]
+    /// The run that holds the session, and those that wait for it.
+    @Nullable public var running: String?
+    public var waiting: [String]
+    /// The value of `after` for the following messages; nil if these are the last.
+    @Nullable public var next: String?
+}
+
+extension AgentService {
+    private static let pageBytesMax = 4 << 20
+
+    package static func path(ofSession session: String, agent: String, owner: String?) throws(MeshError) -> ActorPath {
+        guard SystemPath.isSegment(agent) else { throw MeshError(.notFound, "there is no agent '\(agent.prefix(64))'") }
+        let name = try SystemPath.segment(ofSession: session)
+        return owner.map { SystemPath.session(agent, name, digest($0)) } ?? SystemPath.session(agent, name)
+    }
+
+    /// A session outlives its agent's definition.
+    public func session(_ name: String, of agent: String, after cursor: String? = nil) async throws -> SessionView {
+        guard let first = Int(cursor ?? "0"), first >= 0 else {
+            throw MeshError(.invalidArgument, "'after' is not a cursor", hint: "pass the 'next' of the previous page")
+        }
+        let path = try self.path(ofSession: name, agent: agent)
+        let gate = try await self.settledSession(at: path)
+        let count = gate.conversation.count
+        guard count > 0 || !gate.running.isEmpty else { throw Self.noSession(name, agent) }
+        let page = try await self.actors.conversation(at: path, min(first, count)..<count, bytesMax: Self.pageBytesMax)
+        let waiting =
+            gate.pages == nil ? gate.waiting : try await self.actors.call(path, GateActor.Command.readQueue).answer
+        return SessionView(
+            agent: agent, session: name, messages: page.messages, running: gate.running.first, waiting: waiting,
+            next: page.end < count ? String(page.end) : nil)
+    }
+
+    /// Forgets the conversation and the files. Its runs stay until they expire.
+    public func deleteSession(_ name: String, of agent: String) async throws {
+        try self.caller.checkMayChange()
+        let path = try self.path(ofSession: name, agent: agent)
+        let gate = try await self.settledSession(at: path)
+        guard gate.conversation.count > 0 || !gate.running.isEmpty else { throw Self.noSession(name, agent) }
+        _ = try await self.actors.call(path, GateActor.Command.clear, as: Ignored.self)
+    }
+
+    /// A run ends a moment before its session hears of it. A caller that has seen the end must find the exchange.
+    func settledSession(at path: ActorPath) async throws -> GateActor.Record {
+        var backoff = PollBackoff(for: .seconds(5))
+        while true {
+            let gate = try await self.actors.call(path, GateActor.Command.read(from: nil), as: GateActor.Record.self)
+                .answer
+            guard let id = gate.running.first else { return gate }
+            let run = try await self.actors.call(
+                SystemPath.run(id), RunActor.Command.read(from: nil), as: RunRecord?.self)
+            guard run.answer?.open == nil, try await backoff.wait() else { return gate }
+        }
+    }
+
+    private static func noSession(_ name: String, _ agent: String) -> MeshError {
+        MeshError(
+            .notFound, "the agent '\(agent)' has no session '\(name)'", hint: "a run with this session creates it")
+    }
+}

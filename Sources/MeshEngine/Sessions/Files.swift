@@ -1,0 +1,149 @@
+internal import FoundationEssentials
+internal import MeshAPI
+internal import MeshCore
+
+/// What a completed run does to one file.
+struct FileChange: Codable, Sendable {
+    var path: String
+    /// Nil deletes it.
+    var content: StoredBytes?
+
+    private enum CodingKeys: String, CodingKey { case path, content }
+}
+
+/// The files of a `GateActor`, by path. A stored format. A small file's bytes have a key of their own in the state.
+struct FileTable: Codable, Sendable {
+    struct File: Codable, Sendable {
+        var size: Int
+        var modified: UInt64
+        var blob: Blob?
+
+        private enum CodingKeys: String, CodingKey { case size, modified, blob }
+    }
+
+    /// With a conversation's entries they fit an actor's keys, and a turn can claim and release a blob for each.
+    static let countMax = 500
+    static let pathBytesMax = 255
+    private static let key = "files"
+
+    var files: [String: File] = [:]
+
+    private enum CodingKeys: String, CodingKey { case files }
+
+    static func load(_ turn: ActorTurn) throws(MeshError) -> FileTable { try turn.load(Self.key) ?? FileTable() }
+    static func exists(in turn: ActorTurn) -> Bool { turn.state[Self.key] != nil }
+
+    func content(of path: String, in turn: ActorTurn) -> StoredBytes? {
+        guard let index = self.files.index(forKey: path) else { return nil }
+        let (path, file) = self.files[index]
+        return StoredBytes(data: turn.state["/" + path].map { Data($0) }, blob: file.blob)
+    }
+
+    /// Deletions come first. A new file beyond the limit is dropped, which only concurrent runs can cause.
+    static func apply(_ changes: [FileChange], in turn: inout ActorTurn) throws(MeshError) {
+        guard !changes.isEmpty else { return }
+        var table = try Self.load(turn)
+        for change in changes {
+            guard let index = table.files.index(forKey: change.path) else { continue }
+            let (path, file) = table.files.remove(at: index)
+            turn.state["/" + path] = nil
+            turn.release(file.blob)
+        }
+        for change in changes where table.files.count < Self.countMax {
+            guard let content = change.content else { continue }
+            table.files[change.path] = File(size: content.size, modified: turn.now, blob: content.blob)
+            if let data = content.data { turn.state["/" + change.path] = Array(data) }
+            turn.claim(content.blob)
+        }
+        if table.files.isEmpty { turn.state[Self.key] = nil } else { turn.store(table, as: Self.key) }
+    }
+}
+
+extension RunRecord {
+    /// The `GateActor` that has this run's files.
+    var filesOwner: ActorPath? {
+        self.session == nil ? SystemPath.files(self.agent) : self.open?.gates.first?.actor
+    }
+}
+
+extension Attempt {
+    /// With the exchange and the output, the changes fit the run's last turn.
+    private static let changesMax = (inlineBytes: 48 << 10, bytes: 384 << 10)
+
+    /// Checks the files that the function has changed, and stores the large ones. The run commits them when it completes.
+    func prepareFiles(_ writes: [String: FileWrite]) async throws -> [FileChange] {
+        guard !writes.isEmpty, !self.service.settings.isEphemeral, let owner = self.record.filesOwner else { return [] }
+        for (path, write) in writes {
+            guard 1...FileTable.pathBytesMax ~= path.utf8.count else {
+                throw AgentError(.invalidOutput, "a path below /state has 1 to \(FileTable.pathBytesMax) bytes")
+            }
+            guard write.data?.count ?? 0 <= AgentLimits.valueBytesMax else {
+                throw AgentError(.tooLarge, "/state/\(path) has more than \(AgentLimits.valueBytesMax >> 20) MiB")
+            }
+        }
+        let stored = try await self.actors.call(owner, GateActor.Command.listFiles, as: FileTable.self).answer.files
+        let written = writes.filter { $0.value.data != nil || stored[$0.key] != nil }
+        let tooMany = AgentError(
+            .tooLarge, "/state has room for \(FileTable.countMax) files and directories",
+            hint: "delete some, or use artifacts")
+        let count = stored.keys.count { writes[$0] == nil } + writes.values.count { $0.data != nil }
+        guard count <= FileTable.countMax else { throw tooMany }
+        var (changes, room) = ([FileChange](), Self.changesMax.inlineBytes)
+        for (path, write) in written.sorted(by: { $0.key < $1.key }) {
+            var content = write.data.map { StoredBytes(data: $0) }
+            if let data = write.data, data.count > min(room, StoredBytes.inlineBytesMax) {
+                content = StoredBytes(blob: try await self.actors.writeBlob(Array(data)))
+            }
+            room -= content?.data?.count ?? 0
+            changes.append(FileChange(path: path, content: content))
+        }
+        guard JSON.encode(changes).count <= Self.changesMax.bytes else { throw tooMany }
+        return changes
+    }
+}
+
+public struct FileView: Codable, Sendable {
+    /// Below `/state`. That of a directory ends with `/`.
+    public var path: String
+    public var size: Int
+    /// RFC 3339.
+    public var modified: String
+}
+
+// The files of a session, or those of an agent's runs without one.
+extension AgentService {
+    public func files(of agent: String, session: String?) async throws -> [FileView] {
+        let owner = try await self.owner(ofFiles: agent, session)
+        let table = try await self.actors.call(owner, GateActor.Command.listFiles, as: FileTable.self).answer
+        return table.files.map { FileView(path: $0, size: $1.size, modified: wallTime($1.modified)) }
+            .sorted { $0.path < $1.path }
+    }
+
+    public func file(_ path: String, of agent: String, session: String?) async throws -> [UInt8] {
+        let owner = try await self.owner(ofFiles: agent, session)
+        guard
+            let content = try await self.actors.call(owner, GateActor.Command.readFile(path), as: StoredBytes?.self)
+                .answer
+        else { throw MeshError(.notFound, "there is no file /state/\(path)") }
+        return try await self.actors.read(content)
+    }
+
+    /// A session's files go with the session.
+    public func deleteFiles(of agent: String) async throws {
+        try self.caller.checkMayChange()
+        _ = try await self.actors.call(self.owner(ofFiles: agent, nil), GateActor.Command.clear, as: Ignored.self)
+    }
+
+    private func owner(ofFiles agent: String, _ session: String?) async throws -> ActorPath {
+        let path = try self.path(ofSession: session ?? "-", agent: agent)
+        guard session != nil else {
+            guard self.caller.role != .invoker else {
+                throw AccessError(
+                    .forbidden, "the files of runs without a session are shared by all callers", hint: "name a session")
+            }
+            return SystemPath.files(agent)
+        }
+        _ = try await self.settledSession(at: path)
+        return path
+    }
+}

@@ -1,0 +1,159 @@
+internal import MeshAPI
+internal import MeshCore
+
+/// Admits runs in order, a limited number at once.
+///
+/// A session is a gate for one run that also keeps the conversation and the files. An agent's `max_concurrency` is a
+/// gate without them, and the files of its runs without a session are in a gate that no run enters.
+struct GateActor: CommandActor {
+    enum Command: Codable, Sendable {
+        /// A run that `returns` has had a place before, and goes ahead of new ones.
+        case enter(run: String, capacity: Int, returns: Bool? = nil)
+        /// The run's exchange follows as an entry, if it adds one to the conversation.
+        case leave(run: String, files: [FileChange]? = nil, usage: Usage? = nil)
+        /// Answers the `Record` and the conversation from an index.
+        case read(from: Int?)
+        /// Answers the runs that wait, in order.
+        case readQueue
+        case clear
+        case writeFiles([FileChange])
+        /// Answers the `FileTable`.
+        case listFiles
+        /// Answers its `StoredBytes`, or null.
+        case readFile(String)
+        /// What the run's agent keeps. The session is deleted if no run enters for `milliseconds` after this one.
+        case keep(run: String, milliseconds: UInt64?, episodes: Bool)
+        case expire
+    }
+
+    /// A stored format, like `JournalEntry`.
+    struct Record: Codable, Sendable {
+        var capacity = 1
+        var running: [String] = []
+        /// The front of the queue. The rest is in `pages`.
+        var waiting: [String] = []
+        var pages: QueuePages?
+        var timeToLive: UInt64?
+        var hasEpisodes: Bool?
+        /// One entry for each run: the `ChatMessage`s that it added.
+        var conversation = SegmentedLog()
+        /// Of the runs that have left.
+        var usage: Usage?
+
+        var waitingCount: Int { self.waiting.count + (self.pages?.count ?? 0) }
+
+        private enum CodingKeys: String, CodingKey {
+            case capacity, running, waiting, pages, timeToLive, hasEpisodes, conversation, usage
+        }
+    }
+
+    static let sessionWaitingMax = 4_096
+    private static let key = "gate"
+    /// A shorter queue needs no pages.
+    private static let frontMax = 16
+
+    /// The pages must fit into the keys that the actor has left: 8 in a session, and 1,000 in a limit.
+    let waitingMax: Int
+    let pageSize: Int
+    /// False while a leader of protocol 7 could take over, which knows no pages.
+    let mayUsePages: @Sendable () -> Bool
+
+    static func session(mayUsePages: @escaping @Sendable () -> Bool) -> GateActor {
+        GateActor(waitingMax: Self.sessionWaitingMax, pageSize: 640, mayUsePages: mayUsePages)
+    }
+
+    static func limit(mayUsePages: @escaping @Sendable () -> Bool) -> GateActor {
+        GateActor(waitingMax: 125_000, pageSize: 128, mayUsePages: mayUsePages)
+    }
+
+    func onlyReads(_ body: [UInt8]) -> Bool { body.starts(with: #"{"read"#.utf8) || body.starts(with: #"{"list"#.utf8) }
+
+    func handle(_ command: Command, in turn: inout ActorTurn) throws(MeshError) {
+        var gate = try turn.load(Self.key) ?? Record()
+        turn.reply(true)
+        switch command {
+        case .read(let index): return turn.reply(gate, entries: SegmentedLog.page(from: index, in: turn.state))
+        case .readQueue: return turn.reply(gate.waiting + (gate.pages?.all(in: turn) ?? []))
+        case .enter(let run, let capacity, let returns):
+            // A repeat that is not noticed here is admitted after its run has ended, and leaves at once.
+            guard SystemPath.isSegment(run), !gate.running.contains(run), !gate.waiting.contains(run),
+                gate.pages?.endsWith(run, in: turn) != true
+            else { return }
+            let limit = self.mayUsePages() ? self.waitingMax : Self.sessionWaitingMax
+            let length = gate.waiting.count + (gate.pages?.length(pageSize: self.pageSize) ?? 0)
+            guard length < limit + (returns == true ? 4_096 : 0) else {
+                let error = AgentError(
+                    .overloaded, "\(limit) runs already wait at \(turn.path)", hint: "try again when some have ended")
+                return turn.tell(SystemPath.run(run), RunActor.Command.refused(error))
+            }
+            gate.capacity = max(1, capacity)
+            if returns == true, gate.waiting.count < 2 * self.pageSize {
+                gate.waiting.insert(run, at: 0)
+            } else if gate.pages == nil, gate.waiting.count < Self.frontMax || !self.mayUsePages() {
+                gate.waiting.append(run)
+            } else {
+                gate.pages = (gate.pages ?? QueuePages()).appending(run, pageSize: self.pageSize, in: &turn)
+            }
+        case .listFiles: return turn.reply(try FileTable.load(turn))
+        case .readFile(let path): return turn.reply(try FileTable.load(turn).content(of: path, in: turn))
+        case .writeFiles(let changes): return try FileTable.apply(changes, in: &turn)
+        case .leave(let run, let files, let usage):
+            if gate.running.contains(run), let usage { gate.usage = (gate.usage ?? Usage()) + usage }
+            if gate.running.contains(run), let files { try FileTable.apply(files, in: &turn) }
+            if gate.running.contains(run), let exchange = turn.entries.first {
+                gate.conversation.append(exchange, in: &turn)
+            }
+            if !gate.running.contains(run), !gate.waiting.contains(run) {
+                gate.pages = gate.pages?.removing(run, in: &turn)
+            }
+            gate.running.removeAll { $0 == run }
+            gate.waiting.removeAll { $0 == run }
+        case .keep(let run, let milliseconds, let episodes):
+            guard gate.running.contains(run) else { return }
+            gate.timeToLive = milliseconds
+            if episodes { gate.hasEpisodes = true }
+        case .expire:
+            if gate.running.isEmpty, gate.timeToLive != nil { try self.handle(.clear, in: &turn) }
+            return
+        case .clear:
+            if let run = gate.running.first {
+                throw MeshError(
+                    .conflict, "run \(run) of this session has not ended",
+                    hint: "wait for it, or cancel it: 'meshnode runs cancel \(run)'")
+            }
+            gate.conversation.removeSegments(in: &turn)
+            for file in try FileTable.load(turn).files.values { turn.release(file.blob) }
+            if gate.hasEpisodes == true {
+                // The log of episodes has the same command.
+                turn.tell(SystemPath.episodes(ofSession: turn.path), Command.clear)
+            }
+            turn.reply(gate.conversation.count > 0)
+            return turn.removeState()
+        }
+        self.admit(&gate, in: &turn)
+        if gate.running.isEmpty, let milliseconds = gate.timeToLive {
+            turn.setTimer("expire", after: milliseconds, Command.expire)
+        }
+        if gate.running.isEmpty, gate.conversation.count == 0, !FileTable.exists(in: turn) {
+            turn.removeState()
+        } else {
+            turn.store(gate, as: Self.key)
+        }
+    }
+
+    /// At most 256 in a turn, which is within the number of messages that a turn may send.
+    private func admit(_ gate: inout Record, in turn: inout ActorTurn) {
+        let room = min(256, max(0, gate.capacity - gate.running.count))
+        while gate.waiting.count < room, let pages = gate.pages {
+            let (first, rest) = pages.removingFirst(in: &turn)
+            (gate.waiting, gate.pages) = (gate.waiting + first.filter { !gate.running.contains($0) }, rest)
+        }
+        let admitted = gate.waiting.prefix(room)
+        let command = RunActor.Command.admitted(gate: turn.path.description, history: gate.conversation.count)
+        for run in admitted { turn.tell(SystemPath.run(run), command) }
+        // Each run sets the time to live again, since its definition may have none.
+        if !admitted.isEmpty, gate.timeToLive.take() != nil { turn.cancelTimer("expire") }
+        gate.running += admitted
+        gate.waiting.removeFirst(admitted.count)
+    }
+}

@@ -1,0 +1,123 @@
+internal import MeshAPI
+internal import MeshCore
+
+/// A page of the usage ledger: the sums of one day by agent, model, key and hour.
+///
+/// Each partition has a ledger for its own runs, whose groups are also keys of the partition: `u/DATE/PAGE/GROUP`. The
+/// ledger that is named by the date alone has the usage of ephemeral runs, and of nodes of protocol 7.
+///
+/// A day begins with one page. A full page passes new groups on to up to 16 further pages, chosen by the group's digest.
+struct UsageActor: CommandActor {
+    enum Command: Codable, Sendable {
+        /// A run's message arrives once. A node may repeat its call, so it names the batch.
+        case add([UsageRow], hour: Int, batch: Batch?)
+        /// Answers a `Page` with the sums of the hours `from..<to`.
+        case read(from: Int, to: Int)
+        case expired
+    }
+
+    struct Batch: Codable, Hashable, Sendable {
+        var node: String
+        var id: String
+    }
+
+    struct Page: Codable, Sendable {
+        var rows: [UsageRow]
+        /// The names of further pages.
+        var next: [String]
+    }
+
+    /// A stored format, like `JournalEntry`.
+    struct Group: Codable {
+        var names: UsageRow
+        var hours: [Int: UsageRow] = [:]
+
+        private enum CodingKeys: String, CodingKey { case names, hours }
+
+        /// Nil if nothing was used in the hours `from..<to`.
+        func sum(from: Int, to: Int) -> UsageRow? {
+            var row = self.names
+            for (hour, sum) in self.hours.sorted(by: { $0.key < $1.key }) where hour >= from && hour < to {
+                row.add(sum)
+            }
+            return row.steps > 0 ? row : nil
+        }
+    }
+
+    /// A full page stays below 512 KiB.
+    static let groupsMax = 128
+    static let retentionDays: UInt64 = 365
+
+    func handle(_ command: Command, in turn: inout ActorTurn) throws(MeshError) {
+        switch command {
+        case .add(let rows, let hour, let batch):
+            if turn.state.isEmpty {
+                turn.setTimer("expiry", after: Self.retentionDays * 86_400_000, Command.expired)
+            }
+            turn.reply(true)
+            if let batch {
+                guard try turn.load("n" + batch.node, as: String.self) != batch.id else { return }
+                turn.store(batch.id, as: "n" + batch.node)
+            }
+            try self.add(rows, hour: hour, in: &turn)
+        case .read(let from, let to):
+            var rows: [UsageRow] = []
+            for key in turn.state.keys(prefix: "g") {
+                if let row = try turn.load(key, as: Group.self)?.sum(from: from, to: to) { rows.append(row) }
+            }
+            turn.reply(Page(rows: rows, next: try turn.load("pages") ?? []))
+        case .expired:
+            for key in turn.state.keys(prefix: "g") { self.publish(nil, as: key, in: &turn) }
+            turn.removeState()
+        }
+    }
+
+    private func publish(_ group: [UInt8]?, as key: String, in turn: inout ActorTurn) {
+        guard let name = turn.path.segments.last, let dot = name.firstIndex(of: ".") else { return }
+        turn.write(group, toPartition: "\(UsageSums.prefix)\(name[..<dot])/\(name[dot...])/\(key)")
+    }
+
+    private func add(_ rows: [UsageRow], hour: Int, in turn: inout ActorTurn) throws(MeshError) {
+        let name = String(turn.path.segments.last ?? "")
+        var passed: [String: [UsageRow]] = [:]
+        for row in rows {
+            let id = digest(name, String(decoding: JSON.encode(row.group), as: UTF8.self))
+            let known: Group? = try turn.load("g" + id)
+            guard known != nil || turn.state.keys(prefix: "g").count < Self.groupsMax else {
+                passed["\(name)-\(id.prefix(1))", default: []].append(row)
+                continue
+            }
+            var group = known ?? Group(names: row.group)
+            group.hours[hour, default: UsageRow()].add(row)
+            turn.store(group, as: "g" + id)
+            self.publish(turn.state["g" + id], as: "g" + id, in: &turn)
+        }
+        guard !passed.isEmpty else { return }
+        let pages: [String] = try turn.load("pages") ?? []
+        turn.store(Set(pages).union(passed.keys).sorted(), as: "pages")
+        for (page, rows) in passed.sorted(by: { $0.key < $1.key }) {
+            turn.tell(SystemPath.usage(page), Command.add(rows, hour: hour, batch: nil))
+        }
+    }
+}
+
+/// An hour in UTC, the ledger's unit of time.
+struct UsageHour {
+    static let milliseconds: UInt64 = 3_600_000
+
+    /// Since 1970.
+    let number: Int
+
+    init(milliseconds: UInt64) { self.number = Int(milliseconds / Self.milliseconds) }
+
+    var ofDay: Int { self.number % 24 }
+    var ledger: ActorPath { SystemPath.usage(Self.page(ofDay: self.number / 24)) }
+
+    func ledger(in partition: Partition, of placement: Placement) -> ActorPath {
+        let name = Self.page(ofDay: self.number / 24) + "."
+        return SystemPath.usage(name + (placement.ending(of: SystemPath.usage(name).description, in: partition) ?? ""))
+    }
+
+    /// The first page of a day is named by its date.
+    static func page(ofDay day: Int) -> String { String(wallTime(UInt64(day) * 24 * Self.milliseconds).prefix(10)) }
+}

@@ -1,0 +1,67 @@
+internal import MeshAPI
+internal import MeshCore
+internal import Synchronization
+
+// The frames for which the worker executes nothing itself.
+extension WorkerExecution {
+    func answer(_ request: WorkerFrame.Request, key: String) async throws -> NodeFrame.Answer? {
+        func result(_ value: some Encodable) -> NodeFrame.Answer {
+            .result(NodeFrame.Result(JSONValue(encoding: value)))
+        }
+        switch request {
+        case .call(let frame):
+            let call: @Sendable () async throws -> JSONValue = {
+                try await self.run.call(
+                    frame.agent, frame.input ?? .null, variables: frame.context ?? [:], session: frame.session,
+                    timeout: frame.timeout.map(Duration.milliseconds), budget: frame.budget, key: key)
+            }
+            return result(try await frame.stream == true ? self.streaming(call, key: key) : call())
+        case .sleep(let milliseconds):
+            try await self.run.sleep(for: .milliseconds(milliseconds), key: key)
+            return result(JSONValue.null)
+        case .ask(let frame):
+            let timeout = frame.timeout.map(Duration.milliseconds)
+            return result(try await self.run.ask(frame.prompt, schema: frame.schema ?? [:], timeout: timeout, key: key))
+        case .peek: return self.attempt.recordedEnd(of: key).flatMap(self.result) ?? .absent
+        case .history(let count): return result(try await self.attempt.conversation(lastExchanges: max(0, count ?? 50)))
+        }
+    }
+
+    /// Sends the child's chunks to the worker while `call` waits for it.
+    private func streaming(_ call: @escaping @Sendable () async throws -> JSONValue, key: String) async throws
+        -> JSONValue
+    {
+        let attempt = self.attempt
+        guard attempt.recordedEnd(of: key) == nil else { return try await call() }
+        attempt.change { $0.streams += 1 }
+        defer { attempt.change { $0.streams -= 1 } }
+        let ended = Signal(period: .seconds(1))
+        return try await withThrowingTaskGroup(of: JSONValue.self) { group in
+            group.addTask {
+                defer { ended.fire() }
+                return try await call()
+            }
+            // The child exists a moment after the step has begun, or never if the call is refused.
+            var backoff = PollBackoff(for: .seconds(600))
+            while case let isLastTry = ended.version > 0 {
+                if let child = attempt.child(at: key), let events = try? await attempt.service.events(of: child) {
+                    try await self.forward(events, of: child, key: key)
+                    break
+                }
+                guard !isLastTry, try await backoff.wait() else { break }
+            }
+            return try await group.next() ?? .null
+        }
+    }
+
+    private func forward(_ events: RunEvents, of child: String, key: String) async throws {
+        try await events.read { batch in
+            for event in batch where event.body.run == child && [.chunk, .reset].contains(event.kind) {
+                self.attempt.noteActivity()
+                let step = event.body.step
+                try await self.send(
+                    .answer(key: key, event.kind == .chunk ? .chunk(step: step, event.body.data) : .reset(step: step)))
+            }
+        }
+    }
+}

@@ -1,0 +1,306 @@
+internal import MeshAPI
+internal import MeshModels
+internal import MeshWorkers
+internal import Synchronization
+
+/// One execution of a run's function in a worker. It takes the steps that the worker's frames ask for.
+final class WorkerExecution: Sendable {
+    /// What the worker sends about a step that it executes.
+    private enum StepFrame: Sendable {
+        case output(WorkerFrame.Output)
+        case end(WorkerFrame.Outcome)
+    }
+
+    /// A step, a wait or the body, in a task of its own.
+    private struct Open {
+        var task: Task<Void, Never>
+        /// Only of a step that the worker executes.
+        var frames: AsyncStream<StepFrame>.Continuation?
+    }
+
+    private struct State {
+        var open: [String: Open] = [:]
+        var body: StepEnd?
+        var isWaiting = false
+    }
+
+    let run: RunContext
+    let attempt: Attempt
+    let channel: WorkerChannel
+    private let contract: AgentContract
+    private let state = Mutex(State())
+
+    init(_ run: RunContext, of attempt: Attempt, contract: AgentContract, channel: WorkerChannel) {
+        self.run = run
+        self.attempt = attempt
+        self.contract = contract
+        self.channel = channel
+    }
+
+    private var isEphemeral: Bool { self.attempt.service.settings.isEphemeral }
+
+    func output() async throws -> JSONValue {
+        guard !self.attempt.isStopping else { throw CancellationError() }
+        self.run.remember(ChatMessage(.user, self.run.input.text))
+        let finish = try? await self.serve()
+        if finish == nil {
+            // An execution that has lost its worker records nothing more, and the run is dispatched again.
+            if !Task.isCancelled, !self.isEphemeral { self.attempt.abandon() }
+            try? await self.send(.stop(self.attempt.isStopping ? .canceled : .suspended))
+        }
+        if let finish { await self.endBody(usage: finish.usage) }
+        let open = self.state.withLock { Array($0.open.values) }
+        for entry in open { entry.task.cancel() }
+        for entry in open { await entry.task.value }
+        guard let finish else {
+            try Task.checkCancellation()
+            throw AgentError(.agentDied, "the worker \(self.channel.instance) disconnected during the call")
+        }
+        if let failure = finish.error { throw self.error(failure) }
+        let body = self.state.withLock { $0.body }
+        if let error = body?.error { throw error }
+        let streamed = self.contract.streaming ? ChunkText.output(body?.text ?? "", values: self.streamsValues) : .null
+        let output = finish.output ?? streamed
+        let files = try await self.attempt.prepareFiles(finish.files ?? [:])
+        self.attempt.change { $0.files = files }
+        self.run.remember(ChatMessage(.assistant, output.text))
+        return output
+    }
+
+    /// A worker that cannot be reached ends the attempt, so that no step records this as its error.
+    func send(_ frame: NodeFrame) async throws {
+        do { try await self.channel.send(JSON.encode(frame)) } catch {
+            if !Task.isCancelled, !self.isEphemeral { self.attempt.abandon() }
+            throw error
+        }
+    }
+
+    private var streamsValues: Bool { self.contract.chunkSchema.map { $0["type"] != "string" } ?? false }
+
+    /// Returns the `finish` frame, or nil if the worker has gone.
+    private func serve() async throws -> WorkerFrame.Outcome? {
+        let record = self.attempt.record
+        var start = NodeFrame.Run(self.run, attempt: self.attempt.number)
+        (start.ephemeral, start.owner) = (self.isEphemeral, record.owner)
+        (start.parent, start.traceparent) = (record.parent?.run, record.trace?.traceparent())
+        try await self.send(.run(start))
+        while case let lines = try await self.channel.incoming.receive(), !lines.isEmpty {
+            for line in lines {
+                do {
+                    guard let frame = try self.frame(in: line) else { continue }
+                    if case .finish(let outcome) = frame { return outcome }
+                    try self.handle(frame)
+                } catch let error as DecodingError where Self.isAboutValue(error) {
+                    // A rejected worker exits, and the run would go on to end the next one.
+                    let failure = AgentError(
+                        .invalidOutput, "the function produced a value that the node cannot read",
+                        hint: "a number may be too large; send it as a string")
+                    return WorkerFrame.Outcome(error: failure)
+                } catch {
+                    let start = String(decoding: line.prefix(100), as: UTF8.self)
+                    await self.channel.reject(because: "invalid frame: \(describe(decodingError: error)): \(start)")
+                    return nil
+                }
+            }
+            await self.updateSlot()
+        }
+        return nil
+    }
+
+    /// Whether the function's data is at fault, and not the worker.
+    private static func isAboutValue(_ error: DecodingError) -> Bool {
+        switch error {
+        case .dataCorrupted: return true
+        case .typeMismatch(_, let context):
+            let field: String = context.codingPath.first?.stringValue ?? ""
+            return ["output", "value", "data", "input", "schema"].contains(field)
+        default: return false
+        }
+    }
+
+    /// A value that is too large is not parsed, and fails the step or the run that it belongs to.
+    private func frame(in line: [UInt8]) throws -> WorkerFrame? {
+        struct Head: Decodable {
+            var type: WorkerFrame.Kind
+            var key: String?
+            var usage: FrameUsage?
+        }
+        do { try AgentLimits.checkUnparsed(line, as: "the function's value", except: "files") } catch {
+            let head = try JSON.decode(Head.self, from: line)
+            let (key, outcome) = (head.key ?? "", WorkerFrame.Outcome(error: error, usage: head.usage))
+            switch head.type {
+            case .progress: return nil
+            case .end: return .end(key: key, outcome)
+            case .finish, .chunk: return .finish(outcome)
+            default:
+                try self.checkIsFree(key)
+                self.spawn(key, frames: nil) { throw error }
+                return nil
+            }
+        }
+        return try JSON.decode(WorkerFrame.self, from: line)
+    }
+
+    private func checkIsFree(_ key: String) throws {
+        guard key == WorkerFrame.body || self.state.withLock({ $0.open[key] != nil }) else { return }
+        throw AgentError(.invalidArgument, "its key is in use")
+    }
+
+    private func handle(_ frame: WorkerFrame) throws {
+        switch frame {
+        case .drain: self.attempt.change { $0.shouldYield = !self.isEphemeral }
+        case .stopped, .finish: break
+        case .output(let key, let output):
+            let open = self.state.withLock { $0.open[key] }
+            let frames = open == nil && key == WorkerFrame.body ? self.beginBody() : open?.frames
+            frames?.yield(.output(output))
+            self.attempt.noteActivity()
+        case .end(let key, let outcome):
+            if key == WorkerFrame.body { try self.checkIsFree(key) }
+            self.state.withLock { $0.open[key] }?.frames?.yield(.end(outcome))
+        case .cancel(let key): self.state.withLock { $0.open[key] }?.task.cancel()
+        case .step(let key, let step):
+            try self.checkIsFree(key)
+            self.beginStep(step, key: key)
+        case .request(let key, let request):
+            try self.checkIsFree(key)
+            self.spawn(key, frames: nil) {
+                if case .ask = request { try await self.untilBodyHasBegun() }
+                return try await self.answer(request, key: key)
+            }
+        }
+    }
+
+    /// Readers stop at a question, so the journal must name the text that was streamed before it.
+    private func untilBodyHasBegun() async throws {
+        var backoff = PollBackoff(for: .seconds(2))
+        while self.state.withLock({ $0.open[WorkerFrame.body] != nil && $0.body == nil }),
+            let claim = try? await self.attempt.service.record(of: self.run.id)?.open?.claim,
+            !claim.steps.contains(WorkerFrame.body), try await backoff.wait()
+        {}
+    }
+
+    private func beginStep(_ frame: WorkerFrame.Step, key: String) {
+        let start = StepStart(
+            key: key, kind: String((frame.kind ?? "step").prefix(64)), name: frame.name.map { String($0.prefix(128)) },
+            digest: frame.digest.map { String($0.prefix(64)) }, node: self.channel.node, values: frame.values)
+        let (frames, continuation) = AsyncStream.makeStream(of: StepFrame.self)
+        self.spawn(key, frames: continuation) {
+            var outcome: StepEnd?
+            let end = try await self.attempt.execute(start, mode: frame.once == true ? .once : .lazy) { step in
+                let order = NodeFrame.Execute(
+                    idempotencyKey: step.idempotencyKey, traceparent: StepActivity.current?.traceparent)
+                try await self.send(.answer(key: key, .execute(order)))
+                let end = try await self.follow(frames, of: step, values: start.values == true)
+                step.files.withLock { $0 = end.files }
+                outcome = StepEnd(key: key, error: end.error.map { AgentError(wrapping: self.error($0)) })
+                if let error = outcome?.error { throw error }
+                return end.value ?? .null
+            }
+            guard let outcome, outcome.error == end.error else { return self.result(of: end) }
+            return .recorded
+        }
+    }
+
+    private func beginBody() -> AsyncStream<StepFrame>.Continuation {
+        let values = self.streamsValues
+        let start = StepStart(key: WorkerFrame.body, kind: "body", node: self.channel.node, values: values ? true : nil)
+        let (frames, continuation) = AsyncStream.makeStream(of: StepFrame.self)
+        let task = Task {
+            let end = try? await self.attempt.execute(start, mode: .background) { step in
+                _ = try await self.follow(frames, of: step, values: values)
+                return .null
+            }
+            continuation.finish()
+            self.state.withLock { $0.body = end }
+        }
+        self.state.withLock { $0.open[WorkerFrame.body] = Open(task: task, frames: continuation) }
+        return continuation
+    }
+
+    private func endBody(usage: FrameUsage?) async {
+        if self.state.withLock({ $0.open[WorkerFrame.body] }) == nil, usage?.usage ?? Usage() != Usage() {
+            _ = self.beginBody()
+        }
+        guard let body = self.state.withLock({ $0.open[WorkerFrame.body] }) else { return }
+        body.frames?.yield(.end(WorkerFrame.Outcome(usage: usage)))
+        await withTaskCancellationHandler {
+            await body.task.value
+        } onCancel: {
+            body.task.cancel()
+        }
+    }
+
+    /// Passes a step's chunks and progress on, and returns its `end` frame.
+    private func follow(_ frames: AsyncStream<StepFrame>, of step: RunStep, values: Bool) async throws
+        -> WorkerFrame.Outcome
+    {
+        for await frame in frames {
+            switch frame {
+            case .output(.chunk(let data)): step.chunk(ChunkText.text(of: data, values: values))
+            case .output(.progress(let data)): step.progress(data)
+            case .output(.reset): step.reset()
+            case .end(let frame):
+                if let count = frame.usage { step.count(count.usage) }
+                if let model = frame.usage?.model { StepActivity.current?.note(model: model) }
+                return frame
+            }
+        }
+        throw CancellationError()
+    }
+
+    /// The frame for a step's end. A canceled step has none: the function that canceled it will do so again.
+    func result(of end: StepEnd) -> NodeFrame.Answer? {
+        guard end.error != .canceled else { return nil }
+        if let error = end.error { return .result(NodeFrame.Result(error: error, files: end.files)) }
+        return .result(NodeFrame.Result(end.result?.value ?? .null, files: end.files))
+    }
+
+    /// Runs `answer` in a task, and sends the frame that it returns.
+    private func spawn(
+        _ key: String, frames: AsyncStream<StepFrame>.Continuation?,
+        _ answer: @escaping @Sendable () async throws -> NodeFrame.Answer?
+    ) {
+        self.state.withLock { state in
+            let task = Task {
+                var frame: NodeFrame.Answer?
+                do { frame = try await answer() } catch {
+                    self.attempt.abandon(ifMeshFailed: error)
+                    guard !self.attempt.state.withLock({ $0.isOver }) else { return }
+                    frame = self.result(of: StepEnd(key: key, error: AgentError(wrapping: error)))
+                }
+                frames?.finish()
+                self.state.withLock { $0.open[key] = nil }
+                await self.updateSlot()
+                if let frame, !Task.isCancelled { try? await self.send(.answer(key: key, frame)) }
+            }
+            state.open[key] = Open(task: task, frames: frames)
+        }
+    }
+
+    /// Gives the slot back while the function waits and executes no step.
+    private func updateSlot() async {
+        let changed = self.state.withLock { state -> Bool? in
+            let open = state.open.lazy.filter { $0.key != WorkerFrame.body }
+            // A step with an open step inside waits for that one. Otherwise parents could hold every slot that their
+            // children need.
+            let isWaiting =
+                !open.isEmpty
+                && open.allSatisfy { entry in
+                    guard entry.value.frames != nil else { return true }
+                    let prefix = entry.key + "/"
+                    return open.contains { $0.key.hasPrefix(prefix) }
+                }
+            return exchange(&state.isWaiting, with: isWaiting) == isWaiting ? nil : isWaiting
+        }
+        if let changed { try? await self.channel.setWaiting(changed) }
+    }
+
+    /// An error that passes through from a child keeps the place where it arose.
+    private func error(_ failure: FrameFailure) -> AgentError {
+        let place: JSONObject = ["node": .string(self.channel.node), "worker": .string(self.channel.instance)]
+        return AgentError(
+            failure.code, failure.message, hint: failure.hint ?? "",
+            details: .object(place.merging(failure.details?.object ?? [:]) { $1 }))
+    }
+}

@@ -1,0 +1,216 @@
+public import MeshAPI
+public import MeshCore
+internal import MeshDocuments
+public import MeshWorkers
+
+/// The contract of an agent that workers execute. It is the stored spec of a definition of the kind `Function`.
+struct FunctionSpec: Codable, Sendable {
+    var name: String
+    var description: String?
+    var version: String?
+    var namespace: String?
+    var labels: [String: String]?
+    var tags: [String]?
+    var inputSchema: JSONValue?
+    var outputSchema: JSONValue?
+    var chunkSchema: JSONValue?
+    var streaming: Bool?
+    var invocable: Bool?
+    var mcp: Bool?
+    var timeout: UInt32?
+    var concurrencyMax: Int?
+    var holdsSlot: Bool?
+    /// The `kind: Worker` that registered it.
+    var worker: String?
+
+    private enum CodingKeys: String, CodingKey {
+        case name, description, version, namespace, labels, tags, streaming, invocable, mcp, worker
+        case inputSchema = "input_schema"
+        case outputSchema = "output_schema"
+        case chunkSchema = "chunk_schema"
+        case timeout = "timeout_ms"
+        case concurrencyMax = "max_concurrency"
+        case holdsSlot = "hold_slot"
+    }
+}
+
+/// Stores the contracts of workers as definitions, so that they outlive the workers.
+public struct WorkerRegistry: Sendable {
+    public typealias Apply = @Sendable ([ActorDefinition]) async throws -> Void
+
+    /// The demand for the processes of one `kind: Worker`, in the whole mesh.
+    public struct Load: Sendable {
+        /// Runs that wait or execute. Active actors count as one.
+        public var depth: Int
+        /// Its processes that are connected and take work.
+        public var attached: Int
+        /// It has registered its agents at least once.
+        public var isKnown: Bool
+    }
+
+    private struct ActorContract: Decodable {
+        var name: String
+        var path: String
+        var mailboxLimit: Int?
+
+        private enum CodingKeys: String, CodingKey {
+            case name, path
+            case mailboxLimit = "mailbox_limit"
+        }
+    }
+
+    /// Of the definitions of agents that workers execute.
+    public static let kind = "Function"
+    /// Of one worker. They are stored together.
+    private static let contractsMax = 256
+
+    public let hub: WorkerHub
+    private let mesh: any MeshClient
+    private let apply: Apply
+
+    public init(hub: WorkerHub, mesh: any MeshClient, apply: @escaping Apply) {
+        self.hub = hub
+        self.mesh = mesh
+        self.apply = apply
+    }
+
+    /// The loader for `kind`.
+    public static func agent(from compiled: [UInt8]) throws -> Agent {
+        let spec = try JSON.decode(FunctionSpec.self, from: compiled)
+        var contract = AgentContract(name: spec.name)
+        (contract.kind, contract.description, contract.version) = (self.kind, spec.description ?? "", spec.version)
+        (contract.namespace, contract.labels, contract.tags) = (spec.namespace, spec.labels ?? [:], spec.tags ?? [])
+        (contract.inputSchema, contract.outputSchema) = (spec.inputSchema ?? [:], spec.outputSchema ?? [:])
+        (contract.streaming, contract.chunkSchema) = (spec.streaming ?? false, spec.chunkSchema)
+        contract.invocable = spec.invocable ?? true
+        contract.mcp = spec.mcp
+        // A schema that this node cannot check is left to the worker.
+        return Agent(
+            contract, inputSchema: try? JSONSchema(contract.inputSchema),
+            timeout: spec.timeout.map { .milliseconds($0) }, concurrencyMax: spec.concurrencyMax.map { max(1, $0) },
+            holdsSlot: spec.holdsSlot ?? false
+        ) { _ in
+            throw AgentError(.notAvailable, "\(spec.name) runs on workers, and this node cannot reach any")
+        }
+    }
+
+    /// Serves one worker until its connection ends.
+    public func serve(_ socket: any WorkerSocket, as caller: Caller) async {
+        await self.hub.serve(socket, isRestricted: caller.role != .admin) {
+            try Self.check($0, against: caller)
+            try await self.register($0)
+        }
+    }
+
+    private static func check(_ hello: WorkerHello, against caller: Caller) throws(MeshError) {
+        guard let patterns = caller.agents else { return }
+        let names = (hello.agents ?? []).map { $0["name"]?.string ?? "" }
+        let refused = names.first { !caller.mayUse($0) }.map { "the agent '\($0.prefix(64))'" }
+        guard refused != nil || hello.actors?.isEmpty == false else { return }
+        throw MeshError(
+            .unauthenticated, "\(caller.id ?? "") may not serve \(refused ?? "actors")",
+            hint: "it is limited to the agents \(patterns.joined(separator: ", "))")
+    }
+
+    public func load(ofWorker name: String) -> Load {
+        func specs<Spec: Decodable>(_ kind: String, as type: Spec.Type) -> [Spec] {
+            self.mesh.definitions(ofKind: kind).compactMap(StoredAgent.init)
+                .compactMap { try? JSON.decode(type, from: $0.spec.utf8) }
+        }
+        let agents = specs(Self.kind, as: FunctionSpec.self).filter { $0.worker == name }
+        let actors = specs(WorkerActorSpec.kind, as: WorkerActorSpec.self).filter { $0.worker == name }
+        let (waiting, workers) = (self.hub.waiting, self.hub.workers.filter { $0.worker == name })
+        let runs = agents.reduce(workers.reduce(0) { $0 + $1.busy }) { $0 + (waiting[.agent($1.name)] ?? 0) }
+        let hasActors = workers.contains { $0.activations > 0 } || actors.contains { waiting[.actor($0.name)] != nil }
+        return Load(
+            depth: runs + (hasActors ? 1 : 0), attached: workers.count { !$0.draining },
+            isKnown: !agents.isEmpty || !actors.isEmpty)
+    }
+
+    private func register(_ hello: WorkerHello) async throws {
+        let (agents, actors) = (hello.agents ?? [], hello.actors ?? [])
+        guard agents.count + actors.count <= Self.contractsMax else {
+            throw MeshError(
+                .tooLarge, "a worker has at most \(Self.contractsMax) agents and actors",
+                hint: "spread them over several workers")
+        }
+        let definitions =
+            try agents.map { try self.definition(ofAgent: $0, worker: hello.worker) }
+            + actors.map { try self.definition(ofActor: $0, worker: hello.worker) }
+        var changed: [ActorDefinition] = []
+        for definition in definitions {
+            let name = ActorDefinition.name(inKey: definition.name)
+            guard definitions.count(where: { $0.name == definition.name }) == 1 else {
+                throw MeshError(.invalidArgument, "the worker registers '\(name)' twice", hint: "rename one of the two")
+            }
+            let existing = self.mesh.definition(named: definition.name)
+            if let existing, StoredAgent(existing)?.kind != StoredAgent(definition)?.kind {
+                throw MeshError(
+                    .conflict, "'\(name)' is already defined by a file, as kind \(existing.kind)",
+                    hint: "choose another name, or remove it: 'meshnode delete --kind \(existing.kind) \(name)'")
+            }
+            if existing != definition { changed.append(definition) }
+        }
+        if !changed.isEmpty { try await self.apply(changed) }
+    }
+
+    private func definition(ofAgent json: JSONValue, worker: String?) throws -> ActorDefinition {
+        var spec = try Self.decode(FunctionSpec.self, from: json)
+        let key = AgentCatalog.key(of: spec.name)
+        guard ActorDefinition.isDottedName(spec.name), let path = try? PathPattern("/meshnode/" + key) else {
+            throw MeshError(
+                .invalidArgument, "'\(spec.name.prefix(64))' is not a valid name for an agent",
+                hint: "use up to 63 letters, digits and '_.-', beginning with a letter or a digit")
+        }
+        spec.worker = worker ?? self.owner(of: key)
+        return ActorDefinition(
+            name: key, path: path, handler: .named(kind: Self.kind, spec: JSON.encode(spec)),
+            source: Self.source(Self.kind, spec.name))
+    }
+
+    private func definition(ofActor json: JSONValue, worker: String?) throws -> ActorDefinition {
+        let contract = try Self.decode(ActorContract.self, from: json)
+        let key = contract.name.lowercased().split { !$0.isASCII || !$0.isLetter && !$0.isNumber }.joined(
+            separator: "-")
+        let path: PathPattern
+        do { path = try PathPattern(contract.path) } catch {
+            throw MeshError(.invalidArgument, "the path of the actor \(key): \(error)")
+        }
+        let spec = WorkerActorSpec(name: contract.name, worker: worker ?? self.owner(of: key))
+        return ActorDefinition(
+            name: key, path: path, handler: .named(kind: WorkerActorSpec.kind, spec: JSON.encode(spec)),
+            mailboxLimit: contract.mailboxLimit ?? ActorDefinition.mailboxLimitDefault,
+            source: Self.source(ActorDefinition.actorKind, key))
+    }
+
+    /// A worker that someone starts by hand does not take a name away from the `kind: Worker` that scales with it.
+    private func owner(of key: String) -> String? {
+        let stored = self.mesh.definition(named: key).flatMap(StoredAgent.init)
+        return stored.flatMap { try? JSON.decode(JSONValue.self, from: $0.spec.utf8) }?["worker"]?.string
+    }
+
+    private static func source(_ kind: String, _ name: String) -> String {
+        "# The \(kind) \(name) is registered by its workers, and has no file.\n"
+    }
+
+    private static func decode<Contract: Decodable>(_ type: Contract.Type, from json: JSONValue) throws -> Contract {
+        do {
+            try json.checkSize(as: "a contract")
+            return try JSON.decode(type, from: JSON.encode(json))
+        } catch {
+            let name = json["name"]?.text.prefix(64) ?? ""
+            throw MeshError(.invalidArgument, "the contract '\(name)' is invalid: \(describe(decodingError: error))")
+        }
+    }
+}
+
+/// Names the field that is missing or has the wrong type.
+package func describe(decodingError error: any Error) -> String {
+    switch error as? DecodingError {
+    case .keyNotFound(let key, _)?: "it lacks '\(key.stringValue)'"
+    case .typeMismatch(_, let context)?, .valueNotFound(_, let context)?:
+        "'\(context.codingPath.map(\.stringValue).joined(separator: "."))' has the wrong type"
+    case .dataCorrupted(let context)?: context.debugDescription
+    default: "\(error)"
+    }
+}

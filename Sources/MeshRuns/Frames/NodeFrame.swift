@@ -1,0 +1,121 @@
+package import MeshAPI
+
+/// A frame that a node sends to a worker about a run (docs/reference/worker-protocol.md).
+package enum NodeFrame: Sendable {
+    case run(Run)
+    case stop(StopReason)
+    /// About one step or request.
+    case answer(key: String, Answer)
+
+    package struct Run: Codable, Sendable {
+        package var agent: String
+        package var run: String
+        package var attempt: Int
+        package var input: JSONValue
+        package var context: [String: JSONValue]
+        package var ephemeral = false
+        @Nullable package var session: String?
+        @Nullable package var owner: String?
+        @Nullable package var parent: String?
+        @Nullable package var traceparent: String?
+
+        package init(_ run: RunContext, attempt: Int) {
+            (self.agent, self.run, self.attempt) = (run.agent, run.id, attempt)
+            (self.input, self.context) = (run.input, run.variables)
+            self.session = run.session
+        }
+    }
+
+    package enum StopReason: String, Codable, Sendable {
+        case canceled
+        /// The run will be replayed.
+        case suspended
+    }
+
+    package enum Answer: Sendable {
+        case execute(Execute)
+        case recorded
+        case result(Result)
+        case absent
+        /// Of a child whose call streams.
+        case chunk(step: String?, JSONValue)
+        case reset(step: String?)
+    }
+
+    package struct Execute: Codable, Sendable {
+        package var idempotencyKey: String
+        @Nullable package var traceparent: String?
+
+        package init(idempotencyKey: String, traceparent: String?) {
+            self.idempotencyKey = idempotencyKey
+            self.traceparent = traceparent
+        }
+
+        private enum CodingKeys: String, CodingKey {
+            case traceparent
+            case idempotencyKey = "idempotency_key"
+        }
+    }
+
+    package struct Result: Codable, Sendable {
+        package var value: JSONValue?
+        package var error: FrameFailure?
+        package var files: [String: FileWrite]?
+
+        package init(_ value: JSONValue, files: [String: FileWrite]? = nil) {
+            (self.value, self.files) = (value, files)
+        }
+
+        package init(error: AgentError, files: [String: FileWrite]? = nil) {
+            (self.error, self.files) = (FrameFailure(error), files)
+        }
+    }
+
+    private enum Kind: String, Codable { case run, stop, execute, recorded, result, absent, chunk, reset }
+}
+
+extension NodeFrame: Codable {
+    package init(from decoder: any Decoder) throws {
+        let fields = try decoder.container(keyedBy: FrameKey.self)
+        func answer(_ answer: Answer) throws -> NodeFrame {
+            .answer(key: try fields.decode(String.self, forKey: .key), answer)
+        }
+        let step = try fields.decodeIfPresent(String.self, forKey: .step)
+        switch try fields.decode(Kind.self, forKey: .type) {
+        case .run: self = .run(try Run(from: decoder))
+        case .stop: self = .stop(try fields.decode(StopReason.self, forKey: .reason))
+        case .execute: self = try answer(.execute(Execute(from: decoder)))
+        case .recorded: self = try answer(.recorded)
+        case .result: self = try answer(.result(Result(from: decoder)))
+        case .absent: self = try answer(.absent)
+        case .chunk: self = try answer(.chunk(step: step, fields.decode(JSONValue.self, forKey: .data)))
+        case .reset: self = try answer(.reset(step: step))
+        }
+    }
+
+    package func encode(to encoder: any Encoder) throws {
+        var fields = encoder.container(keyedBy: FrameKey.self)
+        func write(_ kind: Kind, _ key: String? = nil, _ rest: (any Encodable)? = nil) throws {
+            try fields.encode(kind, forKey: .type)
+            try fields.encodeIfPresent(key, forKey: .key)
+            try rest?.encode(to: encoder)
+        }
+        func write(_ kind: Kind, _ key: String, step: String?, data: JSONValue) throws {
+            try write(kind, key)
+            try fields.encode(step, forKey: .step)
+            try fields.encode(data, forKey: .data)
+        }
+        switch self {
+        case .run(let run): try write(.run, nil, run)
+        case .stop(let reason):
+            try write(.stop)
+            try fields.encode(reason, forKey: .reason)
+        case .answer(let key, .execute(let execute)): try write(.execute, key, execute)
+        case .answer(let key, .recorded): try write(.recorded, key)
+        case .answer(let key, .result(let result)): try write(.result, key, result)
+        case .answer(let key, .absent): try write(.absent, key)
+        case .answer(let key, .chunk(let step, let data)): try write(.chunk, key, step: step, data: data)
+        case .answer(let key, .reset(let step)): try write(.reset, key, step: step, data: .null)
+        }
+    }
+}

@@ -1,0 +1,162 @@
+package import MeshAPI
+
+/// A frame that a worker sends about a run (docs/reference/worker-protocol.md).
+package enum WorkerFrame: Sendable {
+    /// Asks whether to execute a step.
+    case step(key: String, Step)
+    case end(key: String, Outcome)
+    case output(key: String, Output)
+    case request(key: String, Request)
+    case cancel(key: String)
+    case finish(Outcome)
+    case stopped
+    case drain
+
+    package struct Step: Codable, Sendable {
+        package var kind: String?
+        package var name: String?
+        package var digest: String?
+        package var once: Bool?
+        /// Its chunks are JSON values.
+        package var values: Bool?
+
+        package init(_ step: StepIdentity, once: Bool) {
+            (self.kind, self.name, self.digest, self.once) = (step.kind, step.name, step.inputDigest, once)
+        }
+    }
+
+    /// How a step or the function has ended. A step has a `value`, and the function an `output`.
+    package struct Outcome: Codable, Sendable {
+        package var value: JSONValue?
+        package var output: JSONValue?
+        package var error: FrameFailure?
+        package var usage: FrameUsage?
+        package var files: [String: FileWrite]?
+
+        package init(error: AgentError? = nil, usage: FrameUsage? = nil) {
+            (self.error, self.usage) = (error.map(FrameFailure.init), usage)
+        }
+    }
+
+    /// What a step that is executing shows to readers.
+    package enum Output: Sendable {
+        case chunk(JSONValue)
+        case progress(JSONValue)
+        case reset
+    }
+
+    /// What the node does for the worker, and answers with a result.
+    package enum Request: Sendable {
+        case call(Call)
+        case sleep(milliseconds: UInt64)
+        case ask(Ask)
+        case peek
+        case history(count: Int?)
+    }
+
+    package struct Call: Codable, Sendable {
+        package var agent: String
+        package var input: JSONValue?
+        package var session: String?
+        package var context: [String: JSONValue]?
+        package var timeout: UInt64?
+        package var budget: Budget?
+        package var stream: Bool?
+
+        package init(_ agent: String, input: JSONValue, timeout: Duration?) {
+            (self.agent, self.input, self.timeout) = (agent, input, timeout?.timerMilliseconds)
+        }
+
+        private enum CodingKeys: String, CodingKey {
+            case agent, input, session, context, budget, stream
+            case timeout = "timeout_ms"
+        }
+    }
+
+    package struct Ask: Codable, Sendable {
+        package var prompt: String
+        package var schema: JSONValue?
+        package var timeout: UInt64?
+
+        package init(_ prompt: String, schema: JSONValue, timeout: Duration?) {
+            (self.prompt, self.schema, self.timeout) = (prompt, schema, timeout?.timerMilliseconds)
+        }
+
+        private enum CodingKeys: String, CodingKey {
+            case prompt, schema
+            case timeout = "timeout_ms"
+        }
+    }
+
+    package enum Kind: String, Codable, Sendable {
+        case step, end, chunk, progress, reset, call, sleep, ask, peek, history, cancel, finish, stopped, drain
+    }
+
+    /// The key of the step that takes the chunks and the usage outside all other steps.
+    package static let body = "body"
+    package static let keyBytesMax = 512
+}
+
+extension WorkerFrame: Codable {
+    package init(from decoder: any Decoder) throws {
+        let fields = try decoder.container(keyedBy: FrameKey.self)
+        func key() throws -> String {
+            guard let key = try fields.decodeIfPresent(String.self, forKey: .key),
+                1...Self.keyBytesMax ~= key.utf8.count
+            else { throw AgentError(.invalidArgument, "it needs a 'key' of up to \(Self.keyBytesMax) bytes") }
+            return key
+        }
+        func data() throws -> JSONValue { try fields.decodeIfPresent(JSONValue.self, forKey: .data) ?? .null }
+        switch Kind(rawValue: try fields.decode(String.self, forKey: .type)) {
+        case .step: self = try .step(key: key(), Step(from: decoder))
+        case .end: self = try .end(key: key(), Outcome(from: decoder))
+        case .chunk: self = try .output(key: key(), .chunk(data()))
+        case .progress: self = try .output(key: key(), .progress(data()))
+        case .reset: self = try .output(key: key(), .reset)
+        case .call: self = try .request(key: key(), .call(Call(from: decoder)))
+        case .sleep: self = try .request(key: key(), .sleep(milliseconds: fields.decode(UInt64.self, forKey: .ms)))
+        case .ask: self = try .request(key: key(), .ask(Ask(from: decoder)))
+        case .peek: self = try .request(key: key(), .peek)
+        case .history:
+            self = try .request(key: key(), .history(count: fields.decodeIfPresent(Int.self, forKey: .count)))
+        case .cancel: self = try .cancel(key: key())
+        case .finish: self = try .finish(Outcome(from: decoder))
+        case .stopped: self = .stopped
+        case .drain: self = .drain
+        case nil: throw AgentError(.invalidArgument, "its type is unknown")
+        }
+    }
+
+    package func encode(to encoder: any Encoder) throws {
+        var fields = encoder.container(keyedBy: FrameKey.self)
+        func write(_ kind: Kind, _ key: String? = nil, _ rest: (any Encodable)? = nil) throws {
+            try fields.encode(kind, forKey: .type)
+            try fields.encodeIfPresent(key, forKey: .key)
+            try rest?.encode(to: encoder)
+        }
+        switch self {
+        case .step(let key, let step): try write(.step, key, step)
+        case .end(let key, let outcome): try write(.end, key, outcome)
+        case .output(let key, .chunk(let data)):
+            try write(.chunk, key)
+            try fields.encode(data, forKey: .data)
+        case .output(let key, .progress(let data)):
+            try write(.progress, key)
+            try fields.encode(data, forKey: .data)
+        case .output(let key, .reset): try write(.reset, key)
+        case .request(let key, .call(let call)): try write(.call, key, call)
+        case .request(let key, .sleep(let milliseconds)):
+            try write(.sleep, key)
+            try fields.encode(milliseconds, forKey: .ms)
+        case .request(let key, .ask(let ask)): try write(.ask, key, ask)
+        case .request(let key, .peek): try write(.peek, key)
+        case .request(let key, .history(let count)):
+            try write(.history, key)
+            try fields.encodeIfPresent(count, forKey: .count)
+        case .cancel(let key): try write(.cancel, key)
+        case .finish(let outcome): try write(.finish, nil, outcome)
+        case .stopped: try write(.stopped)
+        case .drain: try write(.drain)
+        }
+    }
+}

@@ -1,0 +1,84 @@
+package import MeshAPI
+package import MeshCore
+
+/// Calls `CommandActor`s. Every command is idempotent, so a call whose outcome is unknown is simply repeated.
+package struct ActorClient: Sendable {
+    /// The first try is short, in case its answer was lost. Later ones are longer, in case the mesh is only slow.
+    private static let callTimeouts = Duration.seconds(2)...Duration.seconds(10)
+
+    package let mesh: any MeshClient
+    /// For one command, with its repeats.
+    package let timeout: Duration
+
+    package init(mesh: any MeshClient, timeout: Duration = .seconds(30)) { (self.mesh, self.timeout) = (mesh, timeout) }
+
+    /// For attempts and readers of a run that is under way, which outlast a lost quorum for a while.
+    package var persistent: ActorClient { ActorClient(mesh: self.mesh, timeout: .seconds(600)) }
+
+    package func call<Answer: Decodable>(
+        _ path: ActorPath, _ command: some Encodable, entries: [[UInt8]] = [], as type: Answer.Type = Answer.self
+    ) async throws -> (answer: Answer, entries: [[UInt8]]) {
+        try Lines.answer(type, in: try await self.send(Lines.join(command, entries), to: path))
+    }
+
+    /// Returns the reply as it is. After the first try it calls `tried`, and `repeated` replaces the body.
+    package func send(
+        _ body: [UInt8], to path: ActorPath, repeated: (() -> [UInt8])? = nil, tried: (() -> Void)? = nil
+    ) async throws -> [UInt8] {
+        var message = OutgoingMessage(path: path, body: body, timeout: Self.callTimeouts.lowerBound)
+        var backoff = PollBackoff(for: self.timeout)
+        while true {
+            do {
+                defer { tried?() }
+                return try await self.mesh.call(message).body
+            } catch let error as MeshError where [.unavailable, .overloaded, .deadlineExceeded].contains(error.code) {
+                guard try await backoff.wait() else {
+                    var error = error
+                    if error.hint.isEmpty {
+                        error.hint = "'meshnode status' shows whether nodes are down or overloaded"
+                    }
+                    throw error
+                }
+                message.timeout = message.timeout.map { min($0 * 2, Self.callTimeouts.upperBound) }
+                if let repeated { message.body = repeated() }
+            }
+        }
+    }
+
+    /// The next entries of a log from `index`, wherever they are. `read` is the owner's command for them.
+    package func page(of log: SegmentedLog, at owner: ActorPath, from index: Int) async throws -> [[UInt8]] {
+        guard let segment = log.segment(holding: index) else {
+            return try await self.call(owner, SegmentActor.Command.read(from: index), as: Ignored.self).entries
+        }
+        // The owner counts an entry before the segment has received it.
+        var backoff = PollBackoff(for: self.timeout)
+        repeat {
+            let page = try await self.call(segment, SegmentActor.Command.read(from: index), as: Ignored.self).entries
+            if !page.isEmpty { return page }
+        } while try await backoff.wait()
+        throw MeshError(
+            .unavailable, "entry \(index) of \(owner) has not arrived at \(segment)",
+            hint: "'meshnode partitions' shows whether a partition has no leader", retryAfter: .seconds(1))
+    }
+}
+
+/// An answer of no interest.
+package struct Ignored: Decodable {
+    package init(from decoder: any Decoder) {}
+}
+
+/// Growing pauses between tries, up to a deadline.
+package struct PollBackoff {
+    private let deadline: ContinuousClock.Instant
+    private var pause = Duration.milliseconds(2)
+
+    package init(for duration: Duration) { self.deadline = .now + duration }
+
+    /// Returns false, without waiting, once the deadline has passed.
+    package mutating func wait() async throws -> Bool {
+        guard ContinuousClock.now < self.deadline else { return false }
+        try await Task.sleep(for: self.pause)
+        self.pause = min(self.pause * 2, .milliseconds(500))
+        return true
+    }
+}

@@ -1,0 +1,90 @@
+package import MeshAPI
+package import MeshCore
+
+/// An append-only list in an actor's state: a run's journal, or a session's conversation.
+///
+/// The owner holds the first entries itself. When it is full, later entries go to segment actors, which the owner
+/// creates one after the other.
+package struct SegmentedLog: Codable, Hashable {
+    /// Of the owner and of each segment; well below the limits of an actor's state.
+    static let entriesMax = 512
+    package static let bytesMax = 4 << 20
+    /// A reply holds at least one entry, and no entry is larger than this.
+    package static let pageBytesMax = 768 << 10
+
+    package private(set) var count = 0
+    /// In the actor that takes the next entry.
+    private var bytes = 0
+    /// The index of each segment's first entry.
+    private var segments: [Int] = []
+    /// Distinguishes the segments from those of an earlier owner with the same path.
+    private var name = ""
+
+    private enum CodingKeys: String, CodingKey { case count, bytes, segments, name }
+
+    package init() {}
+
+    /// The actor that takes the entry owns `blob`.
+    package mutating func append(_ entry: [UInt8], blob: Blob? = nil, in turn: inout ActorTurn) {
+        if self.count - (self.segments.last ?? 0) >= Self.entriesMax || self.bytes + entry.count > Self.bytesMax {
+            if self.name.isEmpty { self.name = digest(turn.path.description, String(turn.now)) }
+            self.segments.append(self.count)
+            self.bytes = 0
+        }
+        if let segment = self.segment(holding: self.count) {
+            turn.tell(segment, SegmentActor.Command.put(index: self.count, blob: blob), entries: [entry])
+        } else {
+            turn.state[Self.key(self.count)] = entry
+            turn.own(blob)
+        }
+        self.count += 1
+        self.bytes += entry.count
+    }
+
+    /// Nil if the owner holds the entry.
+    package func segment(holding index: Int) -> ActorPath? {
+        self.segments.last { $0 <= index }.map { SystemPath.segment(self.name, String($0)) }
+    }
+
+    /// The owner removes its own entries with the rest of its state.
+    package func removeSegments(in turn: inout ActorTurn) {
+        for first in self.segments {
+            turn.tell(SystemPath.segment(self.name, String(first)), SegmentActor.Command.remove)
+        }
+    }
+
+    /// The consecutive entries from `index` that this actor holds, as many as fit a reply.
+    package static func page(from index: Int?, in state: ActorState, bytesMax: Int = pageBytesMax) -> [[UInt8]] {
+        guard let index, index < Int.max - Self.entriesMax else { return [] }
+        var (entries, bytes) = ([[UInt8]](), 0)
+        while let entry = state[Self.key(index + entries.count)] {
+            bytes += entry.count
+            guard entries.isEmpty || bytes <= bytesMax else { break }
+            entries.append(entry)
+        }
+        return entries
+    }
+
+    package static func key(_ index: Int) -> String { "e\(index)" }
+}
+
+/// Holds a range of a `SegmentedLog`.
+package struct SegmentActor: CommandActor {
+    package enum Command: Codable {
+        case put(index: Int, blob: Blob?)
+        case read(from: Int?)
+        case remove
+    }
+
+    package init() {}
+
+    package func handle(_ command: Command, in turn: inout ActorTurn) {
+        switch command {
+        case .put(let index, let blob):
+            turn.state[SegmentedLog.key(index)] = turn.entries.first
+            turn.own(blob)
+        case .read(let index): turn.reply(true, entries: SegmentedLog.page(from: index, in: turn.state))
+        case .remove: turn.removeState()
+        }
+    }
+}
