@@ -66,12 +66,13 @@ import Testing
         }
     }
 
-    @Test("the stored form stays as it is, and anything else is an error")
+    @Test("the stored form stays as it is but for the order of keys, and anything else is an error")
     func stored() throws {
         let stored =
             #"{"apiVersion":"meshnode/v1","kind":"Agent","metadata":{"labels":{"tier":"1"},"name":"a","version":"1.10"},"#
             + #""spec":{"max_concurrency":2,"model":{"primary":{"provider":"ollama"}}}}"#
-        #expect(try Self.read("max_concurrency: 2").compiled == Array(stored.utf8))
+        let compiled = try JSON.decode(JSONValue.self, from: Self.read("max_concurrency: 2").compiled)
+        #expect(compiled.canonical == stored && compiled["spec"]?.object?.keys == ["model", "max_concurrency"])
         #expect(try AgentSpec(compiled: Array(stored.utf8)).concurrencyMax == 2)
         #expect(throws: AgentError.self) { try AgentSpec(compiled: Array(stored.utf8.dropLast())) }
     }

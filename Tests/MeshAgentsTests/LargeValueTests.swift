@@ -13,7 +13,7 @@ struct LargeValueTests {
 
     private static var settings: AgentSettings {
         var settings = TestMesh.settings
-        settings.chunks.grace = .zero
+        settings.chunks = ChunkActor(grace: .zero)
         return settings
     }
 
@@ -62,10 +62,11 @@ struct LargeValueTests {
     func files() async throws {
         let agent = Agent("a") { run in
             let data = run.input == "delete" ? nil : Data(run.input.text.utf8)
-            let changes = try await run.attempt.prepareFiles([
+            let attempt = try #require(run.host as? Attempt)
+            let changes = try await attempt.prepareFiles([
                 "note": FileWrite(data: data), "large": FileWrite(data: Data(Self.large.utf8)),
             ])
-            run.attempt.change { $0.files = changes }
+            attempt.change { $0.files = changes }
             run.remember(ChatMessage(.user, run.input.text))
             guard run.input != "fail" else { throw AgentError("failed", "as asked") }
             return .null

@@ -1,3 +1,4 @@
+import Logging
 import MeshAPI
 import MeshCore
 import Testing
@@ -81,13 +82,15 @@ struct QuestionTests {
     @Test("the timeout stands still while a question is open")
     func timeout() throws {
         let path = SystemPath.run("r")
-        let request = RunRequest(
-            agent: "a", input: .null, definition: StoredAgent(kind: "Test", spec: "a"), gates: [], timeout: 1_000,
-            retention: 1)
+        var request = RunRequest(
+            agent: "a", input: .null, variables: [:], definition: StoredAgent(kind: "Test", spec: "a"), retention: .zero)
+        request.timeout = 1_000
+        let mesh = InMemoryMesh(node: NodeID(high: 1, low: 1), name: "alpha") { _ in nil }
+        let engine = Engine(mesh: mesh, catalog: AgentCatalog([:]), logger: Logger(label: "test"))
         var state = ActorState()
         func timers(_ command: RunActor.Command, at now: UInt64) throws -> [TurnAnswer.Timer.Rhythm] {
             var turn = ActorTurn(path: path, now: now, state: state)
-            try RunActor(settings: AgentSettings()).handle(command, in: &turn)
+            try RunActor(engine: engine).handle(command, in: &turn)
             state = turn.state
             return turn.answer.timers.filter { $0.name == "timeout" }.map(\.rhythm)
         }

@@ -77,7 +77,7 @@ struct SchedulingTests {
             #expect(try await service.finish("a", .integer(limit - 1)).output == "bottom")
             let error = try await service.finish("a", .integer(limit)).error
             #expect(error?.code == "deadlock")
-            #expect(error?.message.contains("waits for max_concurrency \(limit), held by a (run ") == true)
+            #expect(error?.message.hasSuffix("/meshnode/limit/a, which \(limit) of its callers hold") == true)
         }
     }
 
@@ -95,6 +95,8 @@ struct SchedulingTests {
                 try await service.start("a", "y", session: "x"), try await service.start("a", "x", session: "y"),
             ]
             let views = [try await service.end(of: ids[0]).view, try await service.end(of: ids[1]).view]
+            let message = views.compactMap(\.error?.message).joined()
+            #expect(message.contains("waits for its session") && ids.allSatisfy { message.contains("a (run \($0.prefix(8)))") })
             #expect(views.compactMap(\.error?.code) == ["deadlock"] && views.compactMap(\.output) == ["inner"])
         }
     }
@@ -134,7 +136,7 @@ struct SchedulingTests {
         }
         set("y1", owner: "y", created: 9)
         #expect(backlog.waitingForWorker == ["a": 4])
-        #expect((0..<5).map { _ in backlog.next(of: "a")?.run } == ["x1", "y1", "x2", "x3", nil])
+        #expect((0..<5).map { _ in backlog.next(in: RunWork.Queue(agent: "a", needsWorker: true))?.run } == ["x1", "y1", "x2", "x3", nil])
     }
 
     @Test("a long queue at a gate keeps its order through cancels, and its record stays small")
@@ -150,6 +152,18 @@ struct SchedulingTests {
             try gate.handle(.leave(run: id), in: &turn)
         }
         #expect(turn.state.isEmpty)
+    }
+
+    @Test("runs that return to a limit keep their order, and do not change the limit")
+    func returning() throws {
+        let gate = GateActor.limit { true }
+        var turn = ActorTurn(path: SystemPath.limit("a"), now: 0, state: ActorState())
+        for id in ["holder", "new"] { try gate.handle(.enter(run: id, capacity: 1), in: &turn) }
+        for id in ["r1", "r2", "r3"] { try gate.handle(.enter(run: id, capacity: 10, returns: true), in: &turn) }
+        for id in ["r2", "holder"] { try gate.handle(.leave(run: id), in: &turn) }
+        try gate.handle(.enter(run: "r4", capacity: 10, returns: true), in: &turn)
+        let record = try turn.load("gate", as: GateActor.Record.self)
+        #expect(record?.running == ["r1"] && record?.waiting == ["r3", "r4", "new"])
     }
 
     @Test("a request that is repeated after its start was recorded keeps its place in the session")

@@ -17,13 +17,18 @@ import Testing
 
     @Test("an oversized value in a frame fails what it belongs to, unparsed")
     func oversizedFrames() throws {
-        func frame(_ type: String, _ field: String) throws -> WorkerFrame? {
-            try WorkerFrame(line: Array(#"{"type":"\#(type)","key":"k","\#(field)":\#(Self.oversized)}"#.utf8))
+        func outcome(_ type: String, _ field: String) throws -> [String?] {
+            switch try WorkerLine(Array(#"{"type":"\#(type)","key":"k","\#(field)":\#(Self.oversized)}"#.utf8)) {
+            case .frame(.end(let key, let end)): ["end", key, end.error?.code]
+            case .frame(.finish(let end)): ["finish", end.error?.code]
+            case .refused(let key, let error): ["refused", key, error.code]
+            case .dropped: ["dropped"]
+            case .frame: ["parsed"]
+            }
         }
-        let end = try #require(try frame("end", "value"))
-        #expect([end.type, end.key, end.error?.code] == ["end", "k", "too_large"])
-        #expect(try frame("finish", "output")?.error?.code == "too_large")
-        #expect(try frame("call", "input")?.refusal?.code == "too_large")
-        #expect(try frame("progress", "data") == nil)
+        #expect(try outcome("end", "value") == ["end", "k", "too_large"])
+        #expect(try outcome("finish", "output") == ["finish", "too_large"])
+        #expect(try outcome("call", "input") == ["refused", "k", "too_large"])
+        #expect(try outcome("progress", "data") == ["dropped"])
     }
 }

@@ -4,7 +4,7 @@ import MeshCore
 import MeshModels
 import Testing
 
-@testable import MeshAgents
+@testable import MeshEngine
 @testable import MeshGateway
 
 /// The routes for served models, and the translation of run events. The process tests cover whole runs.
@@ -46,7 +46,7 @@ import Testing
 
         func serve(_ test: @Sendable (GatewayFixture) async throws -> Void) async throws {
             let mesh = InMemoryMesh(node: NodeID(high: 1, low: 1), name: "alpha") { _ in nil }
-            let engine = Engine(mesh: mesh, catalog: AgentCatalog([:]), logger: .silent)
+            let engine = MeshEngine.Engine(mesh: mesh, catalog: AgentCatalog([:]), logger: .silent)
             try await GatewayFixture.run(routes: [OpenAIRoutes(engine, served: self)], test)
         }
     }

@@ -75,12 +75,8 @@ extension Attempt: RunHost {
             definition: StoredAgent(kind: FlowNode.definitionKind, spec: flow.document(named: self.agent).json),
             retention: self.service.settings.retention)
         (request.owner, request.tokensPerDay) = (self.record.owner, self.record.tokensPerDay)
-        var backoff = PollBackoff(for: self.actors.timeout)
-        while try await self.actors.call(SystemPath.run(id), RunActor.Command.start(request)).answer
-            == RunActor.Admission.backlogIsFull
-        {
-            guard try await backoff.wait() else { throw MeshError.backlogIsFull(self.agent, self.service.settings) }
-        }
+        request.isDetached = true
+        _ = try await self.actors.call(SystemPath.run(id), RunActor.Command.start(request), as: Ignored.self)
         return id
     }
 
@@ -91,9 +87,11 @@ extension Attempt: RunHost {
         guard depth <= AgentLimits.callDepthMax else {
             throw AgentError(.tooDeep, "agents call agents more than \(AgentLimits.callDepthMax) levels deep")
         }
-        if let gate = child.gates.first(where: { $0.capacity == 1 && held.contains($0.path) }) {
+        // Cycles that pass through other trees of runs are found later, by `WaitGraph`.
+        for gate in child.gates where held.count(where: { $0 == gate.path }) >= gate.capacity {
+            let holders = gate.capacity == 1 ? "one of its callers holds" : "\(gate.capacity) of its callers hold"
             throw AgentError(
-                .deadlock, "the call of \(child.agent) would wait for \(gate.path), which one of its callers holds",
+                .deadlock, "the call of \(child.agent) by \(self.agent) would wait for \(gate.path), which \(holders)",
                 hint: gate.isSession ? "give the child another session, or none" : "raise its max_concurrency")
         }
         let budgets = (record.parent?.budgets ?? []) + (record.open?.budget == nil ? [] : [self.id])

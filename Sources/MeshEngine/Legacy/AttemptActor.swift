@@ -40,7 +40,12 @@ struct AttemptActor: ActorHandlers, ActorHandler {
         var hasClaimed = true
         if let hub = self.engine.workers, definition.kind == WorkerRegistry.kind {
             let keepsWaiting: (Duration) async throws -> Bool = { waited in
-                guard let error = self.engine.executor.unavailability(of: agent) else { return waited < .seconds(1) }
+                guard let error = self.engine.executor.unavailability(of: agent) else {
+                    guard waited >= .seconds(1) else { return true }
+                    // A run actor that cannot be reached does not cost the run its place.
+                    let current = try? await self.engine.actors.record(of: run)?.open?.dispatch == dispatch
+                    return current != false && !self.engine.mesh.usesPartitionKeys
+                }
                 _ = try await self.engine.actors.call(
                     SystemPath.run(run), RunActor.Command.refused(error), as: Ignored.self)
                 return false
@@ -86,8 +91,8 @@ extension RunMachine {
     mutating func attemptActorAnswered(dispatch: Int) {
         guard let open = self.record.open, open.dispatch == dispatch, !open.isParked else { return }
         guard open.claim == nil else { return self.dispatchAgain() }
-        // Spread, so that a backlog does not return all at once.
-        let spread = UInt64(self.turn.runID.utf8.reduce(0) { $0 + Int($1) } * 37 % 1_000)
-        self.dispatch(after: self.engine.mesh.usesPartitionKeys ? 0 : 1_000 + spread)
+        // From half a second to half a minute, spread so that a backlog does not return all at once.
+        let spread = UInt64(self.turn.runID.utf8.reduce(0) { $0 + Int($1) } * 37 % 500)
+        self.dispatch(after: self.engine.mesh.usesPartitionKeys ? 0 : (500 + spread) << min(open.dispatch - 1, 5))
     }
 }

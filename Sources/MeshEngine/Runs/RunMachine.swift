@@ -32,8 +32,8 @@ struct RunMachine {
         }
         // A claim proves that the sender has seen every member upgraded.
         let isScheduled = engine.mesh.usesPartitionKeys || request.claim != nil
-        // A child belongs to work that was accepted.
-        if request.claim == nil, request.parent == nil, engine.dispatcher.isFull(for: request.agent) {
+        // What a run starts belongs to work that was accepted.
+        if request.claim == nil, request.parent == nil, request.isDetached != true, engine.dispatcher.isFull(for: request.agent) {
             var turn = turn
             turn.reply(RunActor.Admission.backlogIsFull)
             return turn
@@ -119,7 +119,13 @@ struct RunMachine {
                     ? "raise its timeout" : "raise orchestration.timeout_seconds")
                     + (self.record.parent == nil ? "" : ", or the timeout of the call"))
             self.stop(RunEnd(status: .failed, error: error))
-        case .stopOverdue: if let stop = self.record.open?.stop { self.finish(stop) }
+        case .stopOverdue:
+            guard let open = self.record.open, let stop = open.stop else { return }
+            // The run does not end while its attempt may still begin a step.
+            guard let end = open.claim?.leaseEnd, end > self.turn.now, !self.settings.isEphemeral else {
+                return self.finish(stop)
+            }
+            self.turn.setTimer("stop", after: end - self.turn.now, RunActor.Command.stopOverdue)
         case .retryStalled: if self.record.open?.isParked == true { self.wake() }
         }
     }
@@ -174,11 +180,7 @@ struct RunMachine {
         guard self.record.attempts > 0 else { return self.finish(end) }
         self.record.open?.stop = end
         for key in open.waits.keys.sorted() { self.cancelWait(key) }
-        // The run does not end while its attempt may still begin a step.
-        let leaseEnd = self.settings.isEphemeral ? 0 : open.claim?.leaseEnd ?? 0
-        let lease = leaseEnd - min(leaseEnd, self.turn.now)
-        self.turn.setTimer(
-            "stop", after: max(lease, self.settings.stopGrace.wholeMilliseconds), RunActor.Command.stopOverdue)
+        self.turn.setTimer("stop", after: self.settings.stopGrace.wholeMilliseconds, RunActor.Command.stopOverdue)
         self.wake()
     }
 

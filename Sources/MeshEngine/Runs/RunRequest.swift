@@ -35,12 +35,14 @@ struct RunRequest: Codable, Sendable {
     var keyMarker: KeyMarker?
     /// The first attempt, if the sender has a place for it.
     var claim: RunRecord.Claim?
+    /// Another run has started it without becoming its parent.
+    var isDetached: Bool?
     /// The sender computes the fingerprint, so that the run actor need not parse the input.
     private var inputDigest: String?
 
     private enum CodingKeys: String, CodingKey {
         case agent, session, input, variables, definition, gates, timeout, retention, parent, budget, owner
-        case tokensPerDay, watchers, large, traceparent, keyMarker, claim, inputDigest
+        case tokensPerDay, watchers, large, traceparent, keyMarker, claim, isDetached, inputDigest
     }
 
     init(

@@ -49,7 +49,7 @@ struct Backlog {
     /// By agent: the runs that no node executes, and those of them that wait for a worker.
     private(set) var waiting: [String: Int] = [:]
     private(set) var waitingForWorker: [String: Int] = [:]
-    private var queues: [String: Queue] = [:]
+    private var queues: [RunWork.Queue: Queue] = [:]
     private var lastNumber = 0
 
     /// Takes note of a run's new work. Nil removes it.
@@ -76,28 +76,28 @@ struct Backlog {
         }
     }
 
-    /// Takes the agent's next run out of its queue.
-    mutating func next(of agent: String) -> (run: String, entry: Entry)? {
-        while let owner = self.queues[agent]?.owners.popFirst() {
-            guard let place = self.queues[agent]?.places[owner]?.popMin() else { continue }
-            self.queues[agent]?.placeCount -= 1
+    /// Takes the next run out of a queue.
+    mutating func next(in name: RunWork.Queue) -> (run: String, entry: Entry)? {
+        while let owner = self.queues[name]?.owners.popFirst() {
+            guard let place = self.queues[name]?.places[owner]?.popMin() else { continue }
+            self.queues[name]?.placeCount -= 1
             let entry = self.entries[place.run].flatMap { $0.phase == .queued ? $0 : nil }
-            if self.queues[agent]?.places[owner]?.isEmpty == true {
-                self.queues[agent]?.places[owner] = nil
+            if self.queues[name]?.places[owner]?.isEmpty == true {
+                self.queues[name]?.places[owner] = nil
             } else if entry == nil {
-                self.queues[agent]?.owners.prepend(owner)
+                self.queues[name]?.owners.prepend(owner)
             } else {
-                self.queues[agent]?.owners.append(owner)
+                self.queues[name]?.owners.append(owner)
             }
             guard let entry else { continue }
             self.move(place.run, from: entry, to: .taken)
             return self.entries[place.run].map { (place.run, $0) }
         }
-        self.queues[agent] = nil
+        self.queues[name] = nil
         return nil
     }
 
-    func hasQueue(for agent: String) -> Bool { self.queues[agent] != nil }
+    func has(_ name: RunWork.Queue) -> Bool { self.queues[name] != nil }
 
     private mutating func replace(_ run: String, with entry: Entry?) {
         if let old = self.entries.removeValue(forKey: run) { self.count(old, -1) }
@@ -108,7 +108,7 @@ struct Backlog {
         switch entry.phase {
         case .queued: self.enqueue(run, entry.work)
         case .delayed, .hosted: self.watched.insert(run)
-        case .gated: if entry.work.stage == .gated(mayDeadlock: true) { self.watched.insert(run) }
+        case .gated: if entry.work.suspectGate != nil { self.watched.insert(run) }
         case .taken: break
         }
     }
@@ -122,7 +122,7 @@ struct Backlog {
     }
 
     private mutating func enqueue(_ run: String, _ work: RunWork) {
-        var queue = self.queues.removeValue(forKey: work.agent) ?? Queue()
+        var queue = self.queues.removeValue(forKey: work.queue) ?? Queue()
         let owner = work.owner ?? ""
         if queue.places[owner] == nil { queue.owners.append(owner) }
         self.lastNumber += 1
@@ -139,6 +139,6 @@ struct Backlog {
             queue.owners.removeAll { [places = queue.places] in places[$0] == nil }
             queue.placeCount = queue.places.values.reduce(0) { $0 + $1.count }
         }
-        self.queues[work.agent] = queue
+        self.queues[work.queue] = queue
     }
 }

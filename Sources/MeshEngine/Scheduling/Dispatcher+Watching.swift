@@ -21,7 +21,7 @@ extension Dispatcher {
             }
             for (run, entry) in watched where entry.phase == .delayed {
                 guard case .ready(let due) = entry.work.stage, due ?? 0 <= wallClock() else { continue }
-                self.change(agent: entry.work.agent) { $0.move(run, from: entry, to: .queued) }
+                self.change(entry.work.queue) { $0.move(run, from: entry, to: .queued) }
             }
             guard case let now = ContinuousClock.now, now - checked >= period else { continue }
             checked = now
@@ -56,7 +56,7 @@ extension Dispatcher {
             key, value in
             guard let work = try? JSON.decode(RunWork.self, from: value) else { return }
             let run = String(key.dropFirst(RunWork.prefix.count))
-            self.change(agent: work.agent) { backlog in
+            self.change(work.queue) { backlog in
                 if backlog.entries[run] == nil { backlog.set(work, of: run, in: partition, at: wallClock()) }
             }
         }
@@ -76,7 +76,7 @@ extension Dispatcher {
         for (host, items) in idle {
             self.engine.tasks.spawn {
                 let (lost, reason) = await self.lost(among: Array(items.keys), on: host)
-                _ = self.shared.state.withLock { $0.asking.remove(host) }
+                defer { _ = self.shared.state.withLock { $0.asking.remove(host) } }
                 for token in lost {
                     if let item = items[token] { await self.release(item.run, item.entry, token, reason) }
                 }
@@ -109,26 +109,26 @@ extension Dispatcher {
         guard case .claimed = entry.work.stage else {
             // The node never claimed what it was offered, or the run had ended.
             guard let record = try? await self.engine.actors.record(of: run) as RunRecord?? else { return }
-            return self.change(agent: entry.work.agent) {
+            return self.change(entry.work.queue) {
                 $0.move(run, from: entry, to: record?.work == entry.work ? .queued : nil)
             }
         }
-        guard let permit = await self.engine.commands.wait(in: "lost", timeout: Self.silenceMax) else { return }
+        guard let permit = await self.engine.commands.wait(in: "lost", timeout: Self.silenceMax), self.isUnchanged(run, entry) else { return }
         self.engine.tasks.spawn {
             let verdict: RunActor.Verdict? = try? await self.engine.actors.call(
                 run: run, .release(token: token, reason), holding: permit
             ).answer
-            if verdict == .stale { self.change(agent: nil) { $0.move(run, from: entry, to: nil) } }
+            if verdict == .stale { self.change(nil) { $0.move(run, from: entry, to: nil) } }
         }
     }
 
     // MARK: Cycles
 
-    /// Looks at a few runs each time, those first that it has not looked at for longest.
+    /// Looks at one run of each of a few gates, those first that it has not looked at for longest.
     private func lookForCycles(from runs: [(run: String, entry: Backlog.Entry)]) {
-        var agents: Set<String> = []
+        var gates: Set<String?> = []
         let chosen = runs.sorted { $0.entry.since < $1.entry.since }.filter {
-            agents.insert($0.entry.work.agent).inserted
+            gates.insert($0.entry.work.suspectGate).inserted
         }
         .prefix(16)
         guard !chosen.isEmpty, !self.shared.state.withLock({ exchange(&$0.isLookingForCycles, with: true) }) else {
@@ -137,7 +137,7 @@ extension Dispatcher {
         self.engine.tasks.spawn {
             for (run, entry) in chosen {
                 try? await WaitGraph.breakCycle(behind: run, self.engine.actors)
-                self.change(agent: nil) { $0.move(run, from: entry, to: .gated) }
+                self.change(nil) { $0.move(run, from: entry, to: .gated) }
             }
             self.shared.state.withLock { $0.isLookingForCycles = false }
         }

@@ -6,13 +6,13 @@ internal import Synchronization
 /// Finds attempts for the runs of the partitions that this node leads.
 ///
 /// Run actors report each change of their `RunWork` in a notice, and a new leader reads it from the partition's keys. One
-/// task for each agent offers its runs to nodes. The run actor decides every claim, so outdated knowledge does no harm.
+/// task for each queue offers its runs to nodes. The run actor decides every claim, so outdated knowledge does no harm.
 struct Dispatcher: MeshService {
     final class Shared: Sendable {
         struct State {
             var backlog = Backlog()
-            /// The agents that have a task.
-            var pumping: Set<String> = []
+            /// The queues that have a task.
+            var pumping: Set<RunWork.Queue> = []
             /// The partitions whose keys were read, with their terms.
             var led: [Partition: UInt64] = [:]
             /// The nodes that are being asked about their attempts, and since when some have not answered.
@@ -45,11 +45,11 @@ struct Dispatcher: MeshService {
         let (run, rest) = (String(decoding: notice[..<end], as: UTF8.self), notice[(end + 1)...])
         let work = rest.isEmpty ? nil : try? JSON.decode(RunWork.self, from: rest)
         let partition = self.engine.mesh.placement.partition(of: SystemPath.run(run))
-        self.change(agent: work?.agent) { $0.set(work, of: run, in: partition, at: wallClock()) }
+        self.change(work?.queue) { $0.set(work, of: run, in: partition, at: wallClock()) }
     }
 
-    /// Whether runs of the agent wait here for an attempt, which a new run must not overtake.
-    func hasQueue(for agent: String) -> Bool { self.shared.state.withLock { $0.backlog.hasQueue(for: agent) } }
+    /// Whether runs wait here for an attempt, which a new run must not overtake.
+    func has(_ queue: RunWork.Queue) -> Bool { self.shared.state.withLock { $0.backlog.has(queue) } }
 
     /// Whether this node holds its share of the agent's backlog. Runs spread evenly over the partitions.
     func isFull(for agent: String) -> Bool {
@@ -63,36 +63,36 @@ struct Dispatcher: MeshService {
         return Dictionary(uniqueKeysWithValues: counts.map { (.agent($0), $1) })
     }
 
-    /// Changes the backlog, and starts the agent's task if it has runs to offer.
-    func change(agent: String?, _ body: (inout Backlog) -> Void) {
+    /// Changes the backlog, and starts the queue's task if it has runs to offer.
+    func change(_ queue: RunWork.Queue?, _ body: (inout Backlog) -> Void) {
         let isNew = self.shared.state.withLock { state in
             body(&state.backlog)
-            guard let agent, state.backlog.hasQueue(for: agent) else { return false }
-            return state.pumping.insert(agent).inserted
+            guard let queue, state.backlog.has(queue) else { return false }
+            return state.pumping.insert(queue).inserted
         }
-        if isNew, let agent { self.engine.tasks.spawn { await self.pump(agent) } }
+        if isNew, let queue { self.engine.tasks.spawn { await self.pump(queue) } }
     }
 
-    private func pump(_ agent: String) async {
+    private func pump(_ queue: RunWork.Queue) async {
         while !Task.isCancelled {
-            await self.refuseIfUnavailable(agent)
+            if queue.needsWorker { await self.refuseIfUnavailable(queue) }
             let next = self.shared.state.withLock { state in
-                let next = state.backlog.next(of: agent)
-                if next == nil { state.pumping.remove(agent) }
+                let next = state.backlog.next(in: queue)
+                if next == nil { state.pumping.remove(queue) }
                 return next
             }
             guard let (run, entry) = next else { return }
             let offer = Executor.Offer(
-                run: run, agent: agent, dispatch: entry.work.dispatch, needsWorker: entry.work.needsWorker)
+                run: run, agent: queue.agent, dispatch: entry.work.dispatch, needsWorker: entry.work.needsWorker)
             let host = await self.host(of: offer, isWanted: { self.isUnchanged(run, entry) })
-            self.change(agent: nil) {
+            self.change(nil) {
                 $0.move(run, from: entry, to: host.map { .hosted(by: $0, token: offer.token) } ?? .queued)
             }
             if host == nil, self.isUnchanged(run, entry) { try? await Task.sleep(for: Self.pause) }
         }
     }
 
-    private func isUnchanged(_ run: String, _ entry: Backlog.Entry) -> Bool {
+    func isUnchanged(_ run: String, _ entry: Backlog.Entry) -> Bool {
         self.shared.state.withLock { $0.backlog.entries[run]?.work == entry.work }
     }
 
@@ -101,23 +101,35 @@ struct Dispatcher: MeshService {
         let (executor, local) = (self.engine.executor, self.engine.mesh.localNode)
         let hosts = executor.hosts(for: offer.run, of: offer.agent, needsWorker: offer.needsWorker)
         for host in hosts.prefix(Self.hostsMax) where await executor.send(offer, to: host) { return host }
-        // The hub waits for a worker on any node.
-        if offer.needsWorker {
+        var offer = offer
+        offer.waits = true
+        guard offer.needsWorker else {
+            guard let best = hosts.first else { return nil }
+            return await executor.send(offer, to: best) ? best : nil
+        }
+        // All leaders wait at the worker's own node, where they take turns.
+        let serving = self.engine.settings.isEphemeral ? [] : self.engine.workers?.nodes(serving: offer.agent) ?? []
+        guard let host = serving.first, host != local else {
             return await executor.acceptWithNextWorker(offer, keepsWaiting: isWanted) ? local : nil
         }
-        guard let best = hosts.first else { return nil }
-        var offer = offer
-        offer.waitsForRoom = true
-        return await executor.send(offer, to: best) ? best : nil
+        return await withTaskGroup(of: Bool.self) { [offer] group in
+            group.addTask { await executor.send(offer, to: host) }
+            group.addTask {
+                while isWanted(), self.engine.mesh.members.contains(host), (try? await Task.sleep(for: .seconds(1))) != nil {}
+                return false
+            }
+            defer { group.cancelAll() }
+            return await group.next() == true ? host : nil
+        }
     }
 
     /// Fails the runs that have not begun, if their agent is switched off or an ephemeral call finds no worker.
-    private func refuseIfUnavailable(_ agent: String) async {
-        guard self.shared.state.withLock({ $0.backlog.waitingForWorker[agent] != nil }),
-            let error = self.engine.executor.unavailability(of: agent)
+    private func refuseIfUnavailable(_ queue: RunWork.Queue) async {
+        guard self.shared.state.withLock({ $0.backlog.waitingForWorker[queue.agent] != nil }),
+            let error = self.engine.executor.unavailability(of: queue.agent)
         else { return }
         let refused = self.shared.state.withLock { state in
-            state.backlog.entries.filter { $1.work.agent == agent && $1.phase == .queued && !$1.work.hasBegun }
+            state.backlog.entries.filter { $1.work.queue == queue && $1.phase == .queued && !$1.work.hasBegun }
         }
         for run in refused.keys {
             _ = try? await self.engine.actors.call(

@@ -15,7 +15,8 @@ struct Executor: MeshService {
         var dispatch: Int
         var needsWorker: Bool
         var token = randomID()
-        var waitsForRoom = false
+        /// For room, or for a worker.
+        var waits = false
     }
 
     private enum Request: Codable {
@@ -28,6 +29,8 @@ struct Executor: MeshService {
     static let name = "run-executor"
     /// How long an offer waits for room, and then for its turn to claim.
     private static let offerWait = Duration.seconds(2)
+    /// How long an offer keeps its place in the line for a worker.
+    private static let workerWait = Duration.seconds(120)
     private static let requestTimeout = Duration.seconds(10)
 
     let engine: Engine
@@ -48,16 +51,17 @@ struct Executor: MeshService {
 
     func send(_ offer: Offer, to node: NodeID) async -> Bool {
         guard node != self.mesh.localNode else { return await self.accept(offer) }
-        return (try? await self.ask(.offer(offer), on: node)) ?? false
+        let timeout = offer.waits && offer.needsWorker ? Self.workerWait * 1.25 : Self.offerWait * (offer.waits ? 2.5 : 1.5)
+        return (try? await self.ask(.offer(offer), on: node, timeout: timeout)) ?? false
     }
 
     func missing(among tokens: [String], on node: NodeID) async throws -> [String] {
-        try await self.ask(.missing(tokens), on: node)
+        try await self.ask(.missing(tokens), on: node, timeout: Self.requestTimeout)
     }
 
-    private func ask<Answer: Decodable>(_ request: Request, on node: NodeID) async throws -> Answer {
+    private func ask<Answer: Decodable>(_ request: Request, on node: NodeID, timeout: Duration) async throws -> Answer {
         try JSON.decode(
-            from: await self.mesh.request(JSON.encode(request), of: Self.name, on: node, timeout: Self.requestTimeout))
+            from: await self.mesh.request(JSON.encode(request), of: Self.name, on: node, timeout: timeout))
     }
 
     // MARK: Choosing
@@ -100,7 +104,7 @@ struct Executor: MeshService {
     func reserve(_ run: String, for request: RunRequest) -> Place? {
         let (agent, needsWorker) = (request.agent, request.needsWorker && self.engine.workers != nil)
         guard self.mesh.usesPartitionKeys, request.gates.isEmpty, !self.mesh.isDraining,
-            !self.engine.dispatcher.hasQueue(for: agent),
+            !self.engine.dispatcher.has(RunWork.Queue(agent: agent, needsWorker: request.needsWorker)),
             self.placement(of: agent).isEmpty
                 || self.hosts(for: run, of: agent, needsWorker: needsWorker).first == self.mesh.localNode,
             let room = self.engine.room.take()
@@ -113,6 +117,7 @@ struct Executor: MeshService {
     private func accept(_ offer: Offer) async -> Bool {
         guard !self.mesh.isDraining else { return false }
         let needsWorker = offer.needsWorker && self.engine.workers != nil
+        if needsWorker, offer.waits { return await self.acceptWithNextWorker(offer) { true } }
         let lease = needsWorker ? self.engine.workers?.takeSlot(for: offer.agent, yieldsToOthers: false) : nil
         guard lease != nil || !needsWorker, let (place, permit) = await self.admit(offer, lease: lease) else {
             return false
@@ -121,18 +126,16 @@ struct Executor: MeshService {
         return true
     }
 
-    /// Waits until a worker on any node has a free slot, for some seconds at most.
+    /// Waits until a worker on any node has a free slot.
     func acceptWithNextWorker(_ offer: Offer, keepsWaiting: @escaping @Sendable () -> Bool) async -> Bool {
         guard let hub = self.engine.workers, !self.mesh.isDraining else { return false }
         let (answers, answer) = AsyncStream.makeStream(of: Bool.self)
         self.engine.tasks.spawn {
             defer { answer.finish() }
             let isWanted: (Duration) -> Bool = { waited in
-                keepsWaiting() && (waited < .seconds(1) || self.unavailability(of: offer.agent) == nil)
+                keepsWaiting() && waited < Self.workerWait && (waited < .seconds(1) || self.unavailability(of: offer.agent) == nil)
             }
             try? await hub.withChannel(to: .agent(offer.agent), keepsWaiting: isWanted) { channel in
-                var offer = offer
-                offer.waitsForRoom = true
                 guard let (place, permit) = await self.admit(offer, lease: nil) else { return }
                 answer.yield(true)
                 await self.attempt(in: place, on: channel) {
@@ -146,7 +149,7 @@ struct Executor: MeshService {
     /// A claim waits its turn among the node's commands, so a node that is behind begins no further attempts.
     private func admit(_ offer: Offer, lease: WorkerLease?) async -> (Place, Permits.Permit)? {
         var room = self.engine.room.take()
-        if room == nil, offer.waitsForRoom {
+        if room == nil, offer.waits {
             room = await self.engine.room.wait(in: offer.agent, timeout: Self.offerWait)
         }
         guard let room,

@@ -32,6 +32,8 @@ struct GateActor: CommandActor {
         var running: [String] = []
         /// The front of the queue. The rest is in `pages`.
         var waiting: [String] = []
+        /// How many at its start return to the gate.
+        var returning: Int?
         var pages: QueuePages?
         var timeToLive: UInt64?
         var hasEpisodes: Bool?
@@ -43,7 +45,7 @@ struct GateActor: CommandActor {
         var waitingCount: Int { self.waiting.count + (self.pages?.count ?? 0) }
 
         private enum CodingKeys: String, CodingKey {
-            case capacity, running, waiting, pages, timeToLive, hasEpisodes, conversation, usage
+            case capacity, running, waiting, returning, pages, timeToLive, hasEpisodes, conversation, usage
         }
     }
 
@@ -51,6 +53,8 @@ struct GateActor: CommandActor {
     private static let key = "gate"
     /// A shorter queue needs no pages.
     private static let frontMax = 16
+    /// Further runs that return join the back.
+    private static let returningMax = 4_096
 
     /// The pages must fit into the keys that the actor has left: 8 in a session, and 1,000 in a limit.
     let waitingMax: Int
@@ -81,14 +85,16 @@ struct GateActor: CommandActor {
             else { return }
             let limit = self.mayUsePages() ? self.waitingMax : Self.sessionWaitingMax
             let length = gate.waiting.count + (gate.pages?.length(pageSize: self.pageSize) ?? 0)
-            guard length < limit + (returns == true ? 4_096 : 0) else {
+            guard length < limit + (returns == true ? Self.returningMax : 0) else {
                 let error = AgentError(
                     .overloaded, "\(limit) runs already wait at \(turn.path)", hint: "try again when some have ended")
                 return turn.tell(SystemPath.run(run), RunActor.Command.refused(error))
             }
-            gate.capacity = max(1, capacity)
-            if returns == true, gate.waiting.count < 2 * self.pageSize {
-                gate.waiting.insert(run, at: 0)
+            // A run that returns has the limit of an older definition.
+            if returns != true || gate.running.isEmpty { gate.capacity = max(1, capacity) }
+            if returns == true, case let count = gate.returning ?? 0, count < Self.returningMax {
+                gate.waiting.insert(run, at: min(count, gate.waiting.count))
+                gate.returning = count + 1
             } else if gate.pages == nil, gate.waiting.count < Self.frontMax || !self.mayUsePages() {
                 gate.waiting.append(run)
             } else {
@@ -107,6 +113,7 @@ struct GateActor: CommandActor {
                 gate.pages = gate.pages?.removing(run, in: &turn)
             }
             gate.running.removeAll { $0 == run }
+            if gate.waiting.prefix(gate.returning ?? 0).contains(run) { gate.returning? -= 1 }
             gate.waiting.removeAll { $0 == run }
         case .keep(let run, let milliseconds, let episodes):
             guard gate.running.contains(run) else { return }
@@ -155,5 +162,6 @@ struct GateActor: CommandActor {
         if !admitted.isEmpty, gate.timeToLive.take() != nil { turn.cancelTimer("expire") }
         gate.running += admitted
         gate.waiting.removeFirst(admitted.count)
+        gate.returning = gate.returning.flatMap { $0 > admitted.count ? $0 - admitted.count : nil }
     }
 }

@@ -87,9 +87,14 @@ final class WorkerExecution: Sendable {
         while case let lines = try await self.channel.incoming.receive(), !lines.isEmpty {
             for line in lines {
                 do {
-                    guard let frame = try self.frame(in: line) else { continue }
-                    if case .finish(let outcome) = frame { return outcome }
-                    try self.handle(frame)
+                    switch try WorkerLine(line) {
+                    case .frame(.finish(let outcome)): return outcome
+                    case .frame(let frame): try self.handle(frame)
+                    case .refused(let key, let error):
+                        try self.checkIsFree(key)
+                        self.spawn(key, frames: nil) { throw error }
+                    case .dropped: break
+                    }
                 } catch let error as DecodingError where Self.isAboutValue(error) {
                     // A rejected worker exits, and the run would go on to end the next one.
                     let failure = AgentError(
@@ -116,29 +121,6 @@ final class WorkerExecution: Sendable {
             return ["output", "value", "data", "input", "schema"].contains(field)
         default: return false
         }
-    }
-
-    /// A value that is too large is not parsed, and fails the step or the run that it belongs to.
-    private func frame(in line: [UInt8]) throws -> WorkerFrame? {
-        struct Head: Decodable {
-            var type: WorkerFrame.Kind
-            var key: String?
-            var usage: FrameUsage?
-        }
-        do { try AgentLimits.checkUnparsed(line, as: "the function's value", except: "files") } catch {
-            let head = try JSON.decode(Head.self, from: line)
-            let (key, outcome) = (head.key ?? "", WorkerFrame.Outcome(error: error, usage: head.usage))
-            switch head.type {
-            case .progress: return nil
-            case .end: return .end(key: key, outcome)
-            case .finish, .chunk: return .finish(outcome)
-            default:
-                try self.checkIsFree(key)
-                self.spawn(key, frames: nil) { throw error }
-                return nil
-            }
-        }
-        return try JSON.decode(WorkerFrame.self, from: line)
     }
 
     private func checkIsFree(_ key: String) throws {

@@ -8,6 +8,8 @@ package struct FileWrite: Codable, Sendable {
     /// The worker's own order among the writes of concurrent steps.
     package var order: Int?
 
+    package init(data: Data?) { self.data = data }
+
     private enum CodingKeys: String, CodingKey { case data, order }
 }
 

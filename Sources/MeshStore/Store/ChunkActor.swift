@@ -20,11 +20,13 @@ package struct ChunkActor: InlineActor {
 
     private static let key = "data"
 
-    var unclaimedLife = Duration.seconds(3_600)
+    let unclaimedLife: Duration
     /// From the release to the removal. Readers can finish meanwhile, and a claim that an outage held up can arrive.
-    var grace = Duration.seconds(120)
+    let grace: Duration
 
-    package init() {}
+    package init(unclaimedLife: Duration = .seconds(3_600), grace: Duration = .seconds(120)) {
+        (self.unclaimedLife, self.grace) = (unclaimedLife, grace)
+    }
 
     package var kind: HandlerKind {
         HandlerKind(name: SystemPath.blob.rawValue, execution: .inline(self), idleTimeout: .milliseconds(200))

@@ -40,7 +40,7 @@ extension WorkerHub: MeshService {
                 let (version, current) = (self.news.version, self.mesh.members)
                 self.forgetNodes(except: current)
                 if self.mesh.isDraining { self.sendAway() }
-                if self.state.withLock({ !$0.table.local.isEmpty || !$0.table.waiters.isEmpty }) { lastActive = .now }
+                if self.state.withLock({ !$0.table.local.isEmpty }) || !self.waitingHere.isEmpty { lastActive = .now }
                 // Empty reports go on for a moment, in case the first one is lost.
                 let isActive = lastActive.map { .now - $0 < Self.reportPeriod * 3 } ?? false
                 if version != reported || isActive && (current != members || .now - lastSent >= Self.reportPeriod) {

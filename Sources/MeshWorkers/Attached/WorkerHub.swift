@@ -103,12 +103,17 @@ public final class WorkerHub: Sendable {
     }
 
     /// The nodes whose workers had a free slot when they last said so, this one first.
-    public func nodesWithRoom(for agent: String) -> [NodeID] {
-        let target = WorkerTarget.agent(agent)
-        return self.state.withLock { state in
-            let others = Set(state.table.remoteWorkers { $0.hasRoom(for: target) }.map(\.node)).shuffled()
-            return state.table.local.values.contains { $0.hasRoom(for: target) }
-                ? [self.mesh.localNode] + others : others
+    public func nodesWithRoom(for agent: String) -> [NodeID] { self.nodes { $0.hasRoom(for: .agent(agent)) } }
+
+    /// The nodes that have a worker for the agent, this one first.
+    public func nodes(serving agent: String) -> [NodeID] {
+        self.nodes { $0.serves(.agent(agent)) }
+    }
+
+    private func nodes(where isWanted: (WorkerView) -> Bool) -> [NodeID] {
+        self.state.withLock { state in
+            let others = Set(state.table.remoteWorkers(where: isWanted).map(\.node)).shuffled()
+            return state.table.local.values.contains(where: isWanted) ? [self.mesh.localNode] + others : others
         }
     }
 
