@@ -6,7 +6,7 @@ from dataclasses import astuple, dataclass
 
 from meshlocal import Node
 
-QUIET_SECONDS = 0.5
+QUIET_SECONDS, SYNC_SECONDS = 0.5, 3
 
 
 @dataclass(frozen=True)
@@ -40,13 +40,18 @@ def total(nodes: list[Node]) -> Cost:
 
 
 def quiet_total(nodes: list[Node]) -> Cost:
-    """The total once turns and fsyncs have stopped, so that it includes what a run causes after its answer."""
+    """The total once turns and fsyncs have stopped, so that it includes what a run causes after its answer.
+
+    Replicas may go on syncing for their own reasons, so it waits only a few seconds for the fsyncs.
+    """
+    deadline = time.monotonic() + SYNC_SECONDS
 
     def unchanged() -> Cost | None:
         before = total(nodes)
         time.sleep(QUIET_SECONDS)
         after = total(nodes)
-        return after if (after.turns, after.fsyncs) == (before.turns, before.fsyncs) else None
+        is_synced = after.fsyncs == before.fsyncs or time.monotonic() > deadline
+        return after if after.turns == before.turns and is_synced else None
 
     found: Cost = nodes[0].wait_until("the mesh is quiet", unchanged)
     return found
