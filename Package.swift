@@ -128,7 +128,7 @@ let programs: [Target] = [
     tests(
         "meshnode",
         [
-            "meshnode", "MeshDaemon", "MeshAgents", "MeshAPI", "MeshDocuments", "MeshCore", "MeshStorage",
+            "meshnode", "MeshDaemon", "MeshAgents", "MeshEngine", "MeshAPI", "MeshDocuments", "MeshCore", "MeshStorage",
             "MeshTransport", "MeshClient", "MeshSupport",
             arguments, logging, subprocess,
         ]),

@@ -83,7 +83,8 @@ struct QuestionTests {
     func timeout() throws {
         let path = SystemPath.run("r")
         var request = RunRequest(
-            agent: "a", input: .null, variables: [:], definition: StoredAgent(kind: "Test", spec: "a"), retention: .zero)
+            agent: "a", input: .null, variables: [:], definition: StoredAgent(kind: "Test", spec: "a"), retention: .zero
+        )
         request.timeout = 1_000
         let mesh = InMemoryMesh(node: NodeID(high: 1, low: 1), name: "alpha") { _ in nil }
         let engine = Engine(mesh: mesh, catalog: AgentCatalog([:]), logger: Logger(label: "test"))

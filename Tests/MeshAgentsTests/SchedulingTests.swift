@@ -34,7 +34,7 @@ struct SchedulingTests {
         "a run gives up its place in max_concurrency for a long wait, unless its agent keeps it",
         arguments: ["person", "hour", "child", "moment"], [false, true])
     func givesUpPlace(wait: String, holdsSlot: Bool) async throws {
-        try await TestMesh.with([Self.waiter(holdsSlot: holdsSlot), Self.asker]) { service, mesh in
+        try await TestMesh.with([Self.waiter(holdsSlot: holdsSlot), Self.asker]) { service, mesh async throws in
             let first = try await service.start("a", .string(wait))
             try await Self.untilParked(first, service)
             let second = try await service.start("a", "none")
@@ -52,11 +52,12 @@ struct SchedulingTests {
     @Test("a run that has its answer waits for a place again, ahead of new runs")
     func returnsToPlace() async throws {
         let open = Recorder<Bool>()
-        try await TestMesh.with([Self.waiter(holdsSlot: false) { !open.all.isEmpty }]) { service, mesh in
+        try await TestMesh.with([Self.waiter(holdsSlot: false) { !open.all.isEmpty }]) { service, mesh async throws in
             let first = try await service.start("a", "person")
             try await Self.untilParked(first, service)
-            let (second, third) = (try await service.start("a", "2"), try await service.start("a", "3"))
+            let second = try await service.start("a", "2")
             try await eventually { try await service.run(second).view.steps.count == 1 }
+            let third = try await service.start("a", "3")
             _ = try await service.resume(first, with: Answer(true))
             _ = try await mesh.settledActors("limit")
             #expect(try await service.run(first).view.waitingFor?.contains("max_concurrency") == true)
@@ -73,7 +74,7 @@ struct SchedulingTests {
         let agent = Agent("a", concurrencyMax: limit) { run in
             run.input == 0 ? "bottom" : try await run.call("a", .integer((run.input.integer ?? 0) - 1))
         }
-        try await TestMesh.with([agent]) { service, _ in
+        try await TestMesh.with([agent]) { service, _ async throws in
             #expect(try await service.finish("a", .integer(limit - 1)).output == "bottom")
             let error = try await service.finish("a", .integer(limit)).error
             #expect(error?.code == "deadlock")
@@ -90,13 +91,15 @@ struct SchedulingTests {
             try await eventually { Set(begun.all).count == 2 }
             return try await run.call("a", .null, session: other)
         }
-        try await TestMesh.with([agent]) { service, _ in
+        try await TestMesh.with([agent]) { service, _ async throws in
             let ids = [
                 try await service.start("a", "y", session: "x"), try await service.start("a", "x", session: "y"),
             ]
             let views = [try await service.end(of: ids[0]).view, try await service.end(of: ids[1]).view]
             let message = views.compactMap(\.error?.message).joined()
-            #expect(message.contains("waits for its session") && ids.allSatisfy { message.contains("a (run \($0.prefix(8)))") })
+            #expect(
+                message.contains("waits for its session")
+                    && ids.allSatisfy { message.contains("a (run \($0.prefix(8)))") })
             #expect(views.compactMap(\.error?.code) == ["deadlock"] && views.compactMap(\.output) == ["inner"])
         }
     }
@@ -105,7 +108,7 @@ struct SchedulingTests {
     func backlog() async throws {
         var (settings, stuck) = (TestMesh.settings, RunTests.stuck)
         (settings.backlogMax, stuck.concurrencyMax) = (3, 1)
-        try await TestMesh.with([stuck, RunTests.echo], settings: settings) { service, mesh in
+        try await TestMesh.with([stuck, RunTests.echo], settings: settings) { service, mesh async throws in
             try await RunTests.untilChunk(of: service.start("stuck"), service)
             let keyed = RunStart(agent: "stuck", input: 1, idempotencyKey: "k")
             let ids = [
@@ -136,7 +139,10 @@ struct SchedulingTests {
         }
         set("y1", owner: "y", created: 9)
         #expect(backlog.waitingForWorker == ["a": 4])
-        #expect((0..<5).map { _ in backlog.next(in: RunWork.Queue(agent: "a", needsWorker: true))?.run } == ["x1", "y1", "x2", "x3", nil])
+        #expect(
+            (0..<5).map { _ in backlog.next(in: RunWork.Queue(agent: "a", needsWorker: true))?.run } == [
+                "x1", "y1", "x2", "x3", nil,
+            ])
     }
 
     @Test("a long queue at a gate keeps its order through cancels, and its record stays small")
@@ -169,7 +175,7 @@ struct SchedulingTests {
     @Test("a request that is repeated after its start was recorded keeps its place in the session")
     func orderThroughRetries() async throws {
         for seed in 0..<8 as Range<UInt64> {
-            try await TestMesh.with([RunTests.echo], seed: seed) { service, _ in
+            try await TestMesh.with([RunTests.echo], seed: seed) { service, _ async throws in
                 var last = ""
                 for number in 0..<6 {
                     // The node that took the first try died after the run actor's commit.
@@ -200,7 +206,7 @@ struct SchedulingTests {
         }
         var settings = TestMesh.settings
         (settings.lease, settings.pollPeriod) = (.milliseconds(300), .seconds(600))
-        try await TestMesh.with([agent], settings: settings) { service, mesh in
+        try await TestMesh.with([agent], settings: settings) { service, mesh async throws in
             let id = try await service.start("a")
             let claim = try #require(try await service.record(of: id)?.open?.claim)
             // These turns are not committed.
@@ -231,7 +237,7 @@ struct SchedulingTests {
                 return "done"
             }.value
         }
-        try await TestMesh.with([agent]) { service, _ in
+        try await TestMesh.with([agent]) { service, _ async throws in
             let run = try await service.finish("a")
             #expect(run.output == "done" && run.attempts == 2)
         }
@@ -257,7 +263,7 @@ struct SchedulingTests {
             if seen.all.count == 1 { throw MeshError(.unavailable, "no leader") }
             return .null
         }
-        try await TestMesh.with([agent]) { service, _ in
+        try await TestMesh.with([agent]) { service, _ async throws in
             #expect(try await service.finish("a").attempts == 2)
             #expect(seen.all.count == 2 && seen.all[0].count == 2 && seen.all[0] == seen.all[1])
         }
@@ -266,7 +272,7 @@ struct SchedulingTests {
     @Test("runs from before the last member's upgrade continue after it, and are listed after the new ones")
     func upgrade() async throws {
         let parent = Agent("parent") { try await $0.call("asker", .null) }
-        try await TestMesh.with([parent, Self.asker, RunTests.echo]) { service, mesh in
+        try await TestMesh.with([parent, Self.asker, RunTests.echo]) { service, mesh async throws in
             mesh.isUpgraded.store(false, ordering: .relaxed)
             let finished = try await service.finish("echo", session: "s").id
             let open = try await service.start("parent")

@@ -36,7 +36,8 @@ class Status(MeshCase):
         alpha.wait_until("the victim is dead", lambda: alpha.state_of(victim.name) == "dead")
 
         table = self.succeed(alpha.command("status")).stdout
-        too_long = [line for line in table.splitlines() if len(line) > 120]
+        # A warning about the victim's replicas is prose, which the terminal wraps.
+        too_long = [line for line in table.splitlines() if len(line) > 120 and not line.startswith("warning: ")]
         self.assertEqual(too_long, [])
         for node in self.mesh.nodes:
             self.assertEqual(sum(line.startswith(node.name) for line in table.splitlines()), 1, table)

@@ -26,6 +26,9 @@ public struct RunList: Codable, Sendable {
     public var runs: [RunView]
     /// The value of `after` for the next page; nil after the last one. A page may be short and still have a next one.
     @Nullable public var next: String?
+
+    /// Whether the text has the form of a `next`.
+    public static func isCursor(_ text: String) -> Bool { Int(text) ?? -1 >= 0 || RunIndex.isPosition(text) }
 }
 
 extension AgentService {
@@ -40,7 +43,7 @@ extension AgentService {
         if let slot = cursor.flatMap({ Int($0) }), slot >= 0 {
             return try await self.oldRuns(filter, before: slot, limit: limit)
         }
-        guard cursor.map(RunIndex.isPosition) ?? true else {
+        guard cursor.map(RunList.isCursor) ?? true else {
             throw MeshError(.invalidArgument, "'after' is not a cursor", hint: "pass the 'next' of the previous page")
         }
         var (runs, budget, position) = ([RunView](), Self.candidatesMax, cursor)

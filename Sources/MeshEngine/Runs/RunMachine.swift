@@ -33,7 +33,9 @@ struct RunMachine {
         // A claim proves that the sender has seen every member upgraded.
         let isScheduled = engine.mesh.usesPartitionKeys || request.claim != nil
         // What a run starts belongs to work that was accepted.
-        if request.claim == nil, request.parent == nil, request.isDetached != true, engine.dispatcher.isFull(for: request.agent) {
+        if request.claim == nil, request.parent == nil, request.isDetached != true,
+            engine.dispatcher.isFull(for: request.agent)
+        {
             var turn = turn
             turn.reply(RunActor.Admission.backlogIsFull)
             return turn

@@ -113,7 +113,9 @@ extension Dispatcher {
                 $0.move(run, from: entry, to: record?.work == entry.work ? .queued : nil)
             }
         }
-        guard let permit = await self.engine.commands.wait(in: "lost", timeout: Self.silenceMax), self.isUnchanged(run, entry) else { return }
+        guard let permit = await self.engine.commands.wait(in: "lost", timeout: Self.silenceMax),
+            self.isUnchanged(run, entry)
+        else { return }
         self.engine.tasks.spawn {
             let verdict: RunActor.Verdict? = try? await self.engine.actors.call(
                 run: run, .release(token: token, reason), holding: permit

@@ -115,7 +115,9 @@ struct Dispatcher: MeshService {
         return await withTaskGroup(of: Bool.self) { [offer] group in
             group.addTask { await executor.send(offer, to: host) }
             group.addTask {
-                while isWanted(), self.engine.mesh.members.contains(host), (try? await Task.sleep(for: .seconds(1))) != nil {}
+                while isWanted(), self.engine.mesh.members.contains(host),
+                    (try? await Task.sleep(for: .seconds(1))) != nil
+                {}
                 return false
             }
             defer { group.cancelAll() }

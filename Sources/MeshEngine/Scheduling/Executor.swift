@@ -51,7 +51,8 @@ struct Executor: MeshService {
 
     func send(_ offer: Offer, to node: NodeID) async -> Bool {
         guard node != self.mesh.localNode else { return await self.accept(offer) }
-        let timeout = offer.waits && offer.needsWorker ? Self.workerWait * 1.25 : Self.offerWait * (offer.waits ? 2.5 : 1.5)
+        let timeout =
+            offer.waits && offer.needsWorker ? Self.workerWait * 1.25 : Self.offerWait * (offer.waits ? 2.5 : 1.5)
         return (try? await self.ask(.offer(offer), on: node, timeout: timeout)) ?? false
     }
 
@@ -133,7 +134,8 @@ struct Executor: MeshService {
         self.engine.tasks.spawn {
             defer { answer.finish() }
             let isWanted: (Duration) -> Bool = { waited in
-                keepsWaiting() && waited < Self.workerWait && (waited < .seconds(1) || self.unavailability(of: offer.agent) == nil)
+                keepsWaiting() && waited < Self.workerWait
+                    && (waited < .seconds(1) || self.unavailability(of: offer.agent) == nil)
             }
             try? await hub.withChannel(to: .agent(offer.agent), keepsWaiting: isWanted) { channel in
                 guard let (place, permit) = await self.admit(offer, lease: nil) else { return }

@@ -136,7 +136,7 @@ struct A2AAgent: Sendable {
         let includesArtifacts = params["includeArtifacts"] == true || params["includeArtifacts"] == "true"
         let since = try params.optionalString("statusTimestampAfter").map { try Self.time($0) } ?? ""
         let token = try params.optionalString("pageToken")
-        guard token.map({ UInt32($0) != nil }) ?? true else {
+        guard token.map(RunList.isCursor) ?? true else {
             throw RPCError(.invalidParams, "'pageToken' must be the 'nextPageToken' of the previous page")
         }
         var filter = RunFilter(agent: self.name, session: try params.optionalString("contextId"))

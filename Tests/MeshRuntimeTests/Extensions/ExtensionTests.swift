@@ -153,14 +153,19 @@ import Testing
             let refusal = await code { _ = try await first.runtime.apply([try agentDefinition("a")]) }
             #expect(refusal?.code == .unavailable && refusal?.message.hasSuffix("node2") == true)
             #expect(await code { try await first.runtime.delete(definition: "agent/a") }?.code == .unavailable)
-            #expect(first.runtime.protocols == 6...7)
+            #expect(first.runtime.protocols == 6...8)
             mesh.setVersion(MeshVersion.extensions, of: old)
-            try await eventually("both know") { [first, second].allSatisfy { $0.runtime.protocols == 7...7 } }
+            try await eventually("both know") { [first, second].allSatisfy { $0.runtime.protocols == 7...8 } }
+            #expect(!first.runtime.usesPartitionKeys)
+            mesh.setVersion(MeshVersion.partitionKeys, of: old)
+            try await eventually("both use keys of partitions") {
+                [first, second].allSatisfy(\.runtime.usesPartitionKeys)
+            }
             _ = try await first.runtime.apply([try agentDefinition("a")])
             await second.stop()
             await first.stop()
             let again = try await TestNode(2, in: mesh, folder: folder)
-            #expect(again.runtime.protocols == 7...7 && again.runtime.definition(named: "agent/a") != nil)
+            #expect(again.runtime.protocols == 8...8 && again.runtime.definition(named: "agent/a") != nil)
             await again.stop()
         }
     }

@@ -1,7 +1,7 @@
 import MeshAPI
 import Testing
 
-@testable import MeshAgents
+@testable import MeshEngine
 @testable import meshnode
 
 @Suite("The streamed answer")

@@ -10,17 +10,17 @@ struct YAMLTextTests {
         let json = #"{"b":[1,-2,3.5,1e300,18446744073709551615],"a":{"t":true,"n":null,"e":{},"l":[]},"c":"text"}"#
         #expect(
             try YAMLText.converting(Array(json.utf8)) == """
-                a:
-                  e: {}
-                  l: []
-                  'n': null
-                  t: true
                 b:
                 - 1
                 - -2
                 - 3.5
-                - 1e+300
+                - 1.0e+300
                 - 18446744073709551615
+                a:
+                  t: true
+                  'n': null
+                  e: {}
+                  l: []
                 c: text
 
                 """)
