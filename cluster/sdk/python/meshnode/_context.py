@@ -14,6 +14,7 @@ from datetime import datetime, timedelta, timezone
 from typing import TYPE_CHECKING, Any, Generic, TypeVar, overload
 
 from . import _json, _threads
+from ._awaits import Call, WatchedMethod
 from ._blocking import BlockingContext
 from ._branches import Start, run_branches
 from ._chunks import ChunkFilter
@@ -52,7 +53,7 @@ class Context:
             hits = await ctx.step("search", search, topic)
             return await ctx.call("writer", await ctx.traverse(hits, "summarize"))
 
-    A method takes its key when it is called, not when it is awaited.
+    A method takes its key when it is called, not when it is awaited. A call that is never awaited fails the run.
     """
 
     def __init__(self, execution: Execution) -> None:
@@ -69,6 +70,10 @@ class Context:
         self.context: dict[str, Any] = frame.get("context") or {}
         """The variables that the caller sent beside the input."""
         self.ephemeral: bool = frame.get("ephemeral", False)
+        for method in (self.chunk, self.progress):
+            watched = WatchedMethod(method)
+            watched.watch = self._watch
+            setattr(self, method.__name__, functools.update_wrapper(watched, method))
 
     @property
     def blocking(self) -> BlockingContext:
@@ -129,7 +134,7 @@ class Context:
         body = functools.partial(_threads.invoke, function, *args, **kwargs)
         scope = self._scope()
         policy = Retry(retry) if isinstance(retry, int) else retry
-        return run_step(self._execution, scope, scope.key(name), fields, body, adapter, policy)
+        return self._watch("step", run_step(self._execution, scope, scope.key(name), fields, body, adapter, policy))
 
     def now(self) -> Pending[datetime]:
         """The time in UTC, recorded."""
@@ -147,7 +152,8 @@ class Context:
         """Waits without holding a worker, for seconds or for up to a year."""
         if milliseconds(seconds) > 365 * 86_400_000:
             raise ValueError(f"a sleep lasts at most 365 days, not {seconds!r}; sleep several times")
-        return self._wait("sleep", self._scope().key("sleep"), {"ms": milliseconds(seconds)}, lambda _: None)
+        key = self._scope().key("sleep")
+        return self._watch("sleep", self._wait("sleep", key, {"ms": milliseconds(seconds)}, lambda _: None))
 
     def call(
         self,
@@ -163,7 +169,8 @@ class Context:
         """Runs an agent as a child, on any worker, and returns its output: JSON data, or the type `returns`."""
         key, fields = self._child(agent, input, session, context, timeout, budget)
         adapter, what = _json.adapter_for(returns or Any), f"the output of '{fields['agent']}'"
-        return self._wait("call", key, fields, lambda output: _json.convert(output, adapter, what, InvalidOutput))
+        result = self._wait("call", key, fields, lambda output: _json.convert(output, adapter, what, InvalidOutput))
+        return self._watch("call", result)
 
     def stream(
         self,
@@ -199,17 +206,18 @@ class Context:
 
     def ask_human(self, prompt: str, schema: Any = str, *, timeout: Seconds | None = None) -> Pending[Any]:
         """Waits for a person's answer. `schema` is a type or a JSON Schema. Raises `QuestionExpired` at the timeout."""
-        return self._ask(prompt, schema, timeout, lambda answer: answer.value)
+        return self._watch("ask_human", self._ask(prompt, schema, timeout, lambda answer: answer.value))
 
     def ask(self, prompt: str, schema: Any = str, *, timeout: Seconds | None = None) -> Pending[Answer[Any]]:
         """Like `ask_human`, and also tells who answered and why."""
-        return self._ask(prompt, schema, timeout, lambda answer: answer)
+        return self._watch("ask", self._ask(prompt, schema, timeout, lambda answer: answer))
 
     def history(self, count: int = 50) -> Pending[list[dict[str, Any]]]:
         """The messages of the session's last `count` exchanges, each with `role` and `content`."""
         if not isinstance(count, int) or count < 0:
             raise ValueError(f"count is a whole number that is not negative, not {count!r}")
-        return self._wait("history", self._scope().key("history"), {"count": count}, lambda found: found or [])
+        key = self._scope().key("history")
+        return self._watch("history", self._wait("history", key, {"count": count}, lambda found: found or []))
 
     async def chunk(self, data: Any) -> None:
         """Streams a piece of output. Inside a step it is not streamed again by a replay."""
@@ -240,6 +248,12 @@ class Context:
         if model:
             usage.model = str(model)[:128]
 
+    def _watch(self, method: str, coroutine: Pending[T]) -> Pending[T]:
+        call = Call(coroutine, self._execution.awaits, method)
+        if (step := current_step.get()) is not None and step.has_ended:
+            call.claim()  # Nobody waits for a thread that has outlived its step.
+        return call
+
     def _scope(self) -> Scope:
         if (scope := current_scope.get()) is None:
             raise RuntimeError("a context works only in its handler, and in the tasks that the handler creates")
@@ -256,8 +270,8 @@ class Context:
         async def body() -> T:
             return produce()
 
-        scope = self._scope()
-        return run_step(self._execution, scope, scope.key(kind), {"kind": kind}, body, _json.adapter_for(returns))
+        scope, adapter = self._scope(), _json.adapter_for(returns)
+        return self._watch(kind, run_step(self._execution, scope, scope.key(kind), {"kind": kind}, body, adapter))
 
     def _ask(self, prompt: str, schema: Any, timeout: Seconds | None, pick: Callable[[Answer[Any]], T]) -> Pending[T]:
         if not isinstance(prompt, str):
@@ -322,8 +336,10 @@ class Context:
         for start in starts:
             if not callable(start) and not isinstance(start, Awaitable):
                 raise TypeError(f"a branch is (agent, input), an awaitable or an async function, not {start!r}")
+            if isinstance(start, Call):
+                start.claim()
         scope = self._scope()
-        return run_branches(self._execution, scope, scope.key(kind), starts, kind)
+        return self._watch(kind, run_branches(self._execution, scope, scope.key(kind), starts, kind))
 
 
 current_context: ContextVar[Context | None] = ContextVar("meshnode_context", default=None)

@@ -9,6 +9,7 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
 
 from . import _exceptions, _intercept, _json, _tracing
+from ._awaits import Awaits
 from ._connection import Connection, Frame
 from ._context import Context, current_context
 from ._errors import MeshError, from_wire
@@ -37,6 +38,7 @@ class Execution:
         self.id: int = frame["id"]
         self.loop = asyncio.get_running_loop()
         self.usage = Usage()
+        self.awaits = Awaits()
         self.is_stopped = False
         """Nothing more may be sent about its steps, not even that they were canceled."""
         self.busy_tasks: list[asyncio.Task[Any]] = []
@@ -122,10 +124,13 @@ class Execution:
         value = handler.parse_input(self.frame.get("input"))
         if not handler.streaming:
             output = await handler(value, context)
+            self.awaits.check_at_end()
             return _json.encode_result(output, handler.output_adapter, f"the output of '{handler.name}'")
         async with contextlib.aclosing(handler.iterate(value, context)) as chunks:
             async for chunk in chunks:
+                self.awaits.check()
                 await self.emit("body", chunk, handler.output_adapter)
+        self.awaits.check_at_end()
         return None
 
     def _fail(self, error: BaseException) -> None:

@@ -13,6 +13,8 @@ from contextvars import ContextVar
 from types import FrameType
 from typing import Any
 
+from ._awaits import Call
+
 _PREFIX_BYTES_MAX = 256
 _NAME_BYTES_MAX = 128
 _ESCAPES = str.maketrans({"%": "%25", "/": "%2F", "#": "%23"})
@@ -66,6 +68,8 @@ class _TaskFactory:
         self._previous = previous
 
     def __call__(self, loop: asyncio.AbstractEventLoop, coroutine: Any, **options: Any) -> Any:
+        if isinstance(coroutine, Call):
+            coroutine.claim()
         scope = current_scope.get()
         if scope is None:
             return self._create(loop, coroutine, options)
