@@ -299,8 +299,9 @@ class Context:
     ) -> tuple[str, dict[str, Any]]:
         name = agent_name(agent)
         fields = {"agent": name, "input": input, **run_options(session, context, budget), **_timeout(timeout)}
+        encoded = _json.encode_input(fields, f"the input for '{name}'", lossless=True)
         # A copy, since the caller may change the input before it awaits the call.
-        return self._scope().key(name), _json.decode(_json.encode_input(fields, f"the input for '{name}'"))
+        return self._scope().key(name), _json.decode(encoded)
 
     async def _wait(self, kind: str, key: str, fields: dict[str, Any], convert: Callable[[Any], T]) -> T:
         answer = await self._execution.request(kind, key, fields)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import functools
 import hashlib
 import json
@@ -13,6 +14,7 @@ from pydantic import TypeAdapter, ValidationError
 from pydantic_core import from_json, to_json
 
 from ._errors import InvalidInput, InvalidOutput, TooLarge
+from ._losses import find_loss
 
 VALUE_BYTES_MAX = 16 << 20
 
@@ -25,20 +27,25 @@ def decode(data: bytes | str) -> Any:
     return from_json(data)
 
 
-def encode_input(value: Any, what: str) -> bytes:
-    """JSON for something that a caller sends, or a typed error."""
+def encode_input(value: Any, what: str, *, lossless: bool = False) -> bytes:
+    """JSON for something that a caller sends, or a typed error. `lossless` refuses what JSON would lose."""
     try:
-        return _limited(encode(value), what)
+        data = _limited(encode(value), what)
+        return _complete(data, value, _ANY, what, InvalidInput) if lossless else data
     except ValueError as error:
         raise InvalidInput(f"{what} cannot be serialised: {error}", hint=_SERIALISABLE) from None
 
 
-def encode_result(value: Any, adapter: TypeAdapter[Any] | None, what: str) -> bytes:
-    """JSON for something that a function produced, checked against its annotation."""
+def encode_result(value: Any, adapter: TypeAdapter[Any] | None, what: str, *, lossless: bool = False) -> bytes:
+    """JSON for something that a function produced, checked against its annotation.
+
+    `lossless` is for a value that the code gets back. In other results, a masked secret is what its author wants.
+    """
     try:
-        if adapter is None:
-            return _limited(encode(value), what)
-        return _limited(adapter.dump_json(adapter.validate_python(value), by_alias=True), what)
+        if adapter is not None:
+            value = adapter.validate_python(value)
+        data = _limited(encode(value) if adapter is None else adapter.dump_json(value, by_alias=True), what)
+        return _complete(data, value, adapter or _ANY, what, InvalidOutput) if lossless else data
     except ValidationError as error:
         raise InvalidOutput(f"{what} does not match its annotation: {_summary(error)}") from None
     except ValueError as error:
@@ -103,6 +110,24 @@ def digest(arguments: tuple[Any, ...], keywords: Mapping[str, Any]) -> str:
 
 _canonical = json.JSONEncoder(sort_keys=True, separators=(",", ":")).encode
 _SERIALISABLE = "use JSON data, a dataclass or a pydantic model"
+_ANY: TypeAdapter[Any] = TypeAdapter(Any)
+
+
+def _complete(
+    data: bytes, value: Any, adapter: TypeAdapter[Any], what: str, failure: type[InvalidInput | InvalidOutput]
+) -> bytes:
+    """`data`, unless it has lost a part of `value`."""
+    try:
+        dumped = adapter.dump_python(value, by_alias=True, warnings=False)
+    except (TypeError, ValueError):  # A set of models has no such form.
+        dumped = value
+    stored = decode(data)
+    with contextlib.suppress(Exception):  # An array with a serializer of its own may refuse the comparison.
+        if dumped == stored:
+            return data
+    if loss := find_loss(dumped, stored):
+        raise failure(f"{what} cannot be stored as JSON: {loss.pointer or '(root)'}: {loss.cause}", hint=loss.fix)
+    return data
 
 
 def _limited(data: bytes, what: str) -> bytes:

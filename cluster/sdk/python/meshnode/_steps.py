@@ -81,7 +81,7 @@ async def run_step(
     try:
         with _tracing.continuing(step.traceparent):
             result = await _execute(execution, scope.below(key), step, body, retry)
-        data = _json.encode_result(result, adapter, what)
+        data = _json.encode_result(result, adapter, what, lossless=True)
         value = _json.parse(data, adapter, what, InvalidOutput)
     except asyncio.CancelledError:
         execution.cancel(key)
