@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import io
+import os
 import random
 import time
 from collections.abc import AsyncGenerator, Callable, Mapping
@@ -68,19 +69,41 @@ class Deadline:
         raise GaveUp(f"{self._what} did not finish within {self._seconds:g} s{cause}") from None
 
 
+class _Pool:
+    """The connections of one event loop."""
+
+    def __init__(self) -> None:
+        self.sessions: dict[Address, aiohttp.ClientSession] = {}
+        self.lifetime = self._live()
+        """`asyncio.run` closes open generators before it closes its loop, which is the last chance to disconnect."""
+
+    async def _live(self) -> AsyncGenerator[None]:
+        try:
+            yield
+        finally:
+            await self.close()
+
+    async def close(self) -> None:
+        while self.sessions:
+            await self.sessions.popitem()[1].close()
+
+
 class Transport:
-    """Belongs to one event loop at a time. Stays with a node until it fails."""
+    """Stays with a node until it fails. Each process and each event loop has its own connections."""
 
     def __init__(self, find: Callable[[], list[Address]]) -> None:
         self.find = find
         self._nodes: list[Address] = []
-        self._sessions: dict[Address, aiohttp.ClientSession] = {}
+        self._pools: dict[tuple[int, asyncio.AbstractEventLoop], _Pool] = {}
+        """By process id and loop. Those of a parent process are kept unused: closing them would break the parent's."""
         self.has_connected = False
 
     async def close(self) -> None:
-        sessions, self._sessions, self._nodes, self.has_connected = self._sessions, {}, [], False
-        for session in sessions.values():
-            await session.close()
+        """Closes the connections of this loop. Those of another loop end with it."""
+        self._nodes, self.has_connected = [], False
+        if pool := self._pools.get((os.getpid(), asyncio.get_running_loop())):
+            await pool.close()
+        await self._forget_closed_loops()
 
     def fork(self) -> Transport:
         """A transport for another event loop, which starts with the same node."""
@@ -181,7 +204,8 @@ class Transport:
 
     async def websocket(self, node: Address, path: str) -> aiohttp.ClientWebSocketResponse:
         # No heartbeat: after a handler has blocked the loop, its timeout would close a healthy connection.
-        connecting = self._session(node).ws_connect(node.url + path, max_msg_size=MESSAGE_BYTES_MAX + 1)
+        session = await self._session(node)
+        connecting = session.ws_connect(node.url + path, max_msg_size=MESSAGE_BYTES_MAX + 1)
         socket = await asyncio.wait_for(connecting, 10)
         self.has_connected = True
         return socket
@@ -202,7 +226,8 @@ class Transport:
             headers = {"Content-Type": "application/json", **(headers or {})}
         # aiohttp writes a file in pieces, so that a large body does not hold up the loop.
         data = io.BytesIO(body) if body is not None and len(body) > 1 << 20 else body
-        response = await self._session(node).request(
+        session = await self._session(node)
+        response = await session.request(
             method, URL(node.url + path, encoded=True), data=data, headers=headers, timeout=limits
         )
         self.has_connected = True
@@ -240,14 +265,24 @@ class Transport:
         if rounds:
             await asyncio.sleep(min(backoff(rounds), left or 60))
 
-    def _session(self, node: Address) -> aiohttp.ClientSession:
-        if (session := self._sessions.get(node)) is None:
+    async def _forget_closed_loops(self) -> None:
+        for process, loop in self._pools.copy():
+            if process == os.getpid() and loop.is_closed() and (pool := self._pools.pop((process, loop), None)):
+                await pool.lifetime.aclose()
+
+    async def _session(self, node: Address) -> aiohttp.ClientSession:
+        key = (os.getpid(), asyncio.get_running_loop())
+        if (pool := self._pools.get(key)) is None:
+            pool = self._pools[key] = _Pool()
+            await anext(pool.lifetime)
+            await self._forget_closed_loops()
+        if (session := pool.sessions.get(node)) is None:
             connector: aiohttp.BaseConnector
             if node.socket:
                 connector = aiohttp.UnixConnector(node.socket, limit=0)
             else:
                 connector = aiohttp.TCPConnector(limit=0, ssl=tls_context(node.ca_file) if node.ca_file else True)
-            session = self._sessions[node] = aiohttp.ClientSession(
+            session = pool.sessions[node] = aiohttp.ClientSession(
                 connector=connector,
                 headers={"Authorization": f"Bearer {node.token}"} if node.token else None,
                 cookie_jar=aiohttp.DummyCookieJar(),

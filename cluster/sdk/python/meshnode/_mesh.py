@@ -68,7 +68,7 @@ class AgentMesh(SharedState):
         if slots < 1:
             raise ValueError(f"slots must be at least 1, not {slots}")
         self.slots, self.drain_timeout = slots, drain_timeout
-        self.instance_id = f"{socket.gethostname()[:40]}-{os.getpid()}-{os.urandom(3).hex()}"
+        self.instance_id, self._process = _new_instance_id(), os.getpid()
         self._agents: dict[str, Handler] = {}
         self._actors: dict[str, ActorDefinition] = {}
         self._workers: list[Worker] = []
@@ -250,6 +250,8 @@ class AgentMesh(SharedState):
     def _open(self) -> asyncio.Future[BaseException]:
         if self._loop is not None:
             raise RuntimeError("this AgentMesh is already serving")
+        if self._process != os.getpid():  # Forks of one process are different workers.
+            self.instance_id, self._process = _new_instance_id(), os.getpid()
         self._loop = asyncio.get_running_loop()
         self._failure = self._loop.create_future()
         self._is_attached = False
@@ -317,3 +319,7 @@ class AgentMesh(SharedState):
 
         if self._loop is not None and len(self._tasks) < _TASKS_MAX:
             self._spawn(publish())
+
+
+def _new_instance_id() -> str:
+    return f"{socket.gethostname()[:40]}-{os.getpid()}-{os.urandom(3).hex()}"

@@ -177,7 +177,8 @@ class SharedState(Client):
             # A listener that was just started registers a few tasks deep.
             for _ in range(4):
                 await asyncio.sleep(0)
-            if not self._opening:
+            loop = asyncio.get_running_loop()
+            if not (opening := [each for each in self._opening.copy() if each.get_loop() is loop]):
                 return
-            _, late = await asyncio.wait(self._opening, timeout=_SETTLE_SECONDS)
+            _, late = await asyncio.wait(opening, timeout=_SETTLE_SECONDS)
             self._opening.difference_update(late)

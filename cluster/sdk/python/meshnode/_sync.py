@@ -2,9 +2,7 @@
 
 from __future__ import annotations
 
-import asyncio
 import inspect
-import threading
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
 from typing import Any, TypeVar
 
@@ -12,7 +10,7 @@ from ._context import Target
 from ._contract import AgentContract, CatalogEntry
 from ._mesh import AgentMesh
 from ._runs import Question, Run, RunEvent, RunInfo
-from ._threads import block, block_iterating
+from ._threads import LoopThread, block, block_iterating
 
 T = TypeVar("T")
 
@@ -26,9 +24,7 @@ class SyncClient:
 
     def __init__(self, *args: Any, **options: Any) -> None:
         self._mesh = AgentMesh(*args, **options)
-        self._loop = asyncio.new_event_loop()
-        self._thread = threading.Thread(target=self._loop.run_forever, name="meshnode-client", daemon=True)
-        self._thread.start()
+        self._thread = LoopThread("SyncClient")
 
     def __enter__(self) -> SyncClient:
         return self
@@ -37,12 +33,7 @@ class SyncClient:
         self.close()
 
     def close(self) -> None:
-        if not self._loop.is_closed():
-            self._block(self._loop.shutdown_asyncgens)
-            self._block(self._mesh.close)
-            self._loop.call_soon_threadsafe(self._loop.stop)
-            self._thread.join()
-            self._loop.close()
+        self._thread.close(self._mesh.close)
 
     def call(self, name: Target, payload: Any = None, timeout: float | None = 300, **options: Any) -> Any:
         return self._block(lambda: self._mesh.call(name, payload, timeout, **options))
@@ -97,12 +88,10 @@ class SyncClient:
         return _Blocking(self, self._mesh.artifacts)
 
     def _block(self, start: Callable[[], Awaitable[T]]) -> T:
-        if self._loop.is_closed():
-            raise RuntimeError("this SyncClient is closed")
-        return block(self._loop, start)
+        return block(self._thread.loop, start)
 
     def _iterate(self, start: Callable[[], AsyncIterator[T]]) -> Iterator[T]:
-        return block_iterating(self._loop, start)
+        return block_iterating(self._thread.loop, start)
 
 
 class _Blocking:

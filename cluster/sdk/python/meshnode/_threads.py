@@ -8,15 +8,48 @@ import contextlib
 import contextvars
 import functools
 import inspect
+import os
 import threading
 from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Generator, Iterator
 from typing import Any, TypeVar
 
 T = TypeVar("T")
 
-# Threads start on demand. A small pool would deadlock, because a handler's thread waits for its steps' threads.
-_pool = concurrent.futures.ThreadPoolExecutor(max_workers=4096, thread_name_prefix="meshnode")
 _END: Any = object()
+
+
+class LoopThread:
+    """An event loop in a thread of its own. No thread survives a fork, so each process starts one at its first use."""
+
+    def __init__(self, name: str) -> None:
+        self._name = name
+        self._locks: dict[int, threading.Lock] = {}
+        self._started: dict[int, tuple[asyncio.AbstractEventLoop, threading.Thread]] = {}
+        self._is_closed = False
+
+    @property
+    def loop(self) -> asyncio.AbstractEventLoop:
+        process = os.getpid()
+        with self._locks.setdefault(process, threading.Lock()):
+            if self._is_closed:
+                raise RuntimeError(f"this {self._name} is closed")
+            if process not in self._started:
+                loop = asyncio.new_event_loop()
+                thread = threading.Thread(target=loop.run_forever, name=f"meshnode-{self._name}", daemon=True)
+                # The thread serves every caller, so it must not inherit the run of the first.
+                contextvars.Context().run(thread.start)
+                self._started[process] = (loop, thread)
+            return self._started[process][0]
+
+    def close(self, disconnect: Callable[[], Awaitable[None]]) -> None:
+        if not self._is_closed and (started := self._started.get(os.getpid())):
+            loop, thread = started
+            block(loop, loop.shutdown_asyncgens)
+            block(loop, disconnect)
+            loop.call_soon_threadsafe(loop.stop)
+            thread.join()
+            loop.close()
+        self._is_closed = True
 
 
 def is_async(function: Callable[..., Any]) -> bool:
@@ -42,10 +75,10 @@ async def iterate_in_thread(generator: Generator[T, Any, Any]) -> AsyncGenerator
             return context.run(action, *arguments)
 
     try:
-        while (item := await asyncio.wrap_future(_pool.submit(locked, next, generator, _END))) is not _END:
+        while (item := await asyncio.wrap_future(_pool().submit(locked, next, generator, _END))) is not _END:
             yield item
     finally:
-        _pool.submit(locked, generator.close)
+        _pool().submit(locked, generator.close)
 
 
 def block(loop: asyncio.AbstractEventLoop, start: Callable[[], Awaitable[T]]) -> T:
@@ -69,7 +102,7 @@ def block(loop: asyncio.AbstractEventLoop, start: Callable[[], Awaitable[T]]) ->
 
 def outside_run(function: Callable[[], T]) -> T:
     """Calls a function in a thread that has no event loop and belongs to no run, and waits for it."""
-    return _pool.submit(contextvars.Context().run, function).result()
+    return _pool().submit(contextvars.Context().run, function).result()
 
 
 def block_iterating(loop: asyncio.AbstractEventLoop, start: Callable[[], AsyncIterator[T]]) -> Iterator[T]:
@@ -85,6 +118,17 @@ def block_iterating(loop: asyncio.AbstractEventLoop, start: Callable[[], AsyncIt
             asyncio.run_coroutine_threadsafe(iterator.aclose(), loop)
 
 
+def _pool() -> concurrent.futures.ThreadPoolExecutor:
+    return _pool_of(os.getpid())
+
+
+@functools.cache
+def _pool_of(process: int) -> concurrent.futures.ThreadPoolExecutor:
+    """One for each process: after a fork, the parent's pool would give work to threads that no longer exist."""
+    # Threads start on demand. A small pool would deadlock, because a handler's thread waits for its steps' threads.
+    return concurrent.futures.ThreadPoolExecutor(max_workers=4096, thread_name_prefix="meshnode")
+
+
 def _in_thread(context: contextvars.Context, function: Callable[[], T]) -> Awaitable[T]:
     def run() -> T:
         try:
@@ -93,4 +137,4 @@ def _in_thread(context: contextvars.Context, function: Callable[[], T]) -> Await
             # A future cannot carry StopIteration, and would never complete.
             raise RuntimeError("the function raised StopIteration") from error
 
-    return asyncio.wrap_future(_pool.submit(run))
+    return asyncio.wrap_future(_pool().submit(run))

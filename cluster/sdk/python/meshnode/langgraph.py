@@ -8,7 +8,6 @@ import builtins
 import contextlib
 import hashlib
 import secrets
-import threading
 from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Iterable, Iterator, Sequence
 from typing import Any, TypeVar
 
@@ -30,7 +29,7 @@ from ._entries import Space
 from ._errors import Conflict, NotFound
 from ._http import Transport
 from ._mesh import AgentMesh
-from ._threads import block, block_iterating
+from ._threads import LoopThread, block, block_iterating
 
 __all__ = ["MeshSaver"]
 
@@ -59,9 +58,7 @@ class MeshSaver(BaseCheckpointSaver[str]):
         if mesh is not None:
             self._mesh._transport = Transport(lambda: mesh._transport.find())
         self._keys, self._artifacts = Space(self._mesh, "kv"), Space(self._mesh, "artifacts")
-        self._loop = asyncio.new_event_loop()
-        self._thread = threading.Thread(target=self._loop.run_forever, name="meshnode-saver", daemon=True)
-        self._thread.start()
+        self._thread = LoopThread("MeshSaver")
 
     def __enter__(self) -> MeshSaver:
         return self
@@ -70,12 +67,7 @@ class MeshSaver(BaseCheckpointSaver[str]):
         self.close()
 
     def close(self) -> None:
-        if not self._loop.is_closed():
-            self._block(self._loop.shutdown_asyncgens)
-            self._block(self._mesh.close)
-            self._loop.call_soon_threadsafe(self._loop.stop)
-            self._thread.join()
-            self._loop.close()
+        self._thread.close(self._mesh.close)
 
     def get_next_version(self, current: str | int | float | None, channel: None = None) -> str:
         """The random part keeps two forks of a thread from sharing a version."""
@@ -95,7 +87,7 @@ class MeshSaver(BaseCheckpointSaver[str]):
         before: RunnableConfig | None = None,
         limit: int | None = None,
     ) -> Iterator[CheckpointTuple]:
-        return block_iterating(self._loop, lambda: self._list(config, filter, before, limit))
+        return block_iterating(self._thread.loop, lambda: self._list(config, filter, before, limit))
 
     async def alist(
         self,
@@ -144,13 +136,13 @@ class MeshSaver(BaseCheckpointSaver[str]):
         await self._await(lambda: self._delete(thread_id))
 
     def _block(self, start: Callable[[], Awaitable[T]]) -> T:
-        return block(self._loop, start)
+        return block(self._thread.loop, start)
 
     async def _await(self, start: Callable[[], Awaitable[T]]) -> T:
         async def run() -> T:
             return await start()
 
-        return await asyncio.wrap_future(asyncio.run_coroutine_threadsafe(run(), self._loop))
+        return await asyncio.wrap_future(asyncio.run_coroutine_threadsafe(run(), self._thread.loop))
 
     async def _put(
         self,
