@@ -14,7 +14,7 @@ from typing import Any
 
 from . import asya
 from ._errors import MeshError
-from ._loading import UsageError, import_module, load_file
+from ._loading import UsageError, import_module, load_file, split_target
 from ._mesh import AgentMesh
 from .asya._markers import markers_provided
 
@@ -64,7 +64,7 @@ def main(arguments: list[str] | None = None) -> int:
 
 
 def _draw(options: argparse.Namespace) -> int:
-    file, _, name = options.target.partition(":")
+    file, _, name = split_target(options.target)
     try:
         print(asya.draw(file, name or None, options.format))
     except UsageError as error:
@@ -109,7 +109,7 @@ def _combine(targets: list[str], **asya_options: Any) -> AgentMesh:
 
 
 def _meshes(target: str) -> list[AgentMesh]:
-    location, _, attribute = target.partition(":")
+    location, _, attribute = split_target(target)
     module = (
         load_file(Path(location)) if location.endswith(".py") else import_module(location, may_be_handler=not attribute)
     )
@@ -121,5 +121,6 @@ def _meshes(target: str) -> list[AgentMesh]:
 
 if __name__ == "__main__":
     # A signal mask survives exec. With SIGTERM and SIGINT blocked, the worker could not be stopped.
-    signal.pthread_sigmask(signal.SIG_SETMASK, ())
+    if sys.platform != "win32":
+        signal.pthread_sigmask(signal.SIG_SETMASK, ())
     sys.exit(main())

@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import contextlib
 import json
 import os
 import socket
 import ssl
+import sys
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -95,7 +97,8 @@ def _own_token(directory: Path, host: str, port: int) -> str | None:
 
 
 def _default_directory() -> str:
-    return "/var/lib/meshnode" if os.geteuid() == 0 else os.environ.get("HOME", "/tmp") + "/.local/share/meshnode"
+    is_root = sys.platform != "win32" and os.geteuid() == 0
+    return "/var/lib/meshnode" if is_root else os.environ.get("HOME", "/tmp") + "/.local/share/meshnode"
 
 
 def _dev_nodes() -> list[Path]:
@@ -124,13 +127,12 @@ def _dev_siblings(directory: Path) -> list[Path]:
 
 
 def _is_listening(directory: Path) -> bool:
-    with socket.socket(socket.AF_UNIX) as probe:
-        probe.settimeout(1)
-        try:
+    if sys.platform != "win32":
+        with socket.socket(socket.AF_UNIX) as probe, contextlib.suppress(OSError):
+            probe.settimeout(1)
             probe.connect(str(directory / "api.sock"))
-        except OSError:
-            return False
-        return True
+            return True
+    return False
 
 
 def _project_key(project: Path) -> str:

@@ -88,7 +88,7 @@ class Connection:
 
 def _detect_dead_peer(connection: Any) -> None:
     """The kernel probes an idle TCP connection, so a blocked event loop cannot cause a false alarm."""
-    if connection is None or connection.family == socket.AF_UNIX:
+    if connection is None or connection.family not in (socket.AF_INET, socket.AF_INET6):
         return
     with contextlib.suppress(OSError):
         connection.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)

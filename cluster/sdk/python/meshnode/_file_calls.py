@@ -7,6 +7,7 @@ import errno
 import io
 import os
 import stat as modes
+import sys
 import zlib
 from collections.abc import Iterator
 from typing import IO, Any
@@ -167,7 +168,11 @@ def stat(view: View, path: str, **_: object) -> os.stat_result:
         f"st_{name}time_ns": int(modified * 1e9) for name in "amc"
     }
     inode = zlib.crc32(path.encode(errors="replace"))
-    return os.stat_result((mode, inode, 0, 1, os.getuid(), os.getgid(), size, *[int(modified)] * 3), times)
+    if sys.platform == "win32":
+        owner = (0, 0)
+    else:
+        owner = (os.getuid(), os.getgid())
+    return os.stat_result((mode, inode, 0, 1, *owner, size, *[int(modified)] * 3), times)
 
 
 def access(view: View, path: str, mode: int, **_: object) -> bool:

@@ -6,6 +6,7 @@ import asyncio
 import io
 import os
 import random
+import sys
 import time
 from collections.abc import AsyncGenerator, Callable, Mapping
 from dataclasses import dataclass
@@ -278,6 +279,9 @@ class Transport:
             await self._forget_closed_loops()
         if (session := pool.sessions.get(node)) is None:
             connector: aiohttp.BaseConnector
+            if node.socket and sys.platform == "win32":
+                hint = "give the node's URL, or set MESHNODE_NODE to http://HOST:PORT"
+                raise ConnectionFailed(f"Python on Windows cannot use the Unix socket {node}", hint=hint)
             if node.socket:
                 connector = aiohttp.UnixConnector(node.socket, limit=0)
             else:

@@ -14,6 +14,7 @@ import io
 import os
 import pathlib
 import pkgutil
+import posixpath
 import shutil
 import threading
 from collections.abc import Callable
@@ -43,9 +44,11 @@ _OS_CALLS: dict[str, Callable[..., Any]] = {
 
 
 def _below_root(path: object) -> str | None:
-    if not isinstance(path, str | bytes | os.PathLike) or not (text := os.fsdecode(path)).startswith(_ROOT):
+    if not isinstance(path, str | bytes | os.PathLike):
         return None
-    text = os.path.normpath(text)
+    if not (text := os.fsdecode(path).replace(os.sep, "/")).startswith(_ROOT):
+        return None
+    text = posixpath.normpath(text)
     return text[len(_ROOT) + 1 :] if text == _ROOT or text.startswith(_ROOT + "/") else None
 
 

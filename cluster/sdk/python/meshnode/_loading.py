@@ -14,6 +14,13 @@ class UsageError(ValueError):
     """A target or an option cannot be served. The command line prints the message without a traceback."""
 
 
+def split_target(target: str) -> tuple[str, str, str]:
+    """`LOCATION:ATTRIBUTE` divided at its colon, which is not that of a Windows drive."""
+    drive, rest = os.path.splitdrive(target) if target[2:3] in ("/", "\\") else ("", target)
+    location, colon, attribute = rest.partition(":")
+    return drive + location, colon, attribute
+
+
 def import_module(name: str, may_be_handler: bool) -> ModuleType | None:
     if not all(part.isidentifier() for part in name.split(".")):
         raise UsageError(f"'{name}' is neither a FILE.py nor the name of a module")

@@ -17,7 +17,7 @@ from .._context import Context
 from .._contract import AgentSpec
 from .._errors import InvalidInput
 from .._handler import Handler
-from .._loading import UsageError, import_module, load_file
+from .._loading import UsageError, import_module, load_file, split_target
 from .._mesh import AgentMesh
 from ._actor import Actor
 from ._compiler import actor_name, compile_flow
@@ -151,7 +151,7 @@ class _Registry:
 
 def _locate(target: str) -> tuple[ModuleType, str]:
     """The module and the attribute in `module:attribute`, `file.py:attribute` or Asya's `module.attribute`."""
-    location, colon, attribute = target.partition(":")
+    location, colon, attribute = split_target(target)
     with markers_provided():
         if location.endswith(".py"):
             return load_file(Path(location)), attribute
