@@ -2,7 +2,7 @@
 
 import asyncio
 
-from meshnode import AgentMesh, Context
+from meshnode import AgentMesh, Context, MeshError
 from meshnode.testing import FakeNode, crash_at_every_step
 
 
@@ -56,3 +56,24 @@ async def test_the_clock_can_be_moved_by_hand(mesh: AgentMesh) -> None:
         assert (await run.get()).status == "running"
         node.advance(100)
         assert await run.result() == "awake"
+
+
+async def test_a_canceled_child_raises_the_error_of_a_real_node(mesh: AgentMesh) -> None:
+    children: asyncio.Queue[str] = asyncio.Queue()
+
+    @mesh.agent
+    async def child(ctx: Context) -> None:
+        children.put_nowait(ctx.run_id)
+        await asyncio.Event().wait()
+
+    @mesh.agent
+    async def parent(ctx: Context) -> object:
+        try:
+            return await ctx.call(child)
+        except MeshError as error:
+            return [type(error).__name__, error.code, error.message]
+
+    async with FakeNode(mesh):
+        run = await mesh.start(parent)
+        await mesh.get_run(await children.get()).cancel()
+        assert await run.result() == ["MeshError", "child_canceled", "the run of child was canceled"]

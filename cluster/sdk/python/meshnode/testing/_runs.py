@@ -132,7 +132,8 @@ class FakeRun:
             self.node.sessions[self.agent, session] += [{"role": role, "content": text} for role, text in exchange]
         self._emit(self.outcome["status"], None, self.view())
         if self.parent is not None:
-            result = failure("canceled", "the child was canceled") if status else {"value": outcome.get("output")}
+            canceled = failure("child_canceled", f"the run of {self.agent} was canceled")
+            result = canceled if status else {"value": outcome.get("output")}
             self.parent.resolve(self.key, {"error": outcome["error"]} if outcome.get("error") else result)
 
     def resolve(self, key: str, result: Frame) -> None:
