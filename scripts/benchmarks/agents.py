@@ -14,7 +14,7 @@ import statistics
 import string
 import sys
 import time
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncGenerator, AsyncIterator, Callable
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
@@ -66,11 +66,11 @@ class Bench:
         document = {"apiVersion": "meshnode/v1", "kind": "Agent", "metadata": {"name": "bench"}}
         apply(self.nodes, "bench", json.dumps({**document, "spec": {"model": {"primary": primary}}}))
 
-    async def events(self, node: int, **body: str) -> AsyncIterator[tuple[str, Any]]:
-        """The events of a new run, which must complete."""
+    async def events(self, node: int, key: str = "", **body: str) -> AsyncGenerator[tuple[str, Any], None]:
+        """The events of a new run, or of the one with this idempotency key. It must complete."""
         address, token = self.access[node % len(self.access)]
         name, event = "", None
-        async for name, event in post(address, "/v1/agents/bench/run", {"input": "go", **body}, token):
+        async for name, event in post(address, "/v1/agents/bench/run", {"input": "go", **body}, token, key):
             yield name, event
         if name != "completed":
             what = "ended" if name in FINAL_EVENTS else "lost its stream"
@@ -177,14 +177,17 @@ async def memory(options: argparse.Namespace) -> list[Figure]:
 
 
 async def failover(_: argparse.Namespace) -> list[Figure]:
-    """Sixty runs stream to readers at two nodes, and the third node is killed."""
+    """Sixty runs start at all three nodes and stream to readers at two of them, and the third node is killed."""
     done, count = asyncio.Event(), 60
     hosts: dict[int, str] = {}
     streaming, continued = set[int](), dict[int, float]()
     async with bench_with(repeat_until(done, 0.1)) as bench:
 
         async def read(number: int) -> None:
-            async for name, event in bench.events(number % 2):
+            # A run executes on the node that starts it.
+            async with contextlib.aclosing(bench.events(number, key=str(number))) as events:
+                await anext(events)
+            async for name, event in bench.events(number % 2, key=str(number)):
                 if name == "step":
                     hosts.setdefault(number, event["data"]["node"])
                 elif name == "chunk":

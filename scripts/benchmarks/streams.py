@@ -42,15 +42,16 @@ async def scripted_model(script: Script) -> AsyncIterator[str]:
         yield f"127.0.0.1:{server.sockets[0].getsockname()[1]}"
 
 
-async def post(address: str, path: str, body: Any, token: str = "") -> AsyncIterator[tuple[str, Any]]:
+async def post(address: str, path: str, body: Any, token: str = "", key: str = "") -> AsyncIterator[tuple[str, Any]]:
     """Posts JSON on a new connection, and yields the name and JSON data of each event of the response."""
     host, port = address.removeprefix("http://").split(":")
     reader, writer = await asyncio.open_connection(host, int(port))
     with contextlib.closing(writer):
         content = json.dumps(body)
+        keyed = f"Idempotency-Key: {key}\r\n" if key else ""
         writer.write(
             f"POST {path} HTTP/1.1\r\nHost: {host}\r\nAuthorization: Bearer {token}\r\nAccept: text/event-stream\r\n"
-            f"Content-Type: application/json\r\nContent-Length: {len(content)}\r\n\r\n{content}".encode()
+            f"{keyed}Content-Type: application/json\r\nContent-Length: {len(content)}\r\n\r\n{content}".encode()
         )
         head = await reader.readuntil(b"\r\n\r\n")
         if not head.startswith(b"HTTP/1.1 200"):
