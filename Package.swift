@@ -115,7 +115,7 @@ let programs: [Target] = [
         ] + nio),
     tests(
         "MeshGateway",
-        ["MeshGateway", "MeshEngine", "MeshModels", "MeshAPI", "MeshCore", logging, metrics, httpClient]
+        ["MeshGateway", "MeshEngine", "MeshAgents", "MeshModels", "MeshAPI", "MeshCore", logging, metrics, httpClient]
             + http + nio),
     tests("MeshModels", ["MeshModels", "MeshAPI", "MeshCore", "MeshDocuments", http1] + nio),
     tests(
