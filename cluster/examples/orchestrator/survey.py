@@ -8,6 +8,7 @@ The workers read modules of Python's standard library. Start this file on more m
 
 import ast
 import sysconfig
+import threading
 from pathlib import Path
 
 from pydantic import BaseModel
@@ -15,6 +16,8 @@ from pydantic import BaseModel
 from meshnode import AgentMesh, Context, InvalidInput
 
 LIBRARY = Path(sysconfig.get_path("stdlib"))
+# Plain functions run in threads, and Python 3.11.7 can raise SystemError if two of them parse at once.
+PARSING = threading.Lock()
 
 mesh = AgentMesh()
 
@@ -41,7 +44,9 @@ def examine(file: str) -> Finding:
     """Counts the functions of one file, and those with a docstring."""
     if not (path := (LIBRARY / file).resolve()).is_relative_to(LIBRARY.resolve()):
         raise InvalidInput(f"'{file}' is not in the standard library")
-    functions = [node for node in ast.walk(ast.parse(path.read_bytes())) if isinstance(node, ast.FunctionDef)]
+    with PARSING:
+        tree = ast.parse(path.read_bytes())
+    functions = [node for node in ast.walk(tree) if isinstance(node, ast.FunctionDef)]
     return Finding(file=file, functions=len(functions), documented=sum(bool(ast.get_docstring(f)) for f in functions))
 
 
