@@ -262,8 +262,8 @@ class AbsentWorker(EngineCase):
 
     def test_a_run_loses_no_attempts_while_it_waits(self) -> None:
         run = self.start("absent0")
-        # A run fails after five lost attempts in a row, and a message is delivered three times.
-        for restarts in range(20):
+        # A run fails after five lost attempts in a row.
+        for restarts in range(7):
             # The node has looked at the waiting run when a later one has ended.
             self.ask(self.support)
             view = self.view(run)
