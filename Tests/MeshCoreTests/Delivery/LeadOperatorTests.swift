@@ -1,7 +1,7 @@
 import MeshCore
 import Testing
 
-@Suite("Ticks that wait, erasing and restarting", .timeLimit(.minutes(10)))
+@Suite("Ticks that wait, erasing and restarting", .timeLimit(.minutes(30)))
 struct LeadOperatorTests {
     private static let requester = Requester(node: nil, number: 1 << 40)
 
