@@ -88,8 +88,10 @@ extension Database {
     // MARK: The state
 
     /// All of one moment: a snapshot that took the place of the state in between would leave holes.
-    func read(_ reads: [StateRead], of group: GroupID) throws(StorageError) -> [[StorageEntry]] {
-        let snapshot = self.makeSnapshot(fillsCache: true)
+    func read(_ reads: [StateRead], of group: GroupID, isInMemory: Bool = false) throws(StorageError)
+        -> [[StorageEntry]]
+    {
+        let snapshot = self.makeSnapshot(fillsCache: true, isInMemory: isInMemory)
         guard let generation = try self.logBase(of: group, at: snapshot)?.generation else {
             return reads.map { _ in [] }
         }

@@ -211,8 +211,9 @@ internal import MeshCore
 
     /// - Parameter fillsCache: false for what is read once from the beginning to the end: what others read often shall stay
     ///   in the cache.
-    func makeSnapshot(fillsCache: Bool) -> DatabaseSnapshot {
-        unsafe DatabaseSnapshot(self, self.handle, fillsCache: fillsCache)
+    /// - Parameter isInMemory: a read that would need the disk fails.
+    func makeSnapshot(fillsCache: Bool, isInMemory: Bool = false) -> DatabaseSnapshot {
+        unsafe DatabaseSnapshot(self, self.handle, fillsCache: fillsCache, isInMemory: isInMemory)
     }
 
     private static let defaultFamily = "default"
@@ -242,7 +243,7 @@ internal import MeshCore
     private let snapshot: OpaquePointer
     let reading: OpaquePointer
 
-    init(_ database: Database, _ handle: OpaquePointer, fillsCache: Bool) {
+    init(_ database: Database, _ handle: OpaquePointer, fillsCache: Bool, isInMemory: Bool) {
         self.database = database
         unsafe self.handle = handle
         unsafe self.snapshot = rocksdb_create_snapshot(handle)
@@ -250,6 +251,8 @@ internal import MeshCore
         unsafe rocksdb_readoptions_set_verify_checksums(self.reading, 1)
         unsafe rocksdb_readoptions_set_snapshot(self.reading, self.snapshot)
         unsafe rocksdb_readoptions_set_fill_cache(self.reading, fillsCache ? 1 : 0)
+        // 1 is kBlockCacheTier.
+        if isInMemory { unsafe rocksdb_readoptions_set_read_tier(self.reading, 1) }
     }
 
     deinit {

@@ -18,7 +18,14 @@ final class GroupReaders: Sendable {
     /// them.
     private let unwritten = Mutex<[GroupID: Int]>([:])
 
+    /// Nil after `close`, which must let the database go.
+    private let database: Mutex<Database?>
+
+    /// Of a read that its asker performs itself.
+    private static let keysAtOnceMax = 8
+
     init(_ database: Database) {
+        self.database = Mutex(database)
         let metrics = ReadMetrics()
         let bulk = Worker<BulkReader.Job>(
             name: "storage-bulk",
@@ -71,8 +78,21 @@ final class GroupReaders: Sendable {
                 return true
             }
         }
-        for job in reads { self.submit(job, done) }
+        var answers: [GroupAnswer] = []
+        for job in reads {
+            if let answer = self.answerFromMemory(job) { answers.append(answer) } else { self.submit(job, done) }
+        }
+        if !answers.isEmpty { done(answers) }
         return writes
+    }
+
+    /// A few keys in the memtables, the filters or the cache cost less than waking a thread. Any failure is left to that.
+    private func answerFromMemory(_ job: GroupJob) -> GroupAnswer? {
+        guard case .read(let number, let reads) = job.work, reads.count <= Self.keysAtOnceMax,
+            reads.allSatisfy({ if case .key = $0 { true } else { false } }),
+            let lists = try? self.database.withLock({ $0 })?.read(reads, of: job.group, isInMemory: true)
+        else { return nil }
+        return GroupAnswer(job.group, .read(number, lists))
     }
 
     func wrote(_ jobs: [GroupID: Int]) {
@@ -94,6 +114,7 @@ final class GroupReaders: Sendable {
     }
 
     func close() {
+        self.database.withLock { $0 = nil }
         self.questions.close()
         self.bulk.close()
     }

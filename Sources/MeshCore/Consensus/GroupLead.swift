@@ -71,6 +71,8 @@ public struct LeadEffects<Output: Sendable>: Sendable {
     public struct Read: Sendable {
         public var id: UInt64
         public var reads: [StateRead]
+        /// The state keeps these keys in memory while they have unwritten changes, and does not have them there now.
+        public var isOfDisk = false
     }
 
     /// Each becomes an entry of its own, in this order.
@@ -86,7 +88,9 @@ public struct LeadEffects<Output: Sendable>: Sendable {
     }
 
     /// Reads the state as applied so far.
-    public mutating func read(_ id: UInt64, _ reads: [StateRead]) { self.reads.append(Read(id: id, reads: reads)) }
+    public mutating func read(_ id: UInt64, _ reads: [StateRead], isOfDisk: Bool = false) {
+        self.reads.append(Read(id: id, reads: reads, isOfDisk: isOfDisk))
+    }
 
     /// Asks for a moment at which the state holds all that anybody was told of before: by the lease, or by a round to a
     /// quorum.

@@ -46,6 +46,8 @@ public struct LeadLimits: Sendable {
     public var turnsPerPlace: UInt64 = 64
     /// An activation without messages ends after this.
     public var idleAfter = Duration.seconds(300)
+    /// An inline one ends up to this much earlier if another ends then, so that their releases share an entry.
+    public var earlyReleaseMax = Duration.seconds(10)
     /// Actors looked at in one step, so that no step takes long.
     public var actorsPerStep = 256
     /// State of one actor that an activation can hold.

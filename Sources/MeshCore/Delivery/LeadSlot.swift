@@ -155,6 +155,8 @@ final class LeadSlot {
     private(set) var arriving = 0
     var ephemerals: Deque<Arrival> = []
     var ranEphemeral = false
+    /// A message has entered its mailbox since this slot was made.
+    var hasHadMail = false
     var reads: Deque<PendingRead> = []
     /// Messages on their way through the log into the mailbox.
     var enqueuing = 0

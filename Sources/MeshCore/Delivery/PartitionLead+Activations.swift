@@ -14,7 +14,9 @@ extension PartitionLead {
         let id = ActivationID(term: self.term, number: self.number())
         slot.askedKind = slot.kind
         slot.mustRestart = false
-        guard slot.kind.isPlaced else { return self.load(path, as: id, on: self.host, into: &effects) }
+        guard slot.kind.isPlaced else {
+            return self.load(path, as: id, on: self.host, over: state, in: context, into: &effects)
+        }
         let until = context.now + self.limits.placementTimeout
         self.slots[path]?.phase = .placing(id, until: until)
         self.pauses.add(path, due: until)
@@ -41,7 +43,7 @@ extension PartitionLead {
         switch placed {
         case .at(let host, let because):
             if !because.isEmpty { self.slots[path]?.endReason = because }
-            self.load(path, as: id, on: host, into: &effects)
+            self.load(path, as: id, on: host, over: state, in: context, into: &effects)
         case .nowhere(let missing): self.stop(path, because: missing, at: context.now)
         case .unstartable(let reason):
             self.stop(path, because: reason, at: context.now)
@@ -69,11 +71,36 @@ extension PartitionLead {
 
     // MARK: State
 
+    /// An actor that has had no turn has no values. Its record shows that, and is much cheaper to look up than a range.
     private mutating func load(
-        _ path: ActorPath, as id: ActivationID, on host: Host, into effects: inout Effects
+        _ path: ActorPath, as id: ActivationID, on host: Host, over state: PartitionState, in context: LeadContext,
+        into effects: inout Effects
     ) {
         let number = self.number()
         self.slots[path]?.phase = .loading(number, id, host)
+        guard let record = state.actor(path) else {
+            self.readings[number] = .record(path)
+            return effects.read(number, [.key(PartitionKeys.actor(path, isBusy: false))], isOfDisk: true)
+        }
+        guard record.version > 0 else { return self.loaded(path, number, [[], []], over: state, in: context) }
+        self.readValues(of: path, number, into: &effects)
+    }
+
+    mutating func lookedUp(
+        _ path: ActorPath, _ number: UInt64, _ found: [StorageEntry], over state: PartitionState,
+        in context: LeadContext, into effects: inout Effects
+    ) {
+        guard let slot = self.slots[path], case .loading(number, let id, let host) = slot.phase else { return }
+        // While messages wait, the record has another key.
+        if found.isEmpty, state.actor(path).map({ $0.version == 0 }) ?? !slot.hasHadMail {
+            return self.loaded(path, number, [[], []], over: state, in: context)
+        }
+        let next = self.number()
+        self.slots[path]?.phase = .loading(next, id, host)
+        self.readValues(of: path, next, into: &effects)
+    }
+
+    private mutating func readValues(of path: ActorPath, _ number: UInt64, into effects: inout Effects) {
         self.readings[number] = .load(path)
         effects.read(
             number,
@@ -330,17 +357,22 @@ extension PartitionLead {
     }
 
     mutating func endIdle(at now: Instant, into effects: inout Effects) {
-        while let path = self.idle.popDue(at: now) {
+        var horizon = now
+        var later: [(path: ActorPath, due: Instant)] = []
+        while let path = self.idle.popDue(at: horizon) {
             self.slots[path]?.isInIdleQueue = false
-            guard let since = self.slots[path]?.idleSince else { continue }
-            let due = since + (self.slots[path]?.kind.idleAfter ?? self.limits.idleAfter)
-            if due <= now {
+            guard let slot = self.slots[path], let since = slot.idleSince else { continue }
+            let period = slot.kind.idleAfter ?? self.limits.idleAfter
+            let early = slot.kind.isInline ? min(period / 2, self.limits.earlyReleaseMax) : .zero
+            if since + period <= min(horizon, now + early) {
+                horizon = max(horizon, now + early)
                 self.release(path, into: &effects)
             } else {
-                self.slots[path]?.isInIdleQueue = true
-                self.idle.add(path, due: due)
+                slot.isInIdleQueue = true
+                later.append((path, since + period))
             }
         }
+        for (path, due) in later { self.idle.add(path, due: due) }
     }
 
     /// Somebody waits for a place: the one that has been idle longest gives its own up.

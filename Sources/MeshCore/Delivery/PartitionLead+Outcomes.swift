@@ -15,9 +15,24 @@ extension PartitionLead {
             }
         }
         for queued in outcome.queued {
+            self.keepBody(of: queued, over: state)
+            self.slots.find(queued.path)?.hasHadMail = true
             self.ring.add(queued.path, class: Int((queued.offset.priority ?? .low).rawValue))
         }
         self.noteArmed(outcome.armed)
+    }
+
+    /// An inline actor then takes the message without a read, and without a commit for its grant.
+    private mutating func keepBody(of queued: QueuedMessage, over state: PartitionState) {
+        guard let body = queued.body, self.tailBytes < self.limits.readAheadBytesMax, !self.isErasing(queued.path),
+            state.actor(queued.path)?.contains(queued.offset) == true,
+            (self.slots[queued.path]?.kind ?? (try? self.kinds.kind(of: queued.path)))?.isInline == true,
+            let slot = try? self.slot(of: queued.path), !slot.tail.taken.contains(queued.offset)
+        else { return }
+        let message = MailboxTail.Waiting(
+            offset: queued.offset, envelope: body.envelope, byteCount: body.byteCount, isFresh: true)
+        let limit = self.tailLimit
+        self.withTail(of: queued.path) { $0.keep(message, countMax: limit.count, bytesMax: limit.bytes) }
     }
 
     private mutating func applied(

@@ -202,6 +202,8 @@ extension PartitionLead {
         into effects: inout Effects
     ) {
         switch self.readings.removeValue(forKey: number) {
+        case .record(let path):
+            self.lookedUp(path, number, answers.first ?? [], over: state, in: context, into: &effects)
         case .load(let path): self.loaded(path, number, answers, over: state, in: context)
         case .refill(let path): self.refill(path, number, with: answers.first ?? [], over: state, at: context.now)
         case .outbox(let destination):

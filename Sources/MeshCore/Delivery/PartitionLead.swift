@@ -24,6 +24,7 @@ public struct PartitionLead: GroupLead {
 
     /// What a read of the disk is for.
     enum ReadPurpose: Sendable {
+        case record(ActorPath)
         case load(ActorPath)
         case refill(ActorPath)
         case outbox(Partition)

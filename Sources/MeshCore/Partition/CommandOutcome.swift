@@ -27,10 +27,19 @@ public struct EntryOutcome: Hashable, Sendable {
 public struct QueuedMessage: Hashable, Sendable {
     public var path: ActorPath
     public var offset: MailboxOffset
+    /// Of a message from an actor, so that the leader need not read it from the disk. Equality ignores it.
+    var body: (envelope: Envelope, byteCount: UInt32)?
 
     public init(path: ActorPath, offset: MailboxOffset) {
         self.path = path
         self.offset = offset
+    }
+
+    public static func == (left: Self, right: Self) -> Bool { left.offset == right.offset && left.path == right.path }
+
+    public func hash(into hasher: inout Hasher) {
+        hasher.combine(self.path)
+        hasher.combine(self.offset)
     }
 }
 

@@ -5,12 +5,17 @@ extension PartitionState {
         var numbers: [OutboxNumber] = []
         for outgoing in letters {
             if outgoing.destination == self.partition {
-                self.post(outgoing.letter, of: &entry)
+                self.postFromActor(outgoing.letter, of: &entry)
             } else {
                 numbers.append(self.append(outgoing, incarnation: entry.incarnation))
             }
         }
         return numbers
+    }
+
+    private mutating func postFromActor(_ letter: Letter, of entry: inout AppliedEntry) {
+        guard case .queued(_, let byteCount?) = self.post(letter, of: &entry) else { return }
+        entry.queued[entry.queued.count - 1].body = (letter.envelope, UInt32(byteCount))
     }
 
     private mutating func append(_ outgoing: OutgoingLetter, incarnation: GroupIncarnation) -> OutboxNumber {
@@ -64,7 +69,7 @@ extension PartitionState {
         guard delivery.first <= stream.expects else { return .gap(expects: stream.expects) }
         let repeats = self.rules.flaw == .repeatsTaken ? 0 : Int(clamping: stream.expects - delivery.first)
         let fresh = delivery.letters.dropFirst(repeats)
-        for letter in fresh { self.post(letter, of: &entry) }
+        for letter in fresh { self.postFromActor(letter, of: &entry) }
         stream.expects += UInt64(fresh.count)
         if self.inboxes.updateValue(stream, forKey: delivery.source) != stream {
             self.buffer.put(PartitionKeys.inboxStream(from: delivery.source), stream.encoded())

@@ -1,7 +1,7 @@
 /// The replicas of this node on its disk: logs and states in one database, with one fsync for all that waits.
 ///
 /// A shard hands over, once per turn of its loop, all that its groups want. Jobs of one group take effect in the order in
-/// which they were handed over; what has an answer is answered through `done`, on a thread of the storage. A state
+/// which they were handed over; what has an answer is answered through `done`, at once or on a thread of the storage. A state
 /// goes on from what a crash leaves of it by the log, which is kept for that; and no state survives that its log did not.
 public protocol GroupStorage: Sendable {
     /// Every replica that this disk holds, checked; asked once, before anything else.

@@ -15,7 +15,7 @@ extension GroupReplica {
         guard let last = self.handed.last, self.resident == nil, self.reads.isEmpty || !self.isFetching else { return }
         let missing = self.state.missing(for: self.handed)
         guard missing.isEmpty else {
-            return self.read(missing.map { .key($0) }, for: .missing(missing), into: &turn)
+            return self.read(missing.map { .key($0) }, for: .missing(missing), isOfDisk: true, into: &turn)
         }
         let entries = self.handed
         self.handed = []
@@ -87,10 +87,9 @@ extension GroupReplica {
 
     // MARK: Reads
 
-    func read(_ reads: [StateRead], for purpose: ReadPurpose, into turn: inout Turn) {
+    func read(_ reads: [StateRead], for purpose: ReadPurpose, isOfDisk: Bool = false, into turn: inout Turn) {
         // What a state keeps for itself it does not ask for.
-        let isOfDisk = if case .missing = purpose { self.batch.isEmpty } else { false }
-        if !isOfDisk { self.writeState(into: &turn) }
+        if !isOfDisk || !self.batch.isEmpty { self.writeState(into: &turn) }
         self.lastRead += 1
         self.reads[self.lastRead] = purpose
         turn.jobs.append(GroupJob(self.group, .read(self.lastRead, reads)))

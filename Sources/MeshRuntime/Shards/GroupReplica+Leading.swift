@@ -24,7 +24,9 @@ extension GroupReplica {
         // Moved, not copied.
         self.leadEffects.outputs.reverse()
         while let output = self.leadEffects.outputs.popLast() { turn.outputs.append((self.group, output)) }
-        for read in self.leadEffects.reads { self.read(read.reads, for: .lead(read.id), into: &turn) }
+        for read in self.leadEffects.reads {
+            self.read(read.reads, for: .lead(read.id), isOfDisk: read.isOfDisk, into: &turn)
+        }
         for proposal in self.leadEffects.proposals {
             self.proposals.append(.init(id: Self.number(proposal.id, .proposal), payload: proposal.payload))
         }

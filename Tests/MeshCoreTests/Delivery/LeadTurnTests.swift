@@ -81,7 +81,12 @@ struct LeadTurnTests {
             return .finished(TurnResult(letters: letters))
         }
         group.send(1, to: "/inline/a")
-        for _ in 0..<20 { group.pass(.milliseconds(100)) }
+        // It never rests.
+        for _ in 0..<100 {
+            group.flush()
+            group.commit()
+        }
+        #expect(group.ran.count > 100)
         #expect((5...25).contains(group.record(of: "/inline/a")?.count ?? 0))
     }
 
