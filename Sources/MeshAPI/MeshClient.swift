@@ -31,6 +31,8 @@ public protocol PartitionedMesh: MeshClient {
     /// The partitions that this node leads. The number changes with each election.
     var leaderships: [Partition: UInt64] { get }
 
+    /// Whether this node believes that it leads the partition.
+    func leads(_ partition: Partition) -> Bool
     /// Reads up to `limit` keys with a prefix, in order from `start`. Throws `unavailable` unless this node leads.
     func entries(prefix: String, from start: String, limit: Int, in partition: Partition) async throws -> [StorageEntry]
     /// The members that may host the work named by `path`, best first.

@@ -46,10 +46,7 @@ public final class Signal: Sendable {
     }
 
     private func startTimer() {
-        Task { [weak self, period] in
-            try? await Task.sleep(for: period)
-            self?.resumeAll { $0.hasTimer = false }
-        }
+        Alarm.set(within: self.period) { [weak self] in self?.resumeAll { $0.hasTimer = false } }
     }
 
     private func resumeAll(_ change: (inout State) -> Void) {

@@ -9,6 +9,8 @@ internal import MeshWorkers
 public struct AgentService: Sendable {
     /// How long a start waits for its turn on a node that is behind.
     private static let startWaitMax = Duration.seconds(10)
+    /// A node that takes all requests leads at most so many times its share of the runs.
+    private static let idDrawsMax = 8
 
     public let engine: Engine
     /// Limits the agents, runs and sessions that this value offers.
@@ -26,9 +28,11 @@ public struct AgentService: Sendable {
 
     /// Calls `body` with a service whose runs exist in this process only, and end when `body` returns.
     public func ephemeral<Result: Sendable>(_ body: (AgentService) async throws -> Result) async throws -> Result {
-        try await self.engine.ephemeral {
-            try await body(AgentService(engine: $0, caller: self.caller, trace: self.trace))
-        }
+        try await self.engine.ephemeral { try await body(self.on($0)) }
+    }
+
+    func on(_ engine: Engine) -> AgentService {
+        AgentService(engine: engine, caller: self.caller, trace: self.trace)
     }
 
     // MARK: Agents
@@ -68,12 +72,25 @@ public struct AgentService: Sendable {
     }
 
     private func id(of start: RunStart) -> String {
-        start.id ?? start.idempotencyKey.map { scoped(digest(start.agent, $0), to: self.caller.id) } ?? randomID()
+        start.id ?? start.idempotencyKey.map { scoped(digest(start.agent, $0), to: self.caller.id) }
+            ?? self.nearbyID(for: start)
+    }
+
+    /// A random id that saves messages: in the partition of the run's session, or else in one that this node leads.
+    private func nearbyID(for start: RunStart) -> String {
+        let (mesh, id) = (self.engine.mesh, randomID())
+        if let session = start.session.flatMap({ try? self.path(ofSession: $0, agent: start.agent) }) {
+            return mesh.placement.id(like: id, beside: session)
+        }
+        let stem = String(id.dropLast())
+        return "0123456789abcdef".shuffled().prefix(Self.idDrawsMax).lazy.map { stem + String($0) }
+            .first { mesh.leads(mesh.placement.partition(of: SystemPath.run($0))) } ?? id
     }
 
     private func begin(_ start: RunStart, as id: String) async throws -> (id: String, isNew: Bool) {
         var request = try self.request(for: start)
         request.watchers = [self.actors.mesh.localNode.description]
+        request.created = self.engine.directCall(of: id)?.created
         request.traceparent = self.trace.isEmpty ? nil : self.trace
         let mayRepeat = start.id ?? start.idempotencyKey != nil
         do { try await self.checkBudget() } catch let error as AccessError {

@@ -13,6 +13,8 @@ public final class Engine: Sendable {
     let logger: Logger
     let workers: WorkerHub?
     let budgets: TokenBudgets
+    /// The root run of an in-memory engine, if its worker has it already.
+    let directCall: DirectCall?
     let live = RunService()
     let providerKeys = ProviderKeys()
     let tasks = TaskSet()
@@ -35,13 +37,16 @@ public final class Engine: Sendable {
 
     private init(
         mesh: any PartitionedMesh, catalog: AgentCatalog, workers: WorkerHub?, settings: AgentSettings,
-        budgets: TokenBudgets, logger: Logger
+        budgets: TokenBudgets, logger: Logger, directCall: DirectCall? = nil
     ) {
+        self.directCall = directCall
         (self.mesh, self.actors) = (mesh, ActorClient(mesh: mesh))
         (self.catalog, self.workers, self.settings) = (catalog, workers, settings)
         (self.budgets, self.logger) = (budgets, logger)
         (self.room, self.commands) = (Permits(settings.activationsMax), Permits(settings.commandsMax))
     }
+
+    func directCall(of run: String) -> DirectCall? { self.directCall?.run == run ? self.directCall : nil }
 
     var dispatcher: Dispatcher { Dispatcher(engine: self) }
     var executor: Executor { Executor(engine: self) }
@@ -86,7 +91,9 @@ public final class Engine: Sendable {
     }
 
     /// Calls `body` with an engine whose runs exist in this process only, and end when `body` returns.
-    func ephemeral<Result>(_ body: (Engine) async throws -> Result) async throws -> Result {
+    func ephemeral<Result>(continuing call: DirectCall? = nil, _ body: (Engine) async throws -> Result) async throws
+        -> Result
+    {
         let host = self.mesh
         let mesh = InMemoryMesh(node: host.localNode, name: host.name(of: host.localNode)) {
             host.definition(named: $0)
@@ -97,7 +104,7 @@ public final class Engine: Sendable {
         settings.lease = settings.parkAfter
         let engine = Engine(
             mesh: mesh, catalog: self.catalog, workers: self.workers, settings: settings, budgets: self.budgets,
-            logger: self.logger)
+            logger: self.logger, directCall: call)
         defer { engine.tasks.close() }
         return try await mesh.running(engine.meshExtension) { try await body(engine) }
     }

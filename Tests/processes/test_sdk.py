@@ -9,7 +9,7 @@ import time
 import unittest
 from collections.abc import AsyncIterator, Iterator
 from concurrent.futures import ThreadPoolExecutor
-from datetime import date
+from datetime import date, datetime
 from typing import Literal
 
 from agent_support import AgentCase
@@ -95,6 +95,36 @@ class Agents(AgentCase):
         waiting = await mesh.start(total, order)
         async with mesh:
             self.assertEqual((await waiting.result())["count"], 4)
+
+    @with_mesh
+    async def test_an_ephemeral_call_executes_once_whatever_the_function_does(self, mesh):
+        executed = []
+
+        @mesh.agent("brief")
+        async def brief(way: str, ctx: Context) -> str:
+            executed.append(way)
+            await asyncio.sleep(0.05)
+            if way == "error":
+                raise ValueError("no")
+            if way == "step":
+                return await ctx.step("upper", str.upper, way)
+            return await ctx.call(brief, "plain") if way == "child" else way
+
+        def post(way):
+            return self.post_run("brief", {"input": way}, headers={"Meshnode-Delivery": "ephemeral"})
+
+        async with mesh:
+            runs = [await asyncio.to_thread(post, way) for way in ("plain", "step", "child")]
+            with self.assertRaisesRegex(meshnode.MeshError, "no"):
+                await mesh.call(brief, "error", delivery="ephemeral")
+        self.assertEqual(executed, ["plain", "step", "child", "plain", "error"])
+        self.assertEqual(
+            [(run["output"], len(run["steps"])) for run in runs], [("plain", 0), ("STEP", 1), ("plain", 1)]
+        )
+        for run in runs:
+            self.assertEqual((run.keys(), run["status"], run["attempts"]), (runs[1].keys(), "completed", 1))
+            created, ended = (datetime.fromisoformat(run[name].rstrip("Z")) for name in ("created", "ended"))
+            self.assertGreaterEqual((ended - created).total_seconds(), 0.045)
 
     @with_mesh
     async def test_streams_are_live_and_can_be_read_again(self, mesh):

@@ -65,6 +65,16 @@ public final class MessageQueue: Sendable {
         }
     }
 
+    /// Waits for a message, and leaves it in the queue. Nil if the queue has ended.
+    package func peek() async throws(CancellationError) -> [UInt8]? {
+        while true {
+            let version = self.hasMessages.version
+            let (first, hasEnded) = self.state.withLock { ($0.messages.first, $0.end != nil) }
+            if first != nil || hasEnded { return first }
+            try await self.hasMessages.wait(after: version)
+        }
+    }
+
     /// Takes no more messages. Only the first call has an effect.
     public func finish(throwing error: MeshError? = nil) {
         self.state.withLock { $0.end = $0.end ?? error.map { .failure($0) } ?? .success(()) }

@@ -14,11 +14,17 @@ extension Attempt {
         let (engine, id) = (self.service.engine, self.id(ofChildAt: start.key))
         var (start, request) = (start, request)
         start.child = id
-        self.state.withLock { $0.children[start.key] = id }
+        let isNew = self.state.withLock { $0.children.updateValue(id, forKey: start.key) == nil }
         guard self.record.open?.isScheduled == true, let place = engine.executor.reserve(id, for: request) else {
             return try await self.begin(start, .child(request))
         }
         request.claim = place.claim
+        let placement = engine.mesh.placement
+        if isNew, request.input.bytes.count + (request.variables?.bytes.count ?? 0) <= AgentLimits.inlineBytesMax / 2,
+            placement.partition(of: SystemPath.run(id)) == placement.partition(of: SystemPath.run(self.id))
+        {
+            return try await self.begin(start, nearChild: request, in: place)
+        }
         let (signal, snapshot) = (Signal(period: Self.launchTimeout), Lines.Box())
         let subscription = engine.live.subscribe(to: .launch(token: place.claim.token)) { lines in
             snapshot.lines.withLock { $0 = lines }
@@ -33,6 +39,19 @@ extension Attempt {
         }
     }
 
+    /// In one partition, the commit of a turn also queues its messages, ahead of any later command. So the child need not
+    /// wait for the commit of its start, nor this run for that of the step's end.
+    private func begin(_ start: StepStart, nearChild request: RunRequest, in place: Place) async throws {
+        var request = request
+        (request.created, request.traceparent) = (wallClock(), self.record.trace?.traceparent())
+        try await self.begin(start, .child(request))
+        place.inbox.caller.withLock { $0 = (self.inbox, start.key) }
+        let engine = self.service.engine
+        engine.executor.execute(in: place) { [request] in
+            Launch(definition: request.definition, snapshot: try RunMachine.foresee(request, as: place.run, engine))
+        }
+    }
+
     /// Nil until the step has begun.
     func child(at key: String) -> String? {
         self.state.withLock { $0.children[key] ?? $0.history.steps[key]?.start.child }
@@ -43,8 +62,14 @@ extension Attempt {
         let (record, open) = self.state.withLock { ($0.history.record, $0.busy + $0.awaited.count) }
         let (id, placement) = (record.child(at: key, of: self.id), self.service.engine.mesh.placement)
         guard record.open?.isScheduled == true, open <= Self.nearChildrenMax else { return id }
+        return placement.id(like: id, beside: SystemPath.run(self.id))
+    }
+}
+
+extension Placement {
+    /// A run's id with other last digits, so that the run lies in the partition of `actor`.
+    func id(like id: String, beside actor: ActorPath) -> String {
         let stem = String(id.dropLast(5))
-        let partition = placement.partition(of: SystemPath.run(self.id))
-        return placement.ending(of: SystemPath.run(stem).description, in: partition).map { stem + $0 } ?? id
+        return self.ending(of: SystemPath.run(stem).description, in: self.partition(of: actor)).map { stem + $0 } ?? id
     }
 }

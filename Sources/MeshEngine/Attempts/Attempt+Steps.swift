@@ -15,7 +15,7 @@ extension Attempt {
         case background
     }
 
-    /// A lazy step shows in its run after this time.
+    /// A lazy step shows in its run within this time.
     private static let announceAfter = Duration.milliseconds(50)
 
     /// The end of a step that this attempt executes itself.
@@ -69,14 +69,12 @@ extension Attempt {
     {
         let (ordinal, since) = (self.nextOrdinal(), ContinuousClock.now)
         let step = await self.withLiveStep(start) { live in
-            let streams = Signal(period: Self.announceAfter)
             // The run actor ignores this command if it arrives after the step's end.
-            let announcer = Task {
-                try await streams.wait(after: 0)
-                try await self.commit(.begin(attempt: self.number, ordinal: ordinal, step: start, wait: nil))
+            let announcer = DeferredTask(within: Self.announceAfter) {
+                try? await self.commit(.begin(attempt: self.number, ordinal: ordinal, step: start, wait: nil))
             }
             defer { announcer.cancel() }
-            let step = RunStep(key: start.key, run: self.identity, live: live) { streams.fire() }
+            let step = RunStep(key: start.key, run: self.identity, live: live) { announcer.start() }
             return await self.observing(start) { await self.end(of: step, live, body) }
         }
         let lasted = (ContinuousClock.now - since).wholeMilliseconds
@@ -205,7 +203,7 @@ extension Attempt {
     {
         guard !self.state.withLock({ $0.isOver }) else { throw CancellationError() }
         let leaseEnd = Self.end(ofLease: lease ?? self.service.settings.lease, from: .now)
-        let verdict = try? await Task(operation: { try await self.send(command) }).value
+        let verdict = try? await Task.immediate(operation: { try await self.send(command) }).value
         // The end of a step is recorded even if the answer is `declined`.
         if let step, let verdict, verdict != .stale { self.service.telemetry?.report(step, of: self) }
         switch verdict {

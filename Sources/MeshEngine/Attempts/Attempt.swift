@@ -12,6 +12,8 @@ final class Attempt: Sendable {
     /// Wakes the supervisor and the waiting branches.
     final class Inbox: Sendable {
         let signal: Signal
+        /// The parent's attempt and its step, if that may continue as soon as this run has completed.
+        let caller = Mutex<(inbox: Inbox, step: String)?>(nil)
         private let isOutdated = Atomic(false)
         private let ends = Mutex<[String: StepEnd]>([:])
 
@@ -28,6 +30,10 @@ final class Attempt: Sendable {
             guard let end = lines.first.flatMap({ try? JSON.decode(StepEnd.self, from: $0) }) else {
                 return self.invalidate()
             }
+            self.add(end)
+        }
+
+        func add(_ end: StepEnd) {
             self.ends.withLock { $0[end.key] = end }
             self.signal.fire()
         }
@@ -120,7 +126,7 @@ final class Attempt: Sendable {
     /// Returns nil if the run has ended, is parked or has another attempt.
     func run(_ body: @escaping @Sendable (RunContext) async throws -> JSONValue) async throws -> RunActor.Release? {
         // Not a child task: a cancel of this turn must not look like a cancel of the run, which steps would record.
-        let function = Task {
+        let function = Task.immediate {
             let outcome = await self.outcome(of: body)
             self.change { $0.outcome = outcome }
         }
@@ -148,7 +154,12 @@ final class Attempt: Sendable {
                 self.change { $0.changed = .now }
                 self.inbox.invalidate()
             case .finish(let end, let exchange):
-                _ = try await self.send(.finish(attempt: self.number, end: end), entries: exchange.map { [$0] } ?? [])
+                let entries = exchange.map { [$0] } ?? []
+                if case .accepted = try await self.send(.finish(attempt: self.number, end: end), entries: entries),
+                    end.status == .completed, let caller = self.inbox.caller.withLock({ $0 })
+                {
+                    caller.inbox.add(StepEnd(key: caller.step, result: end.output))
+                }
                 return nil
             }
         }

@@ -44,8 +44,11 @@ extension RunMachine {
         case .park(let attempt, let entries, let stall) where self.isCurrent(attempt):
             return self.park(entries: entries, stall: stall)
         case .finish(let attempt, let end) where self.isCurrent(attempt):
+            let isStopping = self.record.open?.stop != nil
             self.record.open?.claim = nil
             self.finish(end, exchange: self.turn.entries)
+            // The run has ended, but not as the attempt said.
+            if isStopping { return .declined }
         default: return .stale
         }
         return self.accepted

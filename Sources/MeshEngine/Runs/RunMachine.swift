@@ -44,12 +44,13 @@ struct RunMachine {
         open.budget = request.budget
         if request.needsWorker { open.needsWorker = true }
         if isScheduled { open.isScheduled = true }
+        let created = request.created ?? turn.now
         var record = RunRecord(
             agent: request.agent, session: request.session, parent: request.parent, fingerprint: request.fingerprint,
-            created: turn.now, retention: request.retention, open: open)
+            created: created, retention: request.retention, open: open)
         record.keyMarker = request.keyMarker
         record.trace = RunTrace(
-            run: turn.runID, created: turn.now, continuing: request.traceparent,
+            run: turn.runID, created: created, continuing: request.traceparent,
             sampler: engine.settings.telemetry?.sampler)
         (record.owner, record.tokensPerDay) = (request.owner, request.tokensPerDay)
         if isScheduled, !engine.settings.isEphemeral { record.order = RunIndex.order(at: turn.now) }
@@ -64,11 +65,18 @@ struct RunMachine {
             run.turn.reply(RunActor.Admission.started)
             return run.commit()
         }
-        let snapshot = run.snapshot()
         // A child's start is a message of its parent, whose answer nobody reads.
-        if request.parent != nil { run.turn.notify(claim.host, of: .launch(token: claim.token), lines: snapshot) }
-        run.turn.reply(RunActor.Admission.started, entries: request.parent == nil ? snapshot : [])
+        if request.parent != nil, request.created == nil {
+            run.turn.notify(claim.host, of: .launch(token: claim.token), lines: run.snapshot())
+        }
+        run.turn.reply(RunActor.Admission.started, entries: request.parent == nil ? run.snapshot() : [])
         return run.commit()
+    }
+
+    /// The snapshot that a start with a claim and a time of creation will leave.
+    static func foresee(_ request: RunRequest, as run: String, _ engine: Engine) throws(MeshError) -> [[UInt8]] {
+        let turn = try self.start(request, ActorTurn(path: SystemPath.run(run), now: wallClock()), engine)
+        return [turn.state[RunActor.recordKey] ?? []] + SegmentedLog.page(from: 0, in: turn.state)
     }
 
     /// The record and the first entries of the journal, as a `read` would answer.
@@ -213,7 +221,9 @@ struct RunMachine {
         if let claim = open.claim { self.turn.notify(claim.host, of: .attempt(self.turn.runID)) }
         if open.timeout != nil { self.turn.cancelTimer("timeout") }
         if open.stop != nil { self.turn.cancelTimer("stop") }
-        self.turn.setTimer("expiry", after: self.record.retention, RunActor.Command.expired)
+        if !self.settings.isEphemeral {
+            self.turn.setTimer("expiry", after: self.record.retention, RunActor.Command.expired)
+        }
         self.turn.state[RunActor.definitionKey] = nil
         if end.outputStep != nil { end.output = nil }
         (end.parentBlob, end.files) = (nil, nil)

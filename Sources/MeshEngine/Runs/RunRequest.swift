@@ -35,6 +35,8 @@ struct RunRequest: Codable, Sendable {
     var keyMarker: KeyMarker?
     /// The first attempt, if the sender has a place for it.
     var claim: RunRecord.Claim?
+    /// When the run was created, if that attempt begins before the run actor has answered.
+    var created: UInt64?
     /// Another run has started it without becoming its parent.
     var isDetached: Bool?
     /// The sender computes the fingerprint, so that the run actor need not parse the input.
@@ -42,7 +44,7 @@ struct RunRequest: Codable, Sendable {
 
     private enum CodingKeys: String, CodingKey {
         case agent, session, input, variables, definition, gates, timeout, retention, parent, budget, owner
-        case tokensPerDay, watchers, large, traceparent, keyMarker, claim, isDetached, inputDigest
+        case tokensPerDay, watchers, large, traceparent, keyMarker, claim, created, isDetached, inputDigest
     }
 
     init(

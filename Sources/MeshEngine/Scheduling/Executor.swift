@@ -103,6 +103,10 @@ struct Executor: MeshService {
 
     /// A place for a run that is about to start, if it could begin here at once without overtaking others.
     func reserve(_ run: String, for request: RunRequest) -> Place? {
+        if let call = self.engine.directCall(of: run) {
+            return Place(
+                for: run, token: randomID(), room: self.engine.room.force(), lease: call.lease, in: self.engine)
+        }
         let (agent, needsWorker) = (request.agent, request.needsWorker && self.engine.workers != nil)
         guard self.mesh.usesPartitionKeys, request.gates.isEmpty, !self.mesh.isDraining,
             !self.engine.dispatcher.has(RunWork.Queue(agent: agent, needsWorker: request.needsWorker)),

@@ -83,7 +83,7 @@ final class WorkerExecution: Sendable {
         var start = NodeFrame.Run(self.run, attempt: self.attempt.number)
         (start.ephemeral, start.owner) = (self.isEphemeral, record.owner)
         (start.parent, start.traceparent) = (record.parent?.run, record.trace?.traceparent())
-        try await self.send(.run(start))
+        if self.attempt.service.engine.directCall(of: self.run.id) == nil { try await self.send(.run(start)) }
         while case let lines = try await self.channel.incoming.receive(), !lines.isEmpty {
             for line in lines {
                 do {

@@ -64,9 +64,7 @@ public struct AgentRoutes: RouteGroup {
 
     /// The run lives as long as the request, so a caller that hangs up ends it.
     private static func runEphemeral(_ call: RunCall, _ service: AgentService) async throws -> Response {
-        guard call.answer == .events else {
-            return call.response(for: try await service.ephemeral { try await $0.call(call.start) })
-        }
+        guard call.answer == .events else { return call.response(for: try await service.callEphemeral(call.start)) }
         try service.check(call.start)
         try await service.checkBudget()
         return .eventStream { stream in

@@ -8,6 +8,7 @@ internal import NIOCore
 internal import NIOHTTP1
 internal import NIOSSL
 internal import NIOWebSocket
+internal import Synchronization
 
 extension Response {
     /// Switches the request's connection to WebSocket, and closes it when `serve` returns.
@@ -41,13 +42,25 @@ extension Response {
 
 /// A WebSocket on a connection that began as HTTP. Its handlers stand in front of the HTTP ones, which see no more bytes.
 struct WebSocket: WorkerSocket {
-    private static let messageBytesMax = 40 << 20
+    /// What the event loop has not been told of, or asked about. Waking it for every message costs more than the message.
+    private final class Traffic: Sendable {
+        let received = Atomic(0)
+        let sent = Mutex<(bytes: Int, last: EventLoopFuture<Void>?)>((0, nil))
+    }
 
+    private static let messageBytesMax = 40 << 20
+    private static let trafficBytesMax = 64 << 10
+    /// For the last messages, to a peer that does not read.
+    private static let closeTimeout = TimeAmount.seconds(2)
+
+    private let traffic = Traffic()
+    private let channel: any Channel
     private let handler: NIOLoopBound<WebSocketHandler>
     private let inbox = MessageQueue(bytesMax: .max)
 
     fileprivate init(on channel: any Channel, greeting: String) async throws {
         let inbox = self.inbox
+        self.channel = channel
         self.handler = try await channel.eventLoop.submit {
             let (encoder, handler) = (WebSocketFrameEncoder(), WebSocketHandler(inbox: inbox, loop: channel.eventLoop))
             let pipeline = channel.pipeline.syncOperations
@@ -67,14 +80,23 @@ struct WebSocket: WorkerSocket {
 
     func receive() async throws -> [[UInt8]] {
         let messages = try await self.inbox.receive()
-        let bytes = messages.reduce(0) { $0 + $1.count + 1 }
-        self.handler.eventLoop.execute { self.handler.value.consumed(bytes) }
+        let added = messages.reduce(0) { $0 + $1.count + 1 }
+        if self.traffic.received.add(added, ordering: .relaxed).newValue >= Self.trafficBytesMax {
+            let bytes = self.traffic.received.exchange(0, ordering: .relaxed)
+            self.handler.eventLoop.execute { self.handler.value.consumed(bytes) }
+        }
         return messages
     }
 
     /// Waits while the peer does not read. Cancelling the task closes the connection.
     func send(_ message: [UInt8]) async throws {
         let written = self.handler.eventLoop.flatSubmit { self.handler.value.write(.text, ByteBuffer(bytes: message)) }
+        let waits = self.traffic.sent.withLock { sent in
+            let bytes = sent.bytes + message.count + 1
+            sent = (bytes < Self.trafficBytesMax ? bytes : 0, written)
+            return bytes >= Self.trafficBytesMax
+        }
+        guard waits || !self.channel.isActive else { return }
         try await withTaskCancellationHandler {
             try await written.get()
         } onCancel: {
@@ -82,7 +104,13 @@ struct WebSocket: WorkerSocket {
         }
     }
 
-    fileprivate func close() async { try? await self.handler.eventLoop.submit { self.handler.value.close() }.get() }
+    fileprivate func close() async {
+        let loop = self.handler.eventLoop
+        let overdue = loop.scheduleTask(in: Self.closeTimeout) { self.handler.value.close() }
+        try? await self.traffic.sent.withLock { $0.last }?.get()
+        overdue.cancel()
+        try? await loop.submit { self.handler.value.close() }.get()
+    }
 }
 
 /// Turns frames into messages, stops reading while too many wait, and closes a connection whose peer's machine is gone.

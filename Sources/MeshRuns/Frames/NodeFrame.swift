@@ -19,10 +19,14 @@ package enum NodeFrame: Sendable {
         @Nullable package var parent: String?
         @Nullable package var traceparent: String?
 
+        package init(_ agent: String, run: String, input: JSONValue, context: [String: JSONValue]) {
+            (self.agent, self.run, self.attempt) = (agent, run, 1)
+            (self.input, self.context) = (input, context)
+        }
+
         package init(_ run: RunContext, attempt: Int) {
-            (self.agent, self.run, self.attempt) = (run.agent, run.id, attempt)
-            (self.input, self.context) = (run.input, run.variables)
-            self.session = run.session
+            self.init(run.agent, run: run.id, input: run.input, context: run.variables)
+            (self.attempt, self.session) = (attempt, run.session)
         }
     }
 

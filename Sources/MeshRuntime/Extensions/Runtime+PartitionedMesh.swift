@@ -18,6 +18,10 @@ extension Runtime: PartitionedMesh {
         return terms
     }
 
+    public func leads(_ partition: Partition) -> Bool {
+        self.partitions.surroundings.lane(of: partition)?.service.leads(partition) == true
+    }
+
     public func entries(
         prefix: String, from start: String, limit: Int, in partition: Partition
     ) async throws -> [StorageEntry] {

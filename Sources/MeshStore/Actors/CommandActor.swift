@@ -52,6 +52,10 @@ package struct ActorTurn {
     package var entries: [[UInt8]] = []
     package var answer = TurnAnswer([])
 
+    package init(path: ActorPath, now: UInt64, state: ActorState = ActorState()) {
+        (self.path, self.now, self.state) = (path, now, state)
+    }
+
     package func load<Value: Decodable>(_ key: String, as type: Value.Type = Value.self) throws(MeshError) -> Value? {
         guard let bytes = self.state[key] else { return nil }
         do { return try JSON.decode(type, from: bytes) } catch {

@@ -78,6 +78,7 @@ package final class InMemoryMesh: PartitionedMesh {
     package var members: [NodeID] { [self.localNode] }
     package func name(of node: NodeID) -> String { self.name }
     package func requireExtensions() {}
+    package func leads(_ partition: Partition) -> Bool { true }
     package func definition(named name: String) -> ActorDefinition? { self.definitions(name) }
     package func definitions(ofKind kind: String) -> [ActorDefinition] { [] }
     package func hosts(for path: ActorPath, _ placement: ActorPlacement) -> [NodeID] { [self.localNode] }
@@ -87,11 +88,12 @@ package final class InMemoryMesh: PartitionedMesh {
             .sorted { $0.key < $1.key }.prefix(limit).map { StorageEntry(key: Array($0.key.utf8), value: $0.value) }
     }
 
-    /// Only inline actors can be called.
+    /// Only inline actors can be called. As in a partition, a call comes after the messages that wait for the actor.
     package func call(_ message: OutgoingMessage) async throws -> MessageReply {
         try Task.checkCancellation()
         let envelope = Envelope(Message(id: MessageID(high: 0, low: 0), body: message.body), kind: .ask)
         return try self.order.withLock { _ in
+            while self.deliverNext(to: message.path) {}
             let (answer, services) = try self.state.withLock { state in
                 (try self.inlineTurn(Letter(path: message.path, envelope: envelope), &state), state.services)
             }
@@ -107,9 +109,12 @@ package final class InMemoryMesh: PartitionedMesh {
         return await service.answer(body)
     }
 
-    private func deliverNext() -> Bool {
+    private func deliverNext(to wanted: ActorPath? = nil) -> Bool {
         let delivered = self.state.withLock { state -> (TurnAnswer?, [String: any MeshService])? in
-            let ready = state.letters.indices.filter { !state.busy.contains(state.letters[$0].path) }
+            let ready = state.letters.indices.filter {
+                let path = state.letters[$0].path
+                return path == wanted ?? path && !state.busy.contains(path)
+            }
             guard let any = ready.randomElement(using: &state.random) else { return nil }
             let (path, sender) = (state.letters[any].path, state.letters[any].envelope.message.sender)
             let index = state.letters.firstIndex { $0.path == path && $0.envelope.message.sender == sender } ?? any

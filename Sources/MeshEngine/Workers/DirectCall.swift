@@ -1,0 +1,60 @@
+internal import MeshAPI
+internal import MeshCore
+internal import MeshWorkers
+
+/// An ephemeral call that was sent straight to a worker of this node.
+///
+/// If the worker's first frame is the output, that is the whole run. Otherwise an in-memory engine takes the call over.
+struct DirectCall: Sendable {
+    let run = randomID()
+    let created = wallClock()
+    let lease: WorkerLease
+
+    /// Nil unless the function has returned without a step, a chunk, usage or an error.
+    fileprivate func output(of start: RunStart, owner: String?) async throws -> JSONValue? {
+        var frame = NodeFrame.Run(start.agent, run: self.run, input: start.input, context: start.variables)
+        (frame.ephemeral, frame.owner) = (true, owner)
+        try? await self.lease.channel.send(JSON.encode(NodeFrame.run(frame)))
+        guard let line = try await self.lease.channel.incoming.peek(),
+            case .frame(.finish(let outcome))? = try? WorkerLine(line), outcome.error == nil,
+            outcome.usage?.usage ?? Usage() == Usage(), case let output = outcome.output ?? .null,
+            (try? output.checkSize(as: "")) != nil
+        else { return nil }
+        return output
+    }
+}
+
+extension AgentService {
+    /// Like `call`, for a run that exists in this process only. Canceling the calling task ends it.
+    public func callEphemeral(_ start: RunStart) async throws -> RunHistory {
+        let request = try self.request(for: start)
+        try await self.checkBudget()
+        guard request.needsWorker, request.gates.isEmpty, request.timeout == nil, self.trace.isEmpty,
+            self.telemetry?.sampler == nil, try !self.definition(of: start.agent).agent.contract.streaming,
+            let lease = self.engine.workers?.takeSlot(for: start.agent, yieldsToOthers: true)
+        else { return try await self.ephemeral { try await $0.call(start) } }
+        let call = DirectCall(lease: lease)
+        let output: JSONValue?
+        do {
+            self.telemetry?.metrics.countExecuting(1)
+            defer { self.telemetry?.metrics.countExecuting(-1) }
+            output = try await call.output(of: start, owner: request.owner)
+        }
+        if let output { return self.history(of: call, request, output: output) }
+        var start = start
+        start.id = call.run
+        return try await self.engine.ephemeral(continuing: call) { try await self.on($0).call(start) }
+    }
+
+    private func history(of call: DirectCall, _ request: RunRequest, output: JSONValue) -> RunHistory {
+        var record = RunRecord(agent: request.agent, fingerprint: "", created: call.created, retention: 0)
+        (record.owner, record.status, record.attempts) = (request.owner, .completed, 1)
+        var history = RunHistory(id: call.run, record: record)
+        history.apply(.accepted(input: request.input, variables: request.variables))
+        history.apply(.attempt(AttemptStart(number: 1, host: "", node: call.lease.channel.node)))
+        history.apply(.finished(RunEnd(status: .completed, output: RawJSON(output), at: wallClock())))
+        self.telemetry?.metrics.countRun(
+            of: request.agent, status: .completed, milliseconds: UInt64(history.milliseconds ?? 0))
+        return history
+    }
+}
