@@ -90,7 +90,9 @@ final class GroupReaders: Sendable {
     private func answerFromMemory(_ job: GroupJob) -> GroupAnswer? {
         guard case .read(let number, let reads) = job.work, reads.count <= Self.keysAtOnceMax,
             reads.allSatisfy({ if case .key = $0 { true } else { false } }),
-            let lists = try? self.database.withLock({ $0 })?.read(reads, of: job.group, isInMemory: true)
+            let lists = try? self.database.withLock({ $0 })?.read(reads, of: job.group, isInMemory: true),
+            // Older releases of RocksDB, such as 7.8, answer with an empty value if the key's table file is not open.
+            !lists.joined().contains(where: \.value.isEmpty)
         else { return nil }
         return GroupAnswer(job.group, .read(number, lists))
     }
