@@ -43,6 +43,8 @@ async def run_branches(execution: Execution, scope: Scope, key: str, starts: Seq
     finally:
         for start in starts:
             if inspect.iscoroutine(start) and inspect.getcoroutinestate(start) == inspect.CORO_CREATED:
+                # The calls that were prepared for this branch go with it.
+                execution.awaits.pending.clear()
                 start.close()
     if decisive is None and decided is None:
         return (tuple if kind == "zip" else list)(task.result() for task in tasks)

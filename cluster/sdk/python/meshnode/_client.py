@@ -124,7 +124,11 @@ class Client:
         """Starts a run, and returns as soon as it is durable."""
         path, body = await self._prepare(name, "send", payload, run_options(session, context, budget))
         headers = {**_headers("durable", idempotency_key), "Prefer": "respond-async"}
-        response = await self._transport.request("POST", path, body, headers=headers, timeout=timeout)
+        try:
+            response = await self._transport.request("POST", path, body, headers=headers, timeout=timeout)
+        except MeshError as error:
+            _attribute(error, agent_name(name), headers, goes_on=False)
+            raise
         return self.get_run(response.json()["id"])
 
     def get_run(self, id: str) -> Run:
@@ -262,6 +266,8 @@ class Client:
 
 
 def _headers(delivery: Delivery, idempotency_key: str | None) -> dict[str, str]:
+    if not isinstance(idempotency_key, str | None):
+        raise TypeError(f"idempotency_key is a str, not {type(idempotency_key).__name__}")
     if delivery == "durable":
         return {"Idempotency-Key": idempotency_key or os.urandom(16).hex(), **_tracing.headers()}
     if delivery != "ephemeral" or idempotency_key is not None:
@@ -269,14 +275,17 @@ def _headers(delivery: Delivery, idempotency_key: str | None) -> dict[str, str]:
     return {"Meshnode-Delivery": "ephemeral", **_tracing.headers()}
 
 
-def _attribute(error: MeshError, agent: str, headers: dict[str, str]) -> None:
+def _attribute(error: MeshError, agent: str, headers: dict[str, str], *, goes_on: bool = True) -> None:
     error.agent = agent
     if isinstance(error, GaveUp) and (key := headers.get("Idempotency-Key")):
         error.details["idempotency_key"] = key
-        error.hint = (
-            f"the run goes on, and waits if no worker serves '{agent}'; "
-            f"repeat the request with idempotency_key='{key}' to attach to it"
-        )
+        repeat = f"repeat the request with idempotency_key='{key}'"
+        if error.details.get("accepted") == "no":
+            error.hint = "no run was started; try again later, or with a longer timeout"
+        elif goes_on and "last error" not in error.message:
+            error.hint = f"the run goes on, and waits if no worker serves '{agent}'; {repeat} to attach to it"
+        else:
+            error.hint = f"the run may have started; {repeat} to start it or attach to it"
 
 
 def _contract(fields: dict[str, Any]) -> AgentContract:

@@ -59,6 +59,11 @@ class Deadline:
         self._end = None if seconds is None else time.monotonic() + seconds
         self.cause: BaseException | None = None
         """Why the last attempt failed."""
+        self.was_refused: bool | None = None
+        """Whether no attempt can have been accepted. None until one has ended."""
+
+    def note_attempt(self, *, was_refused: bool) -> None:
+        self.was_refused = was_refused and self.was_refused is not False
 
     def remaining(self) -> float | None:
         """Seconds left; raises `MeshTimeout` if there are none."""
@@ -67,7 +72,10 @@ class Deadline:
         if (left := self._end - time.monotonic()) > 0:
             return left
         cause = f"; last error: {self.cause}" if self.cause else ""
-        raise GaveUp(f"{self._what} did not finish within {self._seconds:g} s{cause}") from None
+        error = GaveUp(f"{self._what} did not finish within {self._seconds:g} s{cause}")
+        if self.was_refused:
+            error.details["accepted"] = "no"
+        raise error from None
 
 
 class _Pool:
@@ -197,6 +205,7 @@ class Transport:
                         del buffer[: end + 2]
                         for event in filter(None, map(_parse_event, blocks)):
                             after, failures, deadline.cause = event.id or after, 0, None
+                            deadline.was_refused = False
                             yield event
                 raise ConnectionResetError("the event stream ended early")
             except (_Retry, *NETWORK_ERRORS) as error:
@@ -250,6 +259,8 @@ class Transport:
         self, node: Address, error: BaseException, failures: int, deadline: Deadline, repeatable: bool
     ) -> None:
         """Waits before the next attempt, or raises if there must be none."""
+        was_sent = not isinstance(error, aiohttp.ClientConnectorError)
+        deadline.note_attempt(was_refused=error.was_refused if isinstance(error, _Retry) else not was_sent)
         left = deadline.remaining()
         self.avoid(node)
         rounds = failures // len(self.nodes)
@@ -258,8 +269,10 @@ class Transport:
                 raise error.error from None
             deadline.cause = error.error
         else:
-            deadline.cause = failed = unreachable(node, error)
-            was_sent = not isinstance(error, aiohttp.ClientConnectorError)
+            failed = unreachable(node, error)
+            # A refusal says more than that another node is down.
+            if not deadline.was_refused or deadline.cause is None or isinstance(deadline.cause, ConnectionFailed):
+                deadline.cause = failed
             # A mesh that was never reached is more likely misconfigured than restarting.
             if (was_sent and not repeatable) or (rounds and not (repeatable and self.has_connected)):
                 raise failed from None

@@ -94,3 +94,21 @@ async def test_a_call_works_wherever_a_coroutine_does(mesh: AgentMesh) -> None:
 
     async with FakeNode(mesh):
         assert await mesh.call("combined") == [1, 2, 3, 4, 5, 6, 7, 8]
+
+
+async def test_a_replay_may_skip_a_branch_that_holds_a_call(mesh: AgentMesh) -> None:
+    async def never(call: Any) -> Any:
+        await call
+        await asyncio.Event().wait()
+
+    @mesh.agent
+    async def racing(ctx: Context) -> int:
+        winner = await ctx.race([never(ctx.step("slow", int, 1)), ctx.step("fast", int, 2)])
+        return winner + await ctx.ask_human("How many more?", int)
+
+    async with FakeNode(mesh) as node:
+        run = await mesh.start(racing)
+        await run.wait()
+        node.crash()
+        await run.resume(1)
+        assert await run.result() == 3
