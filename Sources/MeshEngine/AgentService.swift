@@ -88,12 +88,13 @@ public struct AgentService: Sendable {
     }
 
     private func begin(_ start: RunStart, as id: String) async throws -> (id: String, isNew: Bool) {
-        var request = try self.request(for: start)
+        let direct = self.engine.directCall(of: id)
+        var request = try direct?.request ?? self.request(for: start)
         request.watchers = [self.actors.mesh.localNode.description]
-        request.created = self.engine.directCall(of: id)?.created
+        request.created = direct?.created
         request.traceparent = self.trace.isEmpty ? nil : self.trace
         let mayRepeat = start.id ?? start.idempotencyKey != nil
-        do { try await self.checkBudget() } catch let error as AccessError {
+        do { if direct == nil { try await self.checkBudget() } } catch let error as AccessError {
             // A repeated request still finds its run.
             guard mayRepeat, try await self.record(of: id) != nil else { throw error }
         }
@@ -298,7 +299,8 @@ extension MeshError {
     static func backlogIsFull(_ agent: String, _ settings: AgentSettings) -> MeshError {
         MeshError(
             .overloaded, "about \(settings.backlogMax) runs of \(agent) already wait",
-            hint: "retry later, start more workers, or raise --max-backlog", retryAfter: .seconds(5))
+            hint: "retry later, or raise --max-backlog; 'meshnode runs show' says what a pending run waits for",
+            retryAfter: .seconds(5))
     }
 
     static func noRun(_ id: String) -> MeshError {

@@ -61,6 +61,8 @@ async def collect(chunks):
 
 
 class Agents(AgentCase):
+    serves_tcp = True
+
     @with_mesh
     async def test_contracts_and_calls(self, mesh):
         @mesh.agent(AgentSpec(name="shop.total", description="Adds up.", tags=["money"], version="2.0.0"))
@@ -125,6 +127,40 @@ class Agents(AgentCase):
             self.assertEqual((run.keys(), run["status"], run["attempts"]), (runs[1].keys(), "completed", 1))
             created, ended = (datetime.fromisoformat(run[name].rstrip("Z")) for name in ("created", "ended"))
             self.assertGreaterEqual((ended - created).total_seconds(), 0.045)
+
+    @with_mesh
+    async def test_ephemeral_calls_that_have_begun_count_beyond_a_budget(self, mesh):
+        begun, gates = [], [asyncio.Event(), asyncio.Event()]
+
+        @mesh.agent("spender")
+        async def spender(number: int, ctx: Context) -> None:
+            begun.append(number)
+            await gates[number].wait()
+            ctx.report_usage(tokens_in=10)
+
+        fields = {"name": "spender", "role": "invoker", "tokens_per_day": 5}
+        key = self.request("POST", "/v1/apikeys", fields, status=201)["key"]
+        async with mesh, meshnode.AgentMesh(self.node.addresses["http"], token=key) as client:
+            calls = [asyncio.create_task(client.call("spender", number, delivery="ephemeral")) for number in (0, 1)]
+            await eventually(lambda: asyncio.sleep(0, len(begun) == 2))
+            for gate, call in zip(gates, calls, strict=True):
+                gate.set()
+                with self.assertRaises(meshnode.MeshError) as caught:
+                    await call
+                self.assertTrue(caught.exception.request_id, caught.exception)
+
+    @with_mesh
+    async def test_a_key_does_not_answer_for_a_number_that_differs_in_its_last_digit(self, mesh):
+        @mesh.agent("account")
+        async def account(value: dict) -> dict:
+            return value
+
+        value = {"from": 10**21 + 2, "to": [10**21 + 3]}
+        async with mesh:
+            for same in value, dict(reversed(value.items())):
+                self.assertEqual(await mesh.call(account, same, idempotency_key="k"), value)
+            with self.assertRaises(meshnode.Conflict):
+                await mesh.call(account, {**value, "to": [10**21 + 4]}, idempotency_key="k")
 
     @with_mesh
     async def test_streams_are_live_and_can_be_read_again(self, mesh):

@@ -116,7 +116,10 @@ public struct Setting: Sendable {
         } show: {
             String($0.maxBacklog)
         },
-        .one("run-retention", "DURATION", "How long finished runs that this node started are kept. Default 168h.") {
+        .one(
+            "run-retention", "DURATION",
+            "How long finished runs that this node started, and their idempotency keys, are kept. Default 168h."
+        ) {
             $0.runRetention = try retention($1)
         } show: {
             $0.runRetention.components.seconds % 3_600 == 0

@@ -48,7 +48,7 @@ struct RunMachine {
         var record = RunRecord(
             agent: request.agent, session: request.session, parent: request.parent, fingerprint: request.fingerprint,
             created: created, retention: request.retention, open: open)
-        record.keyMarker = request.keyMarker
+        (record.keyMarker, record.digitsDigest) = (request.keyMarker, request.digitsDigest)
         record.trace = RunTrace(
             run: turn.runID, created: created, continuing: request.traceparent,
             sampler: engine.settings.telemetry?.sampler)
@@ -88,9 +88,13 @@ struct RunMachine {
         self.turn.reply(true)
         switch command {
         case .start(let request):
-            guard request.fingerprint == self.record.fingerprint, request.owner == self.record.owner else {
+            // Older releases have no digest of the digits.
+            let digits = Set([request.digitsDigest, self.record.digitsDigest].compactMap(\.self))
+            guard request.fingerprint == self.record.fingerprint, digits.count < 2, request.owner == self.record.owner
+            else {
                 throw MeshError(
-                    .conflict, "this idempotency key belongs to run \(self.turn.runID), which has a different input",
+                    .conflict,
+                    "this idempotency key belongs to run \(self.turn.runID), which has a different input, context or session",
                     hint: "use a new key for a new request")
             }
             let isClaimed = request.claim != nil && request.claim?.token == self.record.open?.claim?.token

@@ -41,10 +41,13 @@ struct RunRequest: Codable, Sendable {
     var isDetached: Bool?
     /// The sender computes the fingerprint, so that the run actor need not parse the input.
     private var inputDigest: String?
+    /// Of the numbers that the fingerprint may have rounded. Nil if there are none.
+    private(set) var digitsDigest: String?
 
     private enum CodingKeys: String, CodingKey {
         case agent, session, input, variables, definition, gates, timeout, retention, parent, budget, owner
         case tokensPerDay, watchers, large, traceparent, keyMarker, claim, created, isDetached, inputDigest
+        case digitsDigest
     }
 
     init(
@@ -55,6 +58,8 @@ struct RunRequest: Codable, Sendable {
         (self.input, self.variables) = (RawJSON(input), variables.isEmpty ? nil : RawJSON(.object(variables)))
         self.retention = retention.wholeMilliseconds
         self.inputDigest = Self.fingerprint(session, input, .object(variables))
+        let numbers = Self.longNumbers(in: [input, .object(variables)])
+        self.digitsDigest = numbers.isEmpty ? nil : String(digest(numbers.joined(separator: " ")).prefix(16))
     }
 
     var needsWorker: Bool { self.definition.kind == WorkerRegistry.kind }
@@ -63,6 +68,18 @@ struct RunRequest: Codable, Sendable {
     var fingerprint: String {
         self.inputDigest ?? self.large?.fingerprint
             ?? Self.fingerprint(self.session, self.input.value, self.variables?.value ?? [:])
+    }
+
+    /// Those with more digits than a double always keeps, in the order of their sorted keys.
+    private static func longNumbers(in value: JSONValue) -> [String] {
+        switch value {
+        case .numeral(let number) where number.text.utf8.count > 15: [number.text]
+        case .array(let elements): elements.flatMap(Self.longNumbers)
+        case .object(let members):
+            members.map { ($0.key, Self.longNumbers(in: $0.value)) }.filter { !$0.1.isEmpty }.sorted { $0.0 < $1.0 }
+                .flatMap(\.1)
+        default: []
+        }
     }
 
     private static func fingerprint(_ session: String?, _ input: JSONValue, _ variables: JSONValue) -> String {

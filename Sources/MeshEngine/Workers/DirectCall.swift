@@ -8,12 +8,14 @@ internal import MeshWorkers
 struct DirectCall: Sendable {
     let run = randomID()
     let created = wallClock()
+    /// It has passed its checks, which must not be repeated once the function executes.
+    let request: RunRequest
     let lease: WorkerLease
 
     /// Nil unless the function has returned without a step, a chunk, usage or an error.
-    fileprivate func output(of start: RunStart, owner: String?) async throws -> JSONValue? {
+    fileprivate func output(of start: RunStart) async throws -> JSONValue? {
         var frame = NodeFrame.Run(start.agent, run: self.run, input: start.input, context: start.variables)
-        (frame.ephemeral, frame.owner) = (true, owner)
+        (frame.ephemeral, frame.owner) = (true, self.request.owner)
         try? await self.lease.channel.send(JSON.encode(NodeFrame.run(frame)))
         guard let line = try await self.lease.channel.incoming.peek(),
             case .frame(.finish(let outcome))? = try? WorkerLine(line), outcome.error == nil,
@@ -33,20 +35,21 @@ extension AgentService {
             self.telemetry?.sampler == nil, try !self.definition(of: start.agent).agent.contract.streaming,
             let lease = self.engine.workers?.takeSlot(for: start.agent, yieldsToOthers: true)
         else { return try await self.ephemeral { try await $0.call(start) } }
-        let call = DirectCall(lease: lease)
+        let call = DirectCall(request: request, lease: lease)
         let output: JSONValue?
         do {
             self.telemetry?.metrics.countExecuting(1)
             defer { self.telemetry?.metrics.countExecuting(-1) }
-            output = try await call.output(of: start, owner: request.owner)
+            output = try await call.output(of: start)
         }
-        if let output { return self.history(of: call, request, output: output) }
+        if let output { return self.history(of: call, output: output) }
         var start = start
         start.id = call.run
         return try await self.engine.ephemeral(continuing: call) { try await self.on($0).call(start) }
     }
 
-    private func history(of call: DirectCall, _ request: RunRequest, output: JSONValue) -> RunHistory {
+    private func history(of call: DirectCall, output: JSONValue) -> RunHistory {
+        let request = call.request
         var record = RunRecord(agent: request.agent, fingerprint: "", created: call.created, retention: 0)
         (record.owner, record.status, record.attempts) = (request.owner, .completed, 1)
         var history = RunHistory(id: call.run, record: record)
