@@ -101,7 +101,8 @@ let programs: [Target] = [
         [
             "MeshRuns", "MeshSupport", "MeshClient",
             "MeshCore", "MeshAPI", "MeshDocuments", "MeshTransport", "MeshStorage", "MeshWorkers", "MeshGateway",
-            "MeshAgents", "MeshServing", "MeshDaemon", arguments, signals, http1, subprocess, systemPackage,
+            "MeshAgents", "MeshModels", "MeshServing", "MeshDaemon", arguments, signals, http1, subprocess,
+            systemPackage,
             logging, tls,
         ] + nio, linking: daemonRuntime),
     program("meshlibbench", ["MeshActors", "Mesh"]),
@@ -200,7 +201,7 @@ let package = Package(
         module("MeshDocuments", ["MeshAPI", "MeshCore", "CYAML", "CPCRE2"]),
         module("MeshRuntime", ["MeshAPI", "MeshCore", logging, metrics] + collections),
         module("MeshWorkers", ["MeshAPI", "MeshCore", logging, subprocess, systemPackage] + collections),
-        module("MeshModels", ["MeshAPI", "MeshCore", "MeshDocuments", "MeshSupport", httpClient, http1] + nio),
+        module("MeshModels", ["MeshAPI", "MeshCore", "MeshDocuments", "MeshSupport", httpClient, http1, tls] + nio),
         module("MeshRuns", ["MeshAPI", "MeshCore", "MeshDocuments"]),
         module("MeshStore", ["MeshRuns", "MeshAPI", "MeshCore"]),
         module(

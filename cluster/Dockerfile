@@ -37,8 +37,12 @@ FROM base AS run
 COPY --from=binary /image/ /opt/meshnode/
 # A volume that is mounted over an empty folder takes over the folder's owner: the daemon is not root.
 RUN ln -s /opt/meshnode/meshnode /usr/local/bin/meshnode \
-    && install -d -m 0700 -o 7946 -g 7946 /data /mesh \
+    && install -d -m 0700 -o 7946 -g 7946 /data /mesh /home/meshnode \
+    && echo 'meshnode:x:7946:7946::/home/meshnode:/usr/sbin/nologin' >>/etc/passwd \
+    && echo 'meshnode:x:7946:' >>/etc/group \
     && meshnode version
+# PyTorch needs a user name, also where the container gets another user id.
+ENV USER=meshnode
 ENV MESHNODE_DATA=/data
 # A published port cannot reach the container's loopback. Requests need the admin token.
 ENV MESHNODE_HTTP=0.0.0.0:7950

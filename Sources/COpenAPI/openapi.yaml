@@ -86,6 +86,34 @@ paths:
                 required: [error, message, hint, run]
                 properties: {error: {type: string}, message: {type: string}, hint: {type: string}, run: {type: string}}
         default: *error
+  /v1/agents/{name}/check:
+    parameters: [{$ref: '#/components/parameters/Name'}]
+    post:
+      operationId: checkModels
+      tags: [Runs]
+      summary: Make one small call with a tool to each model of an agent.
+      responses:
+        '200':
+          description: OK, also if a model has failed.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [models]
+                properties:
+                  models:
+                    type: array
+                    items:
+                      type: object
+                      required: [provider, model, called_tool, milliseconds]
+                      properties:
+                        provider: {type: string}
+                        model: {type: string}
+                        endpoint: {type: string}
+                        called_tool: {type: boolean}
+                        milliseconds: {type: integer}
+                        error: {type: object, properties: {code: {type: string}, message: {type: string}, hint: {type: string}}}
+        default: *error
   /v1/agents/{name}/sessions/{session}:
     parameters: [{$ref: '#/components/parameters/Name'}, {$ref: '#/components/parameters/Session'}]
     get:

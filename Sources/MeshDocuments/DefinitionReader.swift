@@ -22,7 +22,7 @@ public enum DefinitionReader {
             var definitions: [ActorDefinition] = []
             var places: [String: Document.Place] = [:]
             for part in parts {
-                let definition = try self.definition(part, kinds: kinds)
+                let definition = try self.definition(self.withoutExtensions(part), kinds: kinds)
                 // What has no single place, such as the size of it all.
                 do { try definition.validate() } catch { throw DocumentError(error.message, at: part.document.place) }
                 if let first = places[definition.name] {
@@ -54,6 +54,14 @@ public enum DefinitionReader {
             parts += try DocumentParser.parse(Array(source.utf8))
         }
         return parts
+    }
+
+    /// Top-level fields that begin with `x-` only hold anchors, as in Docker Compose.
+    private static func withoutExtensions(_ part: DocumentParser.Part) -> DocumentParser.Part {
+        guard case .mapping(let fields) = part.document.content else { return part }
+        var part = part
+        part.document.content = .mapping(fields.filter { !$0.key.hasPrefix("x-") })
+        return part
     }
 
     private static func definition(

@@ -111,12 +111,13 @@ struct DocumentBuilder: ~Copyable {
             guard case .scalar(let key) = name.content else {
                 throw DocumentError("a key must be a string", at: next.place)
             }
-            guard keys.insert(key).inserted else {
+            let isMerge = key == "<<" && name.isPlain
+            guard isMerge || keys.insert(key).inserted else {
                 throw DocumentError("the field '\(key.prefix(64))' appears twice", at: next.place)
             }
             let value = try self.value(of: try self.events.next(), depth: depth + 1)
-            if key == "<<", name.isPlain {
-                merged = try Self.fields(merging: value.document)
+            if isMerge {
+                merged += try Self.fields(merging: value.document)
             } else {
                 fields.append(Document.Field(key: key, place: next.place, value: value.document))
             }

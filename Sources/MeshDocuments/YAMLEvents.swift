@@ -54,7 +54,7 @@ internal import CYAML
     }
 
     private static let stringTag = "tag:yaml.org,2002:str"
-    private static let coreTags = ["str", "int", "float", "bool", "null", "seq", "map"].map {
+    private static let coreTags = ["str", "int", "float", "bool", "null", "seq", "map", "merge"].map {
         "tag:yaml.org,2002:" + $0
     }
 

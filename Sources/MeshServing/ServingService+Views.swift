@@ -30,8 +30,9 @@ extension ServingService {
         self.planningDue.fire()
         let round = await self.situation()
         return deployments.map { deployment in
-            guard let obstacle = deployment.flatMap(round.obstacle), obstacle.isLasting else { return [] }
-            return ["it cannot run on any node at present. \(obstacle.reason)"]
+            let own = deployment?.warnings ?? []
+            guard let obstacle = deployment.flatMap(round.obstacle), obstacle.isLasting else { return own }
+            return own + ["it cannot run on any node at present. \(obstacle.reason)"]
         }
     }
 

@@ -34,8 +34,10 @@ public final class ServingService: Sendable {
     private let ledgerDue: Signal
     private let queueBegan: Signal
     private let pipes: PipeService
-    private let engines = ServingService.client(silenceMax: .minutes(30))
-    private let downloads = ServingService.client(silenceMax: .seconds(60))
+    /// Engines listen on this machine, so no proxy applies.
+    private let engines = HTTPClient(
+        eventLoopGroupProvider: .singleton, configuration: ServingService.configuration(silenceMax: .minutes(30)))
+    private let downloads = OutboundClient(ServingService.configuration(silenceMax: .seconds(60)))
 
     public init(mesh: any MeshClient, host: any ServingHost, logger: Logger) {
         let (ledgerDue, queueBegan) = (Signal(period: .seconds(1)), Signal(period: .seconds(30)))
@@ -98,7 +100,8 @@ public final class ServingService: Sendable {
 
     /// Must be called before the service is released.
     public func shutdown() async {
-        for client in [self.engines, self.downloads] { try? await client.shutdown() }
+        try? await self.engines.shutdown()
+        await self.downloads.shutdown()
     }
 
     /// A mesh without models and workers has no traffic from this service.
@@ -109,7 +112,7 @@ public final class ServingService: Sendable {
             || !self.catalog.all.isEmpty
     }
 
-    private static func client(silenceMax: TimeAmount) -> HTTPClient {
+    private static func configuration(silenceMax: TimeAmount) -> HTTPClient.Configuration {
         var configuration = HTTPClient.Configuration(redirectConfiguration: .disallow)
         configuration.timeout = .init(connect: .seconds(10), read: silenceMax)
         configuration.connectionPool.concurrentHTTP1ConnectionsPerHostSoftLimit = 4_096
@@ -117,7 +120,7 @@ public final class ServingService: Sendable {
         // Engines close idle connections after five seconds, and a request on a closing one would count as a failure.
         configuration.connectionPool.idleTimeout = .seconds(2)
         configuration.httpVersion = .http1Only
-        return HTTPClient(eventLoopGroupProvider: .singleton, configuration: configuration)
+        return configuration
     }
 
     // MARK: Supervising

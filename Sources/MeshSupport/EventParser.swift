@@ -1,6 +1,4 @@
 /// Parses a stream of server-sent events (WHATWG HTML, 9.2.6). An event that the stream does not finish is dropped.
-///
-/// `retry` is ignored, because each reader has its own pauses.
 package struct EventParser: Sendable {
     package struct Event: Hashable, Sendable {
         /// `message` unless the event names its type.
@@ -34,6 +32,8 @@ package struct EventParser: Sendable {
 
     /// Where to resume: the latest id of a finished block, even if it had no data.
     package private(set) var position: String
+    /// The pause that the server asks for before the stream is resumed.
+    package private(set) var retry: Duration?
 
     /// `bytesMax` limits an event's data together with its current line. `position` is where the stream resumes.
     package init(bytesMax: Int, position: String = "") {
@@ -57,6 +57,8 @@ package struct EventParser: Sendable {
         switch field.name {
         case "event": self.kind = String(decoding: field.value, as: UTF8.self)
         case "id" where !field.value.contains(0): self.id = String(decoding: field.value, as: UTF8.self)
+        case "retry":
+            self.retry = UInt32(String(decoding: field.value, as: UTF8.self)).map { .milliseconds($0) } ?? self.retry
         case "data":
             self.data += field.value
             self.data.append(0x0A)

@@ -51,6 +51,9 @@ struct SavedFilesTests {
         let text = "a: &a {x: 1, y: 1}\nb: &b {y: 2, z: 2}\nc: {x: 3, <<: [*a, *b]}\n"
         #expect(try self.json(text).first?["c"] == ["x": 3, "y": 1, "z": 2])
         #expect(throws: DocumentError.self) { try self.json("<<: 1") }
+        // yq writes the tag.
+        let repeated = "a: &a {x: 1}\nb: &b {x: 2, y: 2}\nc:\n  !!merge <<: *a\n  <<: *b\n"
+        #expect(try self.json(repeated).first?["c"] == ["x": 1, "y": 2])
     }
 
     @Test("documents end at either marker, and a block scalar keeps its last line break")

@@ -53,4 +53,40 @@ import Testing
         let given = Engine.Resources(port: 1, sparePort: 2, source: "/m", devices: devices, directory: "/d")
         #expect(Engine(served, try #require(served.model), given).command.joined(separator: " ").hasSuffix(ending))
     }
+
+    @Test(arguments: [
+        ("vllm, source: 'hf://Qwen/Qwen3-8B'", "size 1 --tool-call-parser hermes --enable-auto-tool-choice"),
+        ("vllm, source: 'hf://Qwen/Qwen3-Coder-30B@v2'", "qwen3_xml --enable-auto-tool-choice --revision v2"),
+        (
+            "vllm, source: 'hf://Qwen/Qwen3-8B', args: [--tool_call_parser=own]",
+            "size 1 --enable-auto-tool-choice --tool_call_parser=own"
+        ),
+        ("tgi, source: 'hf://o/r@v2'", "/d/tgi-1 --revision v2"),
+        ("tgi, source: 'hf://o/r@v2', args: [--revision, v3]", "/d/tgi-1 --revision v3"),
+        ("llama.cpp, source: 'hf://o/r@v2/m', embeddings: true", "--embeddings --batch-size 8192 --ubatch-size 8192"),
+        ("llama.cpp, source: /m, embeddings: true, args: [-ub, '64']", "--embeddings -ub 64"),
+    ])
+    func aPresetServesToolsRevisionsAndLongPassages(spec: String, ending: String) throws {
+        let served = try deployment("a", "engine: " + spec)
+        let given = Engine.Resources(port: 1, sparePort: 2, source: "/m", directory: "/d")
+        #expect(Engine(served, try #require(served.model), given).command.joined(separator: " ").hasSuffix(ending))
+        #expect(served.warnings.isEmpty)
+    }
+
+    @Test(arguments: [
+        ("engine: vllm, source: /models/own", "--tool-call-parser"),
+        ("command: [x, '{source}'], source: 'hf://o/r@v2'", "{revision}"),
+    ])
+    func applyWarnsOfWhatAnEngineIsNotTold(spec: String, fix: String) throws {
+        #expect(try deployment("a", spec).warnings.first?.contains(fix) == true)
+    }
+
+    @Test func ollamaGetsALargeContextAndNoMoreRequestsThanItServes() throws {
+        let served = try deployment("a", "engine: ollama, source: /m")
+        let options = try #require(served.model)
+        let engine = Engine(served, options, Engine.Resources(port: 1, sparePort: 2, directory: "/d"))
+        #expect(engine.defaults["OLLAMA_CONTEXT_LENGTH"] == "32768" && options.concurrencyMax == 1)
+        let parallel = try deployment("a", "engine: ollama, source: /m, env: {OLLAMA_NUM_PARALLEL: '4'}")
+        #expect(parallel.model?.concurrencyMax == 4)
+    }
 }

@@ -29,7 +29,9 @@ kind: Flow
 metadata: {name: greet}
 spec: {flow: [{map: "hello {{ input }}"}]}
 """
+APART = {"topologyKey": "kubernetes.io/hostname", "labelSelector": {"matchLabels": {"app": "database"}}}
 EVERYTHING = {
+    "affinity": {"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [APART]}},
     "replicas": 5,
     "imagePullSecrets": [{"name": "registry"}],
     "storage": {"className": "fast"},
@@ -101,6 +103,24 @@ class Chart(unittest.TestCase):
         (scraped,) = (service for service in by_kind["Service"] if wanted <= service["metadata"]["labels"].items())
         self.assertIn(monitor["spec"]["endpoints"][0]["port"], [port["name"] for port in scraped["spec"]["ports"]])
         self.assertEqual((scraped["spec"]["clusterIP"], scraped["spec"]["publishNotReadyAddresses"]), ("None", True))
+
+    def pod(self, values, *flags):
+        manifests = yaml.safe_load_all(helm("template", "shop", *flags, values=values).stdout)
+        (pool,) = (manifest for manifest in manifests if manifest and manifest["kind"] == "StatefulSet")
+        return pool["spec"]["template"]["spec"]
+
+    def test_pods_are_spread_over_machines(self):
+        for values, rule in [({}, "DoNotSchedule"), ({"hostSpread": "ScheduleAnyway"}, "ScheduleAnyway")]:
+            rules = {each["topologyKey"]: each for each in self.pod(values)["topologySpreadConstraints"]}
+            self.assertEqual(rules["kubernetes.io/hostname"]["whenUnsatisfiable"], rule)
+        self.assertEqual(self.pod({"affinity": EVERYTHING["affinity"]})["affinity"], EVERYTHING["affinity"])
+
+    def test_openshift_chooses_the_user(self):
+        ids = {"runAsUser", "runAsGroup", "fsGroup"}
+        self.assertLessEqual(ids, set(self.pod({})["securityContext"]))
+        for pod in self.pod({"openShift": True}), self.pod({}, "--api-versions", "security.openshift.io/v1"):
+            self.assertEqual(ids & set(pod["securityContext"]), set())
+            self.assertIn({"name": "USER", "value": "meshnode"}, pod["containers"][0]["env"])
 
     def test_bad_values_are_named(self):
         for values, named in [

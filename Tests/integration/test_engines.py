@@ -24,6 +24,10 @@ class Ollama(ServingCase):
         file = real_model.model_file(real_model.SMALL)
         self.deploy("plain", engine="ollama", program=program, source=str(file))
         self.wait_ready("plain")
+        # Ollama's own context would hold 4,096 tokens.
+        messages = [{"role": "user", "content": "one two three four " * 1100}]
+        usage = self.client.chat.completions.create(model="plain", messages=messages, max_tokens=1).usage
+        self.assertGreater(usage.prompt_tokens, 4400)
         # Ollama does not recognize this file's chat template.
         modelfile = self.mesh.folder / "Modelfile"
         modelfile.write_text(f"FROM {file}\n{(real_model.PROGRAMS / 'smollm2.Modelfile').read_text()}")

@@ -5,6 +5,7 @@ import subprocess
 from pathlib import Path
 
 from memory_support import MemoryCase
+from service_mocks import Service
 from support import wait_until
 
 # isort: split
@@ -18,8 +19,8 @@ class MCPTools(MemoryCase):
         cls.program = [str(python), str(Path(__file__).with_name("mcp_tool_server.py"))]
         super().setUpClass()
 
-    def start_server(self, transport, port):
-        process = subprocess.Popen([*self.program, transport, str(port)], stderr=subprocess.DEVNULL)
+    def start_server(self, transport, port, *more):
+        process = subprocess.Popen([*self.program, transport, str(port), *more], stderr=subprocess.DEVNULL)
         self.addCleanup(process.wait)
         self.addCleanup(process.kill)
 
@@ -35,6 +36,7 @@ class MCPTools(MemoryCase):
         add = self.tool_model.requests[0].body["tools"][0]["function"]
         self.assertEqual((add["description"], add["parameters"]["required"]), ("Adds two numbers.", ["a", "b"]))
         self.assertIn("/a: must be integer", self.use(agent, "add", a="two", b=3))
+        self.assertEqual(self.use(agent, "primes"), "2\n3\n5")
         self.assertIn("Error: fail failed", self.use(agent, "fail"))
 
     def test_stdio_survives_a_server_that_dies_floods_or_hangs(self):
@@ -67,6 +69,25 @@ class MCPTools(MemoryCase):
                 server = self.start_server(transport, port)
                 self.assertEqual(self.use(agent, "pid", session="s"), str(server.pid))
                 self.assertIn("more than 8 MiB", self.use(agent, "flood"))
+
+    def test_a_redirect_and_a_stream_that_is_resumed(self):
+        port = real_model.free_port()
+        self.start_server("resumable", port)
+        agent = self.agent_with({"name": "tools", "type": "mcp_http", "url": f"http://127.0.0.1:{port}/mcp/"})
+        self.assertEqual(self.use(agent, "pause"), "resumed")
+
+    def test_oauth(self):
+        def authorize(request):
+            if request.method == "GET":
+                return {"issuer": issuer.url, "token_endpoint": f"{issuer.url}/token"}
+            return {"access_token": f"{request.body['resource']}|{request.body['scope']}", "token_type": "Bearer"}
+
+        issuer, port = self.enterContext(Service(authorize)), real_model.free_port()
+        self.start_server("oauth", port, issuer.url)
+        entry = {"name": "tools", "type": "mcp_http", "url": f"http://127.0.0.1:{port}/mcp"}
+        self.assertIn("oauth", self.ask(self.agent_with(entry), status="failed")["error"]["hint"])
+        oauth = {"client_id": "mesh", "client_secret_env": "MODEL_KEY", "issuer": issuer.url}
+        self.check_calls(self.agent_with({**entry, "oauth": oauth}))
 
     def test_selection_and_permissions(self):
         entry = {"name": "tools", "type": "mcp_stdio", "command": [*self.program, "stdio"], "timeout": 120}

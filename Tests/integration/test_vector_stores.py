@@ -7,6 +7,8 @@ import subprocess
 import tempfile
 from pathlib import Path
 
+import httpx
+
 from memory_support import MemoryCase
 from support import wait_until
 
@@ -61,6 +63,13 @@ class RealServers(MemoryCase):
         command = [str(program), "run", "--path", data, "--host", "127.0.0.1", "--port", str(port)]
         self.enterContext(real_model.server_process(command, port, "/api/v2/heartbeat", ANONYMIZED_TELEMETRY="False"))
         self.check_vector_store({"backend": "chroma", "host": "127.0.0.1", "port": port, "collection": "notes"})
+
+        url = f"http://127.0.0.1:{port}"
+        with httpx.Client(base_url=f"{url}/api/v2", trust_env=False) as chroma:
+            chroma.post("/tenants", json={"name": "acme"}).raise_for_status()
+            chroma.post("/tenants/acme/databases", json={"name": "shop"}).raise_for_status()
+            self.check_vector_store({"backend": "chroma", "url": url, "tenant": "acme", "database": "shop"})
+            self.assertEqual(chroma.get("/tenants/acme/databases/shop/collections_count").json(), 1)
 
     def test_a_real_embedding_model_finds_a_passage_and_recalls_a_fact(self):
         program = real_model.find_llama_server() or self.skipTest("there is neither llama-server nor a conda client")

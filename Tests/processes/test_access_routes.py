@@ -112,6 +112,7 @@ TABLE = {
         POST /v1/definitions/{name}/restart
         POST /v1/workflows/register
         POST /v1/tools/execute
+        POST /v1/agents/{name}/check
         POST /v1/rag/ingest
         POST /v1/rag/pipelines
         GET /v1/rag/pipelines/{name}

@@ -182,6 +182,10 @@ class Tools(MemoryCase):
         self.assertEqual((sent.path, sent.headers["Authorization"]), ("/77/messages", f"Bearer {API_KEY}"))
         self.assertEqual((sent.body["to"], sent.body["text"]), ("351", {"body": "re: hi"}))
         self.assertEqual(self.conversation(agent, "wa_351")[0], ("user", "hi"))
+        # A user with a username has no phone number.
+        body = body.replace('"from": "351"', '"from": "", "from_user_id": "US.1349"')
+        self.wait_run(json.loads(self.unauthenticated("POST", path, body.encode())[1])["runs"][0])
+        self.assertEqual((api.requests[2].body["recipient"], api.requests[2].body.get("to")), ("US.1349", None))
 
     def test_the_websocket(self):
         model = self.model([Call("datetime_now", {"timezone": "UTC"})], ["Noon."], ["a", self.gate()])

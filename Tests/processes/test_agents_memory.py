@@ -11,18 +11,24 @@ from support import wait_until
 
 
 class QdrantHandler(Handler):
-    """The routes of Qdrant's documented REST API that the mesh uses, for one collection."""
+    """The routes of Qdrant's documented REST API that the mesh uses, for one collection in strict mode."""
 
     def answer(self):
         body = json.loads(self.rfile.read(int(self.headers.get("Content-Length", 0))) or "{}")
         self.server.requests.append(Request(self.path, self.headers, body))
         route = (self.command, self.path.removeprefix("/collections/notes"))
         if route == ("PUT", "") and body["vectors"] == {"size": 64, "distance": "Cosine"}:
-            self.server.points = {}
+            self.server.points, self.server.indexed = {}, set()
         elif not hasattr(self.server, "points"):
             return self.send_status(Status(404, {"status": {"error": "Collection `notes` doesn't exist!"}}))
         points, result = self.server.points, True
-        if route == ("PUT", "/points?wait=true"):
+        keys = {each["key"] for conditions in body.get("filter", {}).values() for each in conditions}
+        if missing := keys - self.server.indexed:
+            error = f'Bad request: Index required but not found for "{min(missing)}"'
+            return self.send_status(Status(400, {"status": {"error": error}}))
+        if route == ("PUT", "/index?wait=true") and body["field_schema"] == "keyword":
+            self.server.indexed.add(body["field_name"])
+        elif route == ("PUT", "/points?wait=true"):
             points.update({point["id"]: point for point in body["points"]})
         elif route == ("POST", "/points/delete?wait=true"):
             for point in self.matching(body["filter"]):

@@ -29,6 +29,8 @@ class Reply:
     first_token_ms: float
     tokens_per_second: float
     text: str
+    # The tokens of the prompt that were not in the engine's cache.
+    evaluated: int
 
 
 @dataclass(frozen=True)
@@ -40,6 +42,7 @@ class Endpoint:
         body = {"model": NAME, "messages": messages, "stream": True, "temperature": 0, "ignore_eos": True}
         headers = {"Authorization": f"Bearer {self.token}", "Content-Type": "application/json"}
         pieces: list[tuple[float, str]] = []
+        evaluated = 0
         with contextlib.closing(http.client.HTTPConnection(self.address, timeout=600)) as connection:
             connection.connect()
             began = time.perf_counter()
@@ -48,13 +51,15 @@ class Endpoint:
             )
             response = connection.getresponse()
             for line in response:
-                choices = json.loads(line[6:]).get("choices") if line.startswith(b"data: {") else None
+                chunk = json.loads(line[6:]) if line.startswith(b"data: {") else {}
+                evaluated = chunk.get("timings", {}).get("prompt_n", evaluated)
+                choices = chunk.get("choices")
                 if choices and (text := choices[0]["delta"].get("content")):
                     pieces.append((time.perf_counter(), text))
         if len(pieces) < 2:
             raise Failure(f"{self.address} answered {response.status} with {len(pieces)} tokens")
         speed = (len(pieces) - 1) / (pieces[-1][0] - pieces[0][0])
-        return Reply((pieces[0][0] - began) * 1000, speed, "".join(text for _, text in pieces))
+        return Reply((pieces[0][0] - began) * 1000, speed, "".join(text for _, text in pieces), evaluated)
 
 
 class Bench:
@@ -122,11 +127,11 @@ def overhead(bench: Bench, options: Any) -> bool:
     return report("tokens per second through another node (p50)", share, "%", "at least 97 %", share >= 97) and is_quick
 
 
-def converse(options: Any, endpoint: Callable[[int], Endpoint]) -> float:
-    """The median time to the first token of all turns but the first, which no replica can have cached."""
+def converse(options: Any, endpoint: Callable[[int], Endpoint]) -> list[Reply]:
+    """The replies of all turns but the first, which no replica can have cached."""
     generator = random.Random(1)
     conversations: list[Messages] = [[] for _ in range(options.conversations)]
-    times, requests = [], 0
+    replies, requests = [], 0
     for turn in range(options.turns):
         for messages in generator.sample(conversations, len(conversations)):
             words = generator.choices(WORDS, k=options.words if turn == 0 else 8)
@@ -135,12 +140,15 @@ def converse(options: Any, endpoint: Callable[[int], Endpoint]) -> float:
             requests += 1
             messages.append({"role": "assistant", "content": reply.text})
             if turn > 0:
-                times.append(reply.first_token_ms)
-    return statistics.median(times)
+                replies.append(reply)
+    return replies
 
 
 def affinity(bench: Bench, options: Any) -> bool:
-    """Each replica caches two thirds of the conversations: its share with room to spare, but not all of them."""
+    """Each replica caches two thirds of the conversations: its share with room to spare, but not all of them.
+
+    The target is for the mean. Round robin, too, then finds most conversations cached, so both medians are cache hits.
+    """
     slots = max(1, options.conversations * 2 // 3)
     cache = [
         "--parallel",
@@ -156,15 +164,17 @@ def affinity(bench: Bench, options: Any) -> bool:
     in_turn = converse(options, lambda number: engines[number % 2])
     bench.serve(2, *cache)
     routed = converse(options, lambda _: bench.gateway)
-    report(f"first token of {options.conversations} conversations, round robin (p50)", in_turn, "ms")
-    report(f"first token of {options.conversations} conversations, through the mesh (p50)", routed, "ms")
-    return report(
-        "the mesh's time as a share of round robin's",
-        100 * routed / in_turn,
-        "%",
-        "at most 50 %",
-        routed * 2 <= in_turn,
-    )
+    ways = {"round robin": in_turn, "through the mesh": routed}
+    for way, replies in ways.items():
+        times = [reply.first_token_ms for reply in replies]
+        report(
+            f"turns that missed the cache, {way}", sum(r.evaluated > options.words for r in replies), f"of {len(times)}"
+        )
+        report(f"prompt tokens evaluated, {way}", sum(reply.evaluated for reply in replies), "")
+        report(f"first token, {way} (p50)", statistics.median(times), "ms")
+        report(f"first token, {way} (mean)", statistics.mean(times), "ms")
+    share = 100 * sum(reply.first_token_ms for reply in routed) / sum(reply.first_token_ms for reply in in_turn)
+    return report("the mesh's mean time as a share of round robin's", share, "%", "at most 50 %", share <= 50)
 
 
 def main() -> int:
@@ -174,13 +184,16 @@ def main() -> int:
     parser.add_argument("--conversations", type=int, default=9)
     parser.add_argument("--turns", type=int, default=4)
     parser.add_argument("--words", type=int, default=250, help="words of a conversation's first message")
+    parser.add_argument("--only", choices=["overhead", "routing"])
     options = parser.parse_args()
     program = real_model.find_llama_server()
     if program is None:
         raise Failure("neither llama-server nor a conda client is in PATH")
     with Mesh() as mesh:
         bench = Bench(mesh, program)
-        return 0 if all([overhead(bench, options), affinity(bench, options)]) else 1
+        parts = {"overhead": overhead, "routing": affinity}
+        results = [part(bench, options) for name, part in parts.items() if options.only in (None, name)]
+        return 0 if all(results) else 1
 
 
 if __name__ == "__main__":

@@ -99,7 +99,7 @@ class Node:
         with open(self.output, "wb") as output, open(self.log, "wb") as log:
             self.process = subprocess.Popen(
                 command, stdin=subprocess.DEVNULL, stdout=output, stderr=log, cwd=self.mesh.workdir,
-                env={**os.environ, MARK: str(self.mesh.folder), **self.environment})
+                env={**os.environ, "no_proxy": "*", MARK: str(self.mesh.folder), **self.environment})
         if wait:
             self.wait_ready(seconds)
         return self

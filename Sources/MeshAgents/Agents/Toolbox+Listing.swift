@@ -26,13 +26,17 @@ extension Toolbox {
                 for found in listed {
                     var tool = entry.described(as: found)
                     // Models accept fewer characters in a name than MCP does.
-                    let name = String(
-                        found.name.map { String($0).isIdentifier(bytesMax: 1, punctuation: "-") ? $0 : "_" })
+                    let name = found.name.replacingCharacters(outside: "-")
                     let candidates = [name, "\(entry.name)_\(name)"].map { String($0.prefix(64)) }
                     guard !self.permissions.denies([found.name, name]),
                         let free = candidates.first(where: { names.insert($0).inserted })
                     else { continue }
-                    (tool.name, tool.action) = (free, .external(MCPTool(server: server, name: found.name)))
+                    let (shown, originals) = ShownSchema.renaming(tool.shownParameters ?? [:])
+                    if !originals.isEmpty {
+                        (tool.shownParameters, tool.parameters) = (shown, (try? JSONSchema(shown)) ?? entry.parameters)
+                    }
+                    tool.name = free
+                    tool.action = .external(MCPTool(server: server, name: found.name, originals: originals))
                     toolbox.tools.append(tool)
                 }
             case .function(let name, _) where !entry.hasParameters && self.permissions.permits(entry.name):
@@ -89,11 +93,9 @@ extension ToolSpec {
 
     /// A schema that this node cannot check is still shown to the model, and left to the tool.
     fileprivate func described(as listed: ListedTool) -> ToolSpec {
-        var (tool, schema) = (self, listed.parameters.object ?? [:])
-        // Some providers refuse an object schema without `properties`.
-        schema["properties"] = schema["properties"] ?? [:]
+        var tool = self
         tool.description = listed.description
-        tool.shownParameters = .object(schema)
+        tool.shownParameters = ShownSchema.of(listed.parameters)
         tool.parameters = (try? JSONSchema(listed.parameters)) ?? self.parameters
         return tool
     }

@@ -40,6 +40,7 @@ struct Toolbox: Sendable {
     }
 
     func perform(_ call: ToolCall, key: String, in run: RunContext) async throws -> String {
+        let call = self.unwrapped(call)
         let checked: (tool: ToolSpec, arguments: JSONValue)
         do { checked = try self.check(call) } catch {
             // A step, so that the refusal shows in the run.

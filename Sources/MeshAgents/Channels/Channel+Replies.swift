@@ -7,7 +7,7 @@ internal import NIOHTTP1
 
 extension [Channel] {
     /// Sends the answer of a run that a channel has started to its sender. Sending is a step, so it survives a crash.
-    func replying(to run: RunContext, using http: HTTPClient, _ answer: () async throws -> JSONValue) async throws
+    func replying(to run: RunContext, using http: OutboundClient, _ answer: () async throws -> JSONValue) async throws
         -> JSONValue
     {
         let output = try await answer()
@@ -33,7 +33,7 @@ extension Channel {
     private static let triesMax = 4
 
     /// Returns the status. Only failures that may pass are retried.
-    fileprivate func deliver(_ body: JSONValue, key: String, using http: HTTPClient) async throws -> UInt {
+    fileprivate func deliver(_ body: JSONValue, key: String, using http: OutboundClient) async throws -> UInt {
         guard let url = try self.whatsApp?.messagesURL() ?? self.replyURL else { return 0 }
         let token = try self.whatsApp?.accessToken.read()
         var request = HTTPClientRequest(posting: body, to: url, key: token, in: "Authorization")

@@ -40,7 +40,9 @@ struct WhatsApp: Sendable {
         let values = (body["entry"]?.array ?? []).flatMap { $0["changes"]?.array ?? [] }.compactMap { $0["value"] }
         let addressed = values.filter { own == nil || $0["metadata"]?["phone_number_id"]?.string ?? own == own }
         return addressed.flatMap { $0["messages"]?.array ?? [] }.compactMap { message in
-            guard let id = message["id"]?.string, let sender = message["from"]?.string else { return nil }
+            // A user with a username may have only a business-scoped id.
+            let senders = [message["from"]?.string, message["from_user_id"]?.string].compactMap(\.self)
+            guard let id = message["id"]?.string, let sender = senders.first(where: { !$0.isEmpty }) else { return nil }
             let content = message[message.string(at: "type")]
             let text = (content?["body"] ?? content?["caption"] ?? content?["text"])?.string
             return text.map { Channel.Message(id: id, sender: sender, text: $0) }
@@ -51,8 +53,13 @@ struct WhatsApp: Sendable {
 
     /// A long answer becomes several messages.
     static func bodies(of text: String, to recipient: String) -> [JSONValue] {
-        Chunker(size: self.textLengthMax).chunks(of: text).map {
-            ["messaging_product": "whatsapp", "to": .string(recipient), "type": "text", "text": ["body": .string($0)]]
+        // In `to`, a business-scoped id such as `US.1349` would be taken for a phone number.
+        let field = recipient.contains(".") ? "recipient" : "to"
+        return Chunker(size: self.textLengthMax).chunks(of: text).map {
+            [
+                "messaging_product": "whatsapp", "recipient_type": "individual", field: .string(recipient),
+                "type": "text", "text": ["body": .string($0)],
+            ]
         }
     }
 }

@@ -12,7 +12,7 @@ extension Pattern {
         async throws -> Draft
     {
         var dialog = dialog
-        let tools = self.toolbox.descriptions
+        let tools = self.toolbox.offered
         // Servers that enforce a response format do not let the model call tools.
         let schema = isFinal && tools.isEmpty ? self.spec.outputSchema?.json : nil
         for _ in 0..<self.spec.maxIterations {

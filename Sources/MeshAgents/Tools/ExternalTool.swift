@@ -1,6 +1,5 @@
-public import AsyncHTTPClient
 public import MeshAPI
-internal import MeshModels
+public import MeshModels
 internal import MeshSupport
 public import MeshWorkers
 
@@ -14,14 +13,14 @@ public protocol ExternalTool: Sendable {
 
 /// What tools need from their node. A node has one, because it holds the limit on programs.
 public struct ToolEnvironment: Sendable {
-    let http: HTTPClient
+    let http: OutboundClient
     let guardian: OrphanGuard?
     let programs: ProgramSlots
     let servers: MCPPool
     private let memoryService: MemoryService?
 
     /// `http` must not follow redirects, since a request may carry a key.
-    public init(http: HTTPClient, guardian: OrphanGuard?, memory: MemoryService? = nil, programsMax: Int = 64) {
+    public init(http: OutboundClient, guardian: OrphanGuard?, memory: MemoryService? = nil, programsMax: Int = 64) {
         self.http = http
         self.guardian = guardian
         self.programs = ProgramSlots(count: programsMax)

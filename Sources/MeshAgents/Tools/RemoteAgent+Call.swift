@@ -1,4 +1,3 @@
-internal import AsyncHTTPClient
 internal import MeshAPI
 internal import MeshDocuments
 internal import MeshModels
@@ -11,7 +10,7 @@ extension RemoteAgent {
     /// Starts a remote task and returns its result. Its questions become questions of `run`.
     ///
     /// Sending and waiting are separate steps, so after a crash the run waits for the same task.
-    func call(_ tool: ToolSpec, _ arguments: JSONValue, key: String, in run: RunContext, using http: HTTPClient)
+    func call(_ tool: ToolSpec, _ arguments: JSONValue, key: String, in run: RunContext, using http: OutboundClient)
         async throws -> String
     {
         func step(_ suffix: String, once: Bool = false, _ body: @escaping @Sendable (String) async throws -> Reply)
@@ -63,7 +62,7 @@ extension RemoteAgent {
     }
 
     /// Polls, since every agent supports that. A task may still show the question that was just answered.
-    private func wait(for start: Reply, answered: String?, using http: HTTPClient) async throws -> Reply {
+    private func wait(for start: Reply, answered: String?, using http: OutboundClient) async throws -> Reply {
         var (reply, pause) = (start, Duration.milliseconds(20))
         while reply.isWorking || reply.status == answered {
             try await Task.sleep(for: pause)
@@ -76,7 +75,7 @@ extension RemoteAgent {
     }
 
     /// One try, in a task of its own, because the caller's may be cancelled.
-    private func abandon(_ reply: Reply, using http: HTTPClient) {
+    private func abandon(_ reply: Reply, using http: OutboundClient) {
         Task { try? await withTimeout(.seconds(10)) { try await self.cancel(reply, using: http) } }
     }
 }

@@ -48,7 +48,7 @@ public struct RemoteAgent: Sendable {
     var subject: String { "the A2A agent \(self.endpoint.url)" }
 
     /// Reads the card, and chooses the first interface of 1.0 that it lists, or else JSON-RPC of 0.3.
-    func interface(using http: HTTPClient) async throws -> Interface {
+    func interface(using http: OutboundClient) async throws -> Interface {
         let base = self.endpoint.url
         let url = base.description.hasSuffix(".json") ? base : base.appending("/.well-known/agent-card.json")
         let card = try await self.exchange(url.url, nil, version: "1.0", using: http)
@@ -80,7 +80,7 @@ public struct RemoteAgent: Sendable {
 
     /// Returns without waiting for the task. `earlier` has the task that the message answers.
     func send(
-        _ content: JSONValue, id: String, to interface: Interface, answering earlier: Reply?, using http: HTTPClient
+        _ content: JSONValue, id: String, to interface: Interface, answering earlier: Reply?, using http: OutboundClient
     ) async throws -> Reply {
         let (kind, value) = content.object == nil ? ("text", JSONValue.string(content.text)) : ("data", content)
         var part = [kind: value]
@@ -97,13 +97,13 @@ public struct RemoteAgent: Sendable {
             at: interface, using: http)
     }
 
-    func refresh(_ reply: Reply, using http: HTTPClient) async throws -> Reply {
+    func refresh(_ reply: Reply, using http: OutboundClient) async throws -> Reply {
         try await self.request(
             ("GetTask", "tasks/get", "tasks/" + Self.escaped(reply.task ?? "")), ["id": .string(reply.task ?? "")],
             at: reply.interface, using: http)
     }
 
-    func cancel(_ reply: Reply, using http: HTTPClient) async throws {
+    func cancel(_ reply: Reply, using http: OutboundClient) async throws {
         _ = try await self.request(
             ("CancelTask", "tasks/cancel", "tasks/\(Self.escaped(reply.task ?? "")):cancel"),
             ["id": .string(reply.task ?? "")], at: reply.interface, using: http)
@@ -111,7 +111,7 @@ public struct RemoteAgent: Sendable {
 
     private func request(
         _ name: (current: String, legacy: String, path: String), _ fields: [String: JSONValue], at interface: Interface,
-        using http: HTTPClient
+        using http: OutboundClient
     ) async throws -> Reply {
         var params = fields
         params["tenant"] = interface.tenant.map(JSONValue.string)
@@ -168,7 +168,7 @@ public struct RemoteAgent: Sendable {
     }
 
     /// A GET if there is no body.
-    private func exchange(_ url: String, _ body: JSONValue?, version: String, using http: HTTPClient) async throws
+    private func exchange(_ url: String, _ body: JSONValue?, version: String, using http: OutboundClient) async throws
         -> JSONValue
     {
         var request: HTTPClientRequest

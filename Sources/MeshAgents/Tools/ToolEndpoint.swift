@@ -11,7 +11,7 @@ struct ToolEndpoint: Sendable {
 
     let url: Endpoint
     private let headers: [String: String]
-    private let keySource: APIKey.Source?
+    let keySource: APIKey.Source?
     private let keyHeader: String
 
     init(_ fields: FieldReader) throws {
@@ -44,14 +44,18 @@ struct ToolEndpoint: Sendable {
         return JSONValue.array([JSONValue(encoding: fields), JSONValue(encoding: self.headers)]).json
     }
 
-    /// The key is returned so that it can be removed from the response.
-    func request(posting body: JSONValue) throws(AgentError) -> (request: HTTPClientRequest, key: APIKey?) {
+    /// The key is returned so that it can be removed from the response. `token` replaces it.
+    func request(posting body: JSONValue, token: APIKey? = nil) throws(AgentError) -> (
+        request: HTTPClientRequest, key: APIKey?
+    ) {
         let key: APIKey?
-        do { key = try self.keySource?.read() } catch {
+        do { key = try self.keySource?.read() ?? token } catch {
             throw AgentError(.toolAPIKeyMissing, "needs a key: \(error.message)", hint: error.hint)
         }
         var request = HTTPClientRequest(posting: body, to: self.url, key: key, in: self.keyHeader)
-        for (name, value) in self.headers { request.headers.replaceOrAdd(name: name, value: value) }
+        for (name, value) in self.headers {
+            request.headers.replaceOrAdd(name: name, value: try value.expandingVariables())
+        }
         return (request, key)
     }
 }

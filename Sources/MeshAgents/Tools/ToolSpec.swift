@@ -106,5 +106,6 @@ extension ToolSpec: Decodable {
         guard self.parameters.json.object != nil, self.parameters.json["type"] ?? "object" == "object" else {
             throw fields.error("parameters", "must describe an object", hint: "models pass arguments by name")
         }
+        if self.hasParameters { self.shownParameters = ShownSchema.of(self.parameters.json) }
     }
 }

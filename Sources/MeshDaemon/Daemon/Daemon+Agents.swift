@@ -16,6 +16,7 @@ extension Daemon {
         settings.webhookAddresses = AddressGuard(allowing: self.configuration.pushHosts)
         // An executing run usually has a connection to a model.
         settings.activationsMax = min(self.configuration.maxRuns, max(1, OpenFiles.shared / 4))
+        for warning in NetworkSettings.current.warnings { self.logger.warning("\(warning)") }
         let models = ModelClient(connectionsMax: settings.activationsMax, served: self.serving)
         settings.telemetry = Telemetry(
             mesh: self.runtime, traces: self.traceSettings(), http: models.http, logger: Logger(label: "telemetry"))

@@ -271,6 +271,7 @@ package struct Daemon: Sendable {
             definitions: MeshDefinitions(runtime: self.runtime, serving: self.serving).read,
             routes: [
                 MemoryRoutes(agents, tools), ChannelRoutes(agents, tools), AgentSocketRoutes(agents),
+                ModelCheckRoutes(agents, tools),
                 AgentRoutes(agents), RunRoutes(agents), FileRoutes(agents), WorkerRoutes(agents, workers),
                 OpenAIRoutes(agents, served: self.serving), ServingRoutes(self.serving), RecoveryRoutes(service),
                 WorkflowRoutes(agents) { [runtime = self.runtime, serving = self.serving] files in

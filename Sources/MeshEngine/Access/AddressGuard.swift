@@ -15,58 +15,31 @@ public struct AddressGuard: Sendable {
         public var body: [UInt8]
     }
 
-    /// A block of IP addresses. IPv4 addresses are held in their IPv6 form, `::ffff:a.b.c.d`.
-    struct Network: Sendable {
-        let bytes: [UInt8]
-        private let bits: Int
-
-        /// An address, alone or with a prefix length.
-        init?(_ text: String) {
-            let parts = text.split(separator: "/", omittingEmptySubsequences: false)
-            let isIPv6 = text.contains(":")
-            let width = isIPv6 ? 128 : 32
-            var bytes = [UInt8](repeating: 0, count: width / 8)
-            // The buffer has the size of an address of this family.
-            guard parts.count <= 2, unsafe inet_pton(isIPv6 ? AF_INET6 : AF_INET, String(parts[0]), &bytes) == 1,
-                let bits = parts.count == 2 ? Int(parts[1]) : width, (0...width).contains(bits)
-            else { return nil }
-            self.bytes = isIPv6 ? bytes : Self.ipv4Prefix + bytes
-            self.bits = bits + 128 - width
-        }
-
-        static let ipv4Prefix: [UInt8] = [0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0xFF, 0xFF]
-
-        func contains(_ address: [UInt8]) -> Bool {
-            (0..<self.bits).allSatisfy { (address[$0 / 8] ^ self.bytes[$0 / 8]) & (0x80 >> ($0 % 8)) == 0 }
-        }
-    }
-
     private static let redirectsMax = 5
-    private static let loopback = ["127.0.0.0/8", "::1"].compactMap(Network.init)
     /// All public addresses lie in these, and outside `special` (the special-purpose registries of IANA).
-    private static let unicast = ["0.0.0.0/0", "2000::/3"].compactMap(Network.init)
+    private static let unicast = ["0.0.0.0/0", "2000::/3"].compactMap(IPNetwork.init)
     private static let special = [
         "0.0.0.0/8", "10.0.0.0/8", "100.64.0.0/10", "127.0.0.0/8", "169.254.0.0/16", "172.16.0.0/12", "192.0.0.0/24",
         "192.0.2.0/24", "192.168.0.0/16", "198.18.0.0/15", "198.51.100.0/24", "203.0.113.0/24", "224.0.0.0/3",
         "2001::/23", "2001:db8::/32", "2002::/16",
-    ].compactMap(Network.init)
+    ].compactMap(IPNetwork.init)
     /// NAT64: the last four bytes are the IPv4 address that is reached.
-    private static let translated = Network("64:ff9b::/96")
+    private static let translated = IPNetwork("64:ff9b::/96")
 
-    private let networks: [Network]
+    private let networks: [IPNetwork]
     private let names: Set<String>
 
     /// `allowed` lists the host names, addresses and CIDR blocks that may be reached although they are not public.
     public init(allowing allowed: [String] = [], loopback: Bool = false) {
-        self.networks = allowed.compactMap(Network.init) + (loopback ? Self.loopback : [])
-        self.names = Set(allowed.filter { Network($0) == nil }.map { $0.lowercased() })
+        self.networks = allowed.compactMap(IPNetwork.init) + (loopback ? IPNetwork.loopback : [])
+        self.names = Set(allowed.filter { IPNetwork($0) == nil }.map { $0.lowercased() })
     }
 
     /// Whether `host` may be reached at one of its numeric addresses.
     public func allows(_ address: String, of host: String) -> Bool {
-        guard var bytes = Network(address)?.bytes else { return false }
+        guard var bytes = IPNetwork(address)?.bytes else { return false }
         if self.names.contains(host) || self.networks.contains(where: { $0.contains(bytes) }) { return true }
-        if Self.translated?.contains(bytes) == true { bytes = Network.ipv4Prefix + bytes.suffix(4) }
+        if Self.translated?.contains(bytes) == true { bytes = IPNetwork.ipv4Prefix + bytes.suffix(4) }
         return Self.unicast.contains { $0.contains(bytes) } && !Self.special.contains { $0.contains(bytes) }
     }
 
@@ -85,13 +58,18 @@ public struct AddressGuard: Sendable {
         throw AgentError(.toolFailed, "the server redirected more than \(Self.redirectsMax) times")
     }
 
-    /// Throws unless the URL may be reached. Returns the address to connect to.
-    func resolve(_ text: String) async throws -> (url: String, host: String, address: String) {
+    /// Throws unless the URL may be reached. Returns the address to connect to, or nil if the proxy may choose it.
+    func resolve(_ text: String) async throws -> (url: String, host: String, address: String?) {
         let (url, host) = try Self.parse(text)
+        let hasProxy = NetworkSettings.current.proxy(for: url) != nil
+        // Every address of such a name is allowed, and in a closed network only the proxy can resolve it.
+        if hasProxy, self.names.contains(host) { return (url, host, nil) }
         let addresses = try await BlockingWork.run { _ in Self.resolve(host) }
         // IPv4 comes first, since a node often has no route for IPv6.
         guard let address = addresses.first(where: { !$0.contains(":") }) ?? addresses.first else {
-            throw AgentError(.toolUnavailable, "the host name \(host) does not resolve")
+            throw AgentError(
+                .toolUnavailable, "the host name \(host) does not resolve",
+                hint: hasProxy ? "the node checks a host's address itself, unless allowed_hosts names the host" : "")
         }
         guard addresses.allSatisfy({ self.allows($0, of: host) }) else {
             throw AgentError(
@@ -103,11 +81,11 @@ public struct AddressGuard: Sendable {
     private func exchange(_ original: HTTPClientRequest, bodyBytesMax: Int) async throws -> (Answer, location: String?)
     {
         let (url, host, address) = try await self.resolve(original.url)
-        // The connection goes to the address that was checked, whatever the name resolves to by then.
+        // The connection goes to the address that was checked, whatever the name resolves to by then or at a proxy.
         var configuration = HTTPClient.Configuration(redirectConfiguration: .disallow)
-        configuration.dnsOverride = [host: address]
+        configuration.dnsOverride[host] = address
         configuration.connectionPool.retryConnectionEstablishment = false
-        let client = HTTPClient(eventLoopGroupProvider: .singleton, configuration: configuration)
+        let client = OutboundClient(configuration)
         var request = original
         request.url = url
         if !request.headers.contains(name: "User-Agent") { request.headers.add(name: "User-Agent", value: "meshnode") }
@@ -116,10 +94,10 @@ public struct AddressGuard: Sendable {
             let answer = Answer(
                 status: Int(response.status.code), contentType: response.headers.first(name: "Content-Type") ?? "",
                 body: try await response.body.first(bytes: bodyBytesMax))
-            try? await client.shutdown()
+            await client.shutdown()
             return (answer, response.headers.first(name: "Location"))
         } catch {
-            try? await client.shutdown()
+            await client.shutdown()
             try Task.checkCancellation()
             let failure = NetworkFailure(error, hiding: nil)
             throw AgentError(.toolUnavailable, "\(host): \(failure.message)", hint: failure.hint)
@@ -134,7 +112,8 @@ public struct AddressGuard: Sendable {
             parts.percentEncodedUser == nil, (1...65_535).contains(parts.port ?? 80)
         else { throw invalid }
         let host = written.hasPrefix("[") ? String(written.dropFirst().dropLast()) : written
-        guard host.isIdentifier(bytesMax: 253, punctuation: ".-_") || host.contains(":") && Network(host) != nil else {
+        guard host.isIdentifier(bytesMax: 253, punctuation: ".-_") || host.contains(":") && IPNetwork(host) != nil
+        else {
             throw invalid
         }
         let (port, query) = (parts.port.map { ":\($0)" } ?? "", parts.percentEncodedQuery.map { "?\($0)" } ?? "")

@@ -28,13 +28,13 @@ final class SpanExporter: Sendable {
     private static let shutdownTimeout = Duration.seconds(2)
 
     let settings: TraceSettings
-    private let http: HTTPClient
+    private let http: OutboundClient
     private let logger: Logger
     private let queue = Mutex(Queue())
     private let wakes = AsyncStream.makeStream(of: Void.self, bufferingPolicy: .bufferingNewest(1))
     private let isFailing = Atomic(false)
 
-    init(_ settings: TraceSettings, http: HTTPClient, logger: Logger) {
+    init(_ settings: TraceSettings, http: OutboundClient, logger: Logger) {
         self.settings = settings
         self.http = http
         self.logger = logger

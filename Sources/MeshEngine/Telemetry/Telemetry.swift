@@ -1,8 +1,7 @@
-public import AsyncHTTPClient
 public import Logging
 public import MeshAPI
 internal import MeshCore
-internal import MeshModels
+public import MeshModels
 
 /// Turns the steps and runs that end on this node into metrics and spans.
 ///
@@ -51,7 +50,7 @@ public final class Telemetry: Sendable {
     private let usage: UsageForwarder
 
     /// Without `traces` there are only metrics.
-    public init(mesh: any MeshClient, traces: TraceSettings?, http: HTTPClient, logger: Logger) {
+    public init(mesh: any MeshClient, traces: TraceSettings?, http: OutboundClient, logger: Logger) {
         self.node = mesh.localNode
         self.exporter = traces.map { SpanExporter($0, http: http, logger: logger) }
         self.usage = UsageForwarder(actors: ActorClient(mesh: mesh))

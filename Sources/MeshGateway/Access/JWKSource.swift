@@ -4,6 +4,7 @@ internal import JWTKit
 internal import Logging
 internal import MeshAPI
 internal import MeshCore
+internal import MeshModels
 internal import NIOCore
 internal import NIOHTTP1
 
@@ -77,11 +78,11 @@ actor JWKSource {
         var configuration = HTTPClient.Configuration()
         configuration.redirectConfiguration = .disallow
         configuration.connectionPool.retryConnectionEstablishment = false
-        let client = HTTPClient(eventLoopGroupProvider: .singleton, configuration: configuration)
+        let client = OutboundClient(configuration)
         // The deadline of `execute` does not cover the body, so the client is shut down to end a slow one.
         let alarm = Task {
             try? await Task.sleep(for: self.timeout)
-            try? await client.shutdown()
+            await client.shutdown()
         }
         defer { alarm.cancel() }
         let response = try await client.execute(HTTPClientRequest(url: location), timeout: TimeAmount(self.timeout))

@@ -16,6 +16,7 @@ public struct EmbeddingSpec: Sendable, Decodable {
     let keySource: APIKey.Source?
     let keyHeader: String
     let timeout: Duration
+    let retriesMax: Int
 
     public init(from decoder: any Decoder) throws {
         let fields = try FieldReader(decoder)
@@ -29,6 +30,7 @@ public struct EmbeddingSpec: Sendable, Decodable {
         self.model = try fields.optional("model") ?? defaultModel ?? fields.required("model")
         self.dimension = try fields.integer("dimension", in: 1...8_192)
         self.timeout = try fields.duration("timeout", in: .milliseconds(1) ... .seconds(3_600)) ?? .seconds(120)
+        self.retriesMax = try fields.integer("max_retries", in: 0...20) ?? 3
         self.keyHeader = provider?.keyHeader ?? "Authorization"
         guard !Providers.served.contains(name) else {
             (self.endpoint, self.keySource) = (nil, nil)

@@ -8,7 +8,8 @@ internal import NIOHTTP1
 extension ModelClient {
     private static let batchMax = 32
     private static let responseBytesMax = 16 << 20
-    private static let retriesMax = 2
+    /// A server that asks for a longer wait is treated as failed.
+    private static let retryAfterMax = Duration.seconds(60)
 
     /// One vector of length 1 for each text. Throws `AgentError` or `CancellationError`.
     public func embed(_ texts: [String], with spec: EmbeddingSpec) async throws -> [[Float]] {
@@ -33,34 +34,45 @@ extension ModelClient {
         var retries = 0
         while true {
             let (cause, hint, isTransient): (String, String, Bool)
+            var asked: Duration?
             do {
-                let (status, bytes) = try await withTimeout(spec.timeout) { try await self.post(body, spec, key: key) }
-                if (200..<300).contains(status) { return bytes }
-                cause = "HTTP \(status): \(ServerError(body: bytes, key: key).message)"
-                hint = "check that the server has this model, that it makes embeddings, and that the text fits it"
-                isTransient = [429, 502, 503, 504].contains(status)
+                let answer = try await withTimeout(spec.timeout) { try await self.post(body, spec, key: key) }
+                if (200..<300).contains(answer.status) { return answer.body }
+                let error = ServerError(body: answer.body, key: key)
+                asked = answer.retryAfter
+                cause = "HTTP \(answer.status)\(asked.map { " (it asks to wait for \($0))" } ?? ""): \(error.message)"
+                hint =
+                    answer.status == 429
+                    ? "check the account's quota, try again later, or raise embeddings.max_retries"
+                    : "check that the server has this model, that it makes embeddings, and that the text fits it"
+                isTransient = ModelFailure.status(answer.status, error, retryAfter: asked).isTransient
             } catch is TimedOut {
                 (cause, hint, isTransient) = ("no answer within \(spec.timeout)", "raise embeddings.timeout", false)
             } catch let error as MeshError {
                 (cause, hint, isTransient) = (error.message, error.hint, error.code == .overloaded)
+                asked = error.retryAfter
             } catch {
                 try Task.checkCancellation()
                 let failure = NetworkFailure(error, hiding: key)
                 (cause, hint, isTransient) = (failure.message, failure.hint, failure.kind == .closed)
             }
-            guard isTransient, retries < Self.retriesMax else {
+            let wait = max(.milliseconds(500 << min(retries, 5)) * Double.random(in: 0.75...1.25), asked ?? .zero)
+            guard isTransient, retries < spec.retriesMax, wait <= Self.retryAfterMax else {
                 throw AgentError(.embeddingFailed, "\(spec.label): \(cause)", hint: hint)
             }
-            try await Task.sleep(for: .milliseconds(500 << retries))
+            try await Task.sleep(for: wait)
             retries += 1
         }
     }
 
-    private func post(_ body: JSONValue, _ spec: EmbeddingSpec, key: APIKey?) async throws -> (Int, [UInt8]) {
+    private func post(_ body: JSONValue, _ spec: EmbeddingSpec, key: APIKey?) async throws -> (
+        status: UInt, body: [UInt8], retryAfter: Duration?
+    ) {
         if let endpoint = spec.endpoint {
             let request = HTTPClientRequest(posting: body, to: endpoint, key: key, in: spec.keyHeader)
             let response = try await self.http.execute(request, deadline: .distantFuture)
-            return (Int(response.status.code), try await response.body.first(bytes: Self.responseBytesMax))
+            let bytes = try await response.body.first(bytes: Self.responseBytesMax)
+            return (response.status.code, bytes, response.headers.retryAfter())
         }
         guard let served = self.served else { throw MeshError(.notFound, "this node serves no models") }
         var (status, bytes) = (0, [UInt8]())
@@ -68,7 +80,7 @@ extension ModelClient {
             (status, bytes) = (response.status, [])
             while bytes.count < Self.responseBytesMax, let next = try await response.next() { bytes += next }
         }
-        return (status, bytes)
+        return (UInt(clamping: status), bytes, nil)
     }
 
     private static func vectors(in bytes: [UInt8], count: Int, _ spec: EmbeddingSpec) throws -> [[Float]] {

@@ -16,29 +16,29 @@ public struct APIKey: Hashable, Sendable, CustomStringConvertible {
             "definitions are stored and shown; name a variable with api_key_env, or a file with api_key_file"
         private static let fileBytesMax = 16 << 10
 
-        /// Reads `api_key_env` and `api_key_file`. Nil if there is neither.
-        public init?(in fields: FieldReader) throws {
-            if try fields.has("api_key") { throw fields.error("api_key", "is not allowed", hint: Self.hint) }
-            switch (
-                try fields.optional("api_key_env", as: String.self),
-                try fields.optional("api_key_file", as: String.self)
-            ) {
+        /// Reads `api_key_env` and `api_key_file`, or the same fields of another secret. Nil if there is neither.
+        public init?(in fields: FieldReader, named secret: String = "api_key") throws {
+            let (variable, file) = (secret + "_env", secret + "_file")
+            if try fields.has(secret) {
+                throw fields.error(secret, "is not allowed", hint: Self.hint.replacing("api_key", with: secret))
+            }
+            switch (try fields.optional(variable, as: String.self), try fields.optional(file, as: String.self)) {
             case (nil, nil): return nil
             case (let name?, nil):
                 // The value is not repeated, since it may be the key itself.
                 guard name.first?.isNumber == false,
                     name.allSatisfy({ $0.isASCII && ($0.isLetter || $0.isNumber || $0 == "_") })
-                else { throw fields.error("api_key_env", "must be the name of an environment variable, not a key") }
+                else { throw fields.error(variable, "must be the name of an environment variable, not a key") }
                 guard !["MESHNODE_TOKEN", "MESHNODE_ADMIN_TOKEN"].contains(name) else {
-                    throw fields.error("api_key_env", "must not name a secret of the mesh")
+                    throw fields.error(variable, "must not name a secret of the mesh")
                 }
                 self = .environment(name)
             case (nil, let path?):
                 guard path.hasPrefix("/"), !path.utf8.contains(0) else {
-                    throw fields.error("api_key_file", "must be an absolute path")
+                    throw fields.error(file, "must be an absolute path")
                 }
                 self = .file(path)
-            default: throw fields.error("api_key_file", "cannot be combined with api_key_env", hint: "keep one of them")
+            default: throw fields.error(file, "cannot be combined with \(variable)", hint: "keep one of them")
             }
         }
 
@@ -106,6 +106,14 @@ public struct APIKey: Hashable, Sendable, CustomStringConvertible {
             if index >= hiddenEnd { result.append(byte) }
         }
         return result
+    }
+}
+
+extension APIKey {
+    /// A token that a server has issued. Nil if it cannot stand in a header.
+    package init?(token: String) {
+        guard !token.isEmpty, token.utf8.allSatisfy({ (0x21..<0x7F).contains($0) }) else { return nil }
+        self.init(value: token)
     }
 }
 

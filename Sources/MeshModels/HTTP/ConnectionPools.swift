@@ -9,7 +9,7 @@ final class ConnectionPools: Sendable {
     private static let requestsPerClient = 128
     private static let clientsMax = 32
 
-    let clients: [HTTPClient]
+    let clients: [OutboundClient]
     /// A client with fewer requests than this gets the next one, so that light traffic reuses few connections.
     private let fillLevel: Int
     private let requests: Mutex<[Int]>
@@ -23,18 +23,18 @@ final class ConnectionPools: Sendable {
         self.requests = Mutex(Array(repeating: 0, count: count))
     }
 
-    static func client(connectionsMax: Int) -> HTTPClient {
+    static func client(connectionsMax: Int) -> OutboundClient {
         var configuration = HTTPClient.Configuration(redirectConfiguration: .disallow)
         configuration.timeout.connect = .seconds(10)
         configuration.connectionPool.concurrentHTTP1ConnectionsPerHostSoftLimit = max(1, connectionsMax)
         configuration.connectionPool.retryConnectionEstablishment = false
         // With HTTP/2 the client opens few connections, and servers allow about 100 streams on each.
         configuration.httpVersion = .http1Only
-        return HTTPClient(eventLoopGroupProvider: .singleton, configuration: configuration)
+        return OutboundClient(configuration)
     }
 
     /// `body` makes one request, and reads its response.
-    func withClient<Result>(_ body: (HTTPClient) async -> Result) async -> Result {
+    func withClient<Result>(_ body: (OutboundClient) async -> Result) async -> Result {
         let index = self.requests.withLock { requests in
             let index = requests.firstIndex { $0 < self.fillLevel } ?? requests.firstIndex(of: requests.min() ?? 0) ?? 0
             requests[index] += 1

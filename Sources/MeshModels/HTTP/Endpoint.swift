@@ -44,7 +44,10 @@ public struct Endpoint: Sendable, Decodable, CustomStringConvertible {
     /// `path` is percent-encoded, and begins with a slash.
     public func appending(_ path: String) -> Endpoint { self.replacingPath(self.directory + path) }
 
-    func replacingPath(_ path: String) -> Endpoint {
+    /// The URL of a metadata document about this one: its path follows the well-known name (RFC 8414, 3.1).
+    package func wellKnown(_ name: String) -> Endpoint { self.replacingPath("/.well-known/\(name)\(self.directory)") }
+
+    package func replacingPath(_ path: String) -> Endpoint {
         var copy = self
         copy.path = path
         return copy

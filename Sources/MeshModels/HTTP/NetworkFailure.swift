@@ -5,14 +5,22 @@ internal import NIOHTTP1
 internal import NIOPosix
 
 /// An error of the HTTP client, in words for an operator.
-public struct NetworkFailure: Sendable {
+public struct NetworkFailure: Error, CustomStringConvertible {
     public enum Kind: Sendable { case refused, unknownHost, timeout, tls, closed, other }
 
     public let kind: Kind
     public let message: String
     public let hint: String
 
+    public var description: String { "\(self.message); \(self.hint)" }
+
+    init(_ kind: Kind, _ message: String, hint: String) { (self.kind, self.message, self.hint) = (kind, message, hint) }
+
     public init(_ error: any Error, hiding key: APIKey?) {
+        if let explained = error as? NetworkFailure {
+            self = explained
+            return
+        }
         let attempts = (error as? NIOConnectionError)?.connectionErrors.map(\.error) ?? [error]
         let codes = attempts.compactMap { ($0 as? IOError)?.errnoCode }
         let client = error as? HTTPClientError
@@ -40,7 +48,7 @@ public struct NetworkFailure: Sendable {
             } else if isTLS, detail.contains("CERTIFICATE_VERIFY_FAILED") {
                 (
                     .tls, "the server's certificate is expired or not trusted",
-                    "renew it, or add its issuer to this node's CA certificates"
+                    "renew it, or add its issuer to this node's CA certificates or to SSL_CERT_FILE"
                 )
             } else if isTLS {
                 (

@@ -89,7 +89,7 @@ struct RemoteModel: ChatModel {
     }
 
     private func exchange(
-        _ request: HTTPClientRequest, on http: HTTPClient, key: APIKey?, watchdog: Watchdog,
+        _ request: HTTPClientRequest, on http: OutboundClient, key: APIKey?, watchdog: Watchdog,
         emit: @escaping @Sendable (ChatEvent) -> Void
     ) async -> Result<ChatReply, ModelFailure> {
         var reader = ResponseReader(provider: self.candidate.provider, key: key) { emit(.text($0)) }

@@ -45,6 +45,21 @@ struct Deployment: Sendable {
     var model: ModelOptions?
 
     var key: String { self.kind.key(of: self.name) }
+
+    /// What `apply` says about a model that will start, but not do all that it should.
+    var warnings: [String] {
+        guard let model else { return [] }
+        if model.needsToolParser, model.toolParser == nil {
+            return [
+                "vLLM will refuse requests with tools, because the model's format for them is not known; "
+                    + "add [--tool-call-parser, NAME] to spec.args"
+            ]
+        }
+        guard let revision = model.revision, model.engine == nil,
+            !self.command.contains(where: { $0.contains("{revision}") || $0.contains(revision) })
+        else { return [] }
+        return ["the engine does not get the revision '\(revision)'; put {revision} into spec.command"]
+    }
 }
 
 extension Deployment: Decodable {

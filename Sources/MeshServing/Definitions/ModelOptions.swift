@@ -56,10 +56,40 @@ extension ModelOptions {
         if let health, !health.hasPrefix("/") || !health.utf8.allSatisfy({ 0x21...0x7E ~= $0 }) {
             throw spec.error("health", "must be a path such as /health")
         }
+        if self.engine == .ollama {
+            // Ollama works on one request at a time. The others wait in the mesh, where any replica can take them.
+            let variables: [String: String] = try spec.optional("env") ?? [:]
+            self.queueMax += self.concurrencyMax
+            self.concurrencyMax = min(max(1, variables["OLLAMA_NUM_PARALLEL"].flatMap { Int($0) } ?? 1), 4_096)
+        }
         self.concurrencyMax = try spec.integer("max_concurrency", in: 1...4_096) ?? self.concurrencyMax
         let queue = try spec.section("queue")
         self.queueMax = try queue?.integer("max", in: 1...10_000) ?? self.queueMax
         self.queueTimeout = try queue?.duration("timeout", in: .seconds(1) ... .seconds(86_400)) ?? self.queueTimeout
+    }
+
+    /// The revision of a repository that the engine downloads itself. Nil for the default.
+    var revision: String? {
+        guard case .hub(let file)? = self.source, file.path.isEmpty, file.revision != "main" else { return nil }
+        return file.revision
+    }
+
+    /// vLLM's parser for the model's tool calls. Nil if the definition decides, or the model is not known.
+    var toolParser: String? {
+        guard self.needsToolParser, let source else { return nil }
+        switch source {
+        case .path(let path): return ToolParsers.parser(for: path)
+        case .hub(let file): return ToolParsers.parser(for: file.repository)
+        }
+    }
+
+    var needsToolParser: Bool {
+        self.engine == .vllm && !self.servesEmbeddings && !self.hasArgument("--tool-call-parser", "--config")
+    }
+
+    /// Engines also take `--name=VALUE`, and `_` for `-`.
+    func hasArgument(_ names: String...) -> Bool {
+        self.arguments.contains { names.contains(String($0.prefix { $0 != "=" }.replacing("_", with: "-"))) }
     }
 }
 

@@ -24,6 +24,8 @@ struct Engine {
 
     var command: [String]
     var environment: [String: String] = [:]
+    /// Variables that the definition and the daemon's environment may replace.
+    var defaults: [String: String] = [:]
     var health = "/health"
     /// Contents by path, written before the start.
     var files: [String: [UInt8]] = [:]
@@ -43,6 +45,7 @@ extension Engine {
                 command: deployment.command.map {
                     $0.replacing("{port}", with: port).replacing("{name}", with: name)
                         .replacing("{source}", with: given.source)
+                        .replacing("{revision}", with: options.revision ?? "main")
                 })
         case .llamaCpp:
             self.init(command: [
@@ -50,12 +53,24 @@ extension Engine {
                 options.servesEmbeddings ? "--embeddings" : "--jinja",
             ])
             if !given.devices.isEmpty { self.command += ["--n-gpu-layers", "999"] }
+            // A passage must fit one physical batch, which has 512 tokens by default.
+            if options.servesEmbeddings, !options.hasArgument("--ubatch-size", "-ub", "--batch-size", "-b"),
+                deployment.environment["LLAMA_ARG_UBATCH"] == nil
+            {
+                self.command += ["--batch-size", "8192", "--ubatch-size", "8192"]
+            }
         case .vllm:
             self.init(command: [
                 "vllm", "serve", given.source, "--served-model-name", name, "--host", "127.0.0.1", "--port", port,
                 "--tensor-parallel-size", count,
             ])
             if let share { self.command += ["--gpu-memory-utilization", share] }
+            if let parser = options.toolParser { self.command += ["--tool-call-parser", parser] }
+            if options.toolParser != nil || options.hasArgument("--tool-call-parser"),
+                !options.hasArgument("--enable-auto-tool-choice", "--no-enable-auto-tool-choice")
+            {
+                self.command.append("--enable-auto-tool-choice")
+            }
         case .tgi:
             self.init(command: [
                 "text-generation-launcher", "--model-id", given.source, "--hostname", "127.0.0.1", "--port", port,
@@ -70,6 +85,11 @@ extension Engine {
                 files: [script: PackageResources.onnx_server_py])
         case .ollama: self = Self.ollama(name, embeds: options.servesEmbeddings, given)
         }
+        if let revision = options.revision, options.engine != nil, !options.hasArgument("--revision") {
+            self.command += ["--revision", revision]
+        }
+        // PyTorch looks up the user's name, and crashes if a container's user id has none.
+        self.defaults["USER"] = "meshnode"
         self.command[0] = options.program ?? self.command[0]
         self.command += options.arguments
         self.health = options.health ?? self.health
@@ -85,6 +105,9 @@ extension Engine {
             // Another replica on this node may be importing into the same directory.
             "OLLAMA_NOPRUNE": "1",
         ]
+        // Ollama drops messages that exceed its context, which is 4,096 tokens on most machines. From 47 GiB of GPU
+        // memory its own choice is larger than this.
+        if given.devices.reduce(0, { $0 + $1.total }) < 47 << 30 { engine.defaults["OLLAMA_CONTEXT_LENGTH"] = "32768" }
         var modelfile = given.source
         if !modelfile.lowercased().hasSuffix("modelfile") {
             modelfile = home + "/Modelfile"

@@ -19,7 +19,7 @@ struct HubDownload {
     let path: String
     let endpoint: String
     let token: String?
-    let http: HTTPClient
+    let http: OutboundClient
     let host: any ServingHost
 
     private var partial: String { self.path + ".part" }

@@ -1,7 +1,7 @@
-internal import AsyncHTTPClient
 internal import CSodium
 internal import FoundationEssentials
 internal import MeshAPI
+internal import MeshModels
 internal import NIOPosix
 internal import Synchronization
 internal import SystemPackage
@@ -10,13 +10,13 @@ internal import SystemPackage
 final class ModelFiles: Sendable {
     let directory: String
     private let host: any ServingHost
-    private let http: HTTPClient
+    private let http: OutboundClient
     /// The paths that are being downloaded.
     private let downloads = Mutex<Set<String>>([])
     /// The modification times of the files that `removeIfCorrupt` has found intact, by path.
     private let intact = Mutex<[String: Date]>([:])
 
-    init(host: any ServingHost, http: HTTPClient) {
+    init(host: any ServingHost, http: OutboundClient) {
         self.directory = host.dataDirectory + "/models"
         self.host = host
         self.http = http

@@ -1,4 +1,5 @@
 internal import AsyncHTTPClient
+internal import FoundationEssentials
 internal import Logging
 internal import MeshAPI
 internal import MeshCore
@@ -70,7 +71,9 @@ struct ReplicaRunner: Sendable {
         let engine = Engine(self.deployment, options, resources)
         for (path, contents) in engine.files { try ModelFiles.write(contents, to: path) }
         // A model without a reservation sees no GPU.
-        let exec = self.exec(engine.command, GPUDevice.environment(for: resources.devices), forced: engine.environment)
+        let defaults = engine.defaults.filter { ProcessInfo.processInfo.environment[$0.key] == nil }
+            .merging(GPUDevice.environment(for: resources.devices)) { $1 }
+        let exec = self.exec(engine.command, defaults, forced: engine.environment)
         let address = "http://127.0.0.1:\(resources.port)"
         do {
             try await self.supervise(exec, port: resources.port, health: address + engine.health) {

@@ -6,7 +6,8 @@ internal import MeshSupport
 struct ModelsCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "models", abstract: "Show the served models and the workers, with their replicas.",
-        subcommands: [ModelsListCommand.self, ModelsExplainCommand.self], defaultSubcommand: ModelsListCommand.self)
+        subcommands: [ModelsListCommand.self, ModelsExplainCommand.self, ModelsCheckCommand.self],
+        defaultSubcommand: ModelsListCommand.self)
 }
 
 struct ModelsListCommand: FolderCommand {

@@ -22,6 +22,9 @@ storage:
   className: ""
 nodeSelector: {}
 tolerations: []
+affinity: {}
+# DoNotSchedule requires an even spread over machines, and ScheduleAnyway only prefers it.
+hostSpread: DoNotSchedule
 
 # A second pool of members, on machines with GPUs.
 gpu:
@@ -39,6 +42,9 @@ gpu:
   nodeSelector: {}
   tolerations:
     - {key: nvidia.com/gpu, operator: Exists, effect: NoSchedule}
+  affinity: {}
+  # DoNotSchedule needs a nodeSelector here, or machines without a GPU count as empty ones.
+  hostSpread: ScheduleAnyway
   # With RollingUpdate, both pools would restart a member at the same time, and some partitions would lose their quorum.
   updateStrategy: OnDelete
 
@@ -68,6 +74,9 @@ serviceMonitor:
   labels: {}
   # With TLS. By default it trusts `ca.crt` of that Secret, and expects the name SERVICE.NAMESPACE.svc.
   tlsConfig: {}
+
+# Leaves the user and group ids to the cluster. An installation on OpenShift detects this itself.
+openShift: false
 
 # For both pools.
 extraArgs: []

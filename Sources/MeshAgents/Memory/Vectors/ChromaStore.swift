@@ -1,4 +1,3 @@
-internal import AsyncHTTPClient
 internal import MeshAPI
 internal import MeshDocuments
 internal import MeshModels
@@ -6,9 +5,9 @@ internal import NIOHTTP1
 
 /// A collection of a Chroma server, through version 2 of its API.
 struct ChromaStore: ExternalVectorStore {
-    private static let collections = "/api/v2/tenants/default_tenant/databases/default_database/collections"
-
     private let server: VectorServer
+    /// The path of the database's collections.
+    private let collections: String
     private let collection: String
 
     init(_ fields: FieldReader, collection: String) throws {
@@ -20,9 +19,17 @@ struct ChromaStore: ExternalVectorStore {
         self.server = VectorServer(
             name: "Chroma", url: url, keySource: try APIKey.Source(in: fields), keyHeader: "X-Chroma-Token")
         self.collection = collection
+        func name(_ field: String) throws -> String {
+            let name = try fields.optional(field) ?? "default_" + field
+            guard name.isIdentifier(bytesMax: 512, punctuation: "._-"), !name.hasPrefix(".") else {
+                throw fields.error(field, "is not a valid name", hint: "use letters, digits, '.', '_' and '-'")
+            }
+            return name
+        }
+        self.collections = "/api/v2/tenants/\(try name("tenant"))/databases/\(try name("database"))/collections"
     }
 
-    func upsert(_ points: [VectorPoint], using http: HTTPClient) async throws {
+    func upsert(_ points: [VectorPoint], using http: OutboundClient) async throws {
         // Chroma's metadata holds only scalars.
         let metadata = points.map { point in
             point.metadata.mapValues { $0.bool != nil || $0.double != nil ? $0 : JSONValue.string($0.text) }
@@ -35,11 +42,12 @@ struct ChromaStore: ExternalVectorStore {
         try await self.post("upsert", body, using: http)
     }
 
-    func remove(matching filter: [String: String], keeping version: String?, using http: HTTPClient) async throws {
+    func remove(matching filter: [String: String], keeping version: String?, using http: OutboundClient) async throws {
         try await self.post("delete", ["where": Self.clause(filter, except: version)], using: http)
     }
 
-    func search(_ vector: [Float], matching filter: [String: String], limit: Int, using http: HTTPClient) async throws
+    func search(_ vector: [Float], matching filter: [String: String], limit: Int, using http: OutboundClient)
+        async throws
         -> [Passage]
     {
         let body: JSONValue = [
@@ -61,14 +69,14 @@ struct ChromaStore: ExternalVectorStore {
     }
 
     @discardableResult
-    private func post(_ operation: String, _ body: JSONValue, using http: HTTPClient) async throws -> JSONValue? {
+    private func post(_ operation: String, _ body: JSONValue, using http: OutboundClient) async throws -> JSONValue? {
         let settings: JSONValue = [
             "name": .string(self.collection), "get_or_create": true, "metadata": ["hnsw:space": "cosine"],
         ]
-        guard let id = try await self.server.send(.POST, Self.collections, settings, using: http)?["id"]?.string,
+        guard let id = try await self.server.send(.POST, self.collections, settings, using: http)?["id"]?.string,
             id.isIdentifier(bytesMax: 64, punctuation: "-")
         else { throw AgentError(.storeFailed, "Chroma at \(self.server.url) did not name the collection's id") }
-        return try await self.server.send(.POST, "\(Self.collections)/\(id)/\(operation)", body, using: http)
+        return try await self.server.send(.POST, "\(self.collections)/\(id)/\(operation)", body, using: http)
     }
 
     private static func clause(_ filter: [String: String], except version: String?) -> JSONValue {

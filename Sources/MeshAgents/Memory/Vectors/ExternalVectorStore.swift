@@ -9,11 +9,12 @@ internal import NIOHTTP1
 /// A vector database. A filter lists values that a point's metadata must have. A missing collection counts as empty.
 protocol ExternalVectorStore: Sendable {
     /// Creates the collection if necessary.
-    func upsert(_ points: [VectorPoint], using http: HTTPClient) async throws
+    func upsert(_ points: [VectorPoint], using http: OutboundClient) async throws
     /// Removes the points that match, except those of one version.
-    func remove(matching filter: [String: String], keeping version: String?, using http: HTTPClient) async throws
+    func remove(matching filter: [String: String], keeping version: String?, using http: OutboundClient) async throws
     /// The best first.
-    func search(_ vector: [Float], matching filter: [String: String], limit: Int, using http: HTTPClient) async throws
+    func search(_ vector: [Float], matching filter: [String: String], limit: Int, using http: OutboundClient)
+        async throws
         -> [Passage]
 }
 
@@ -90,7 +91,7 @@ struct VectorServer: Sendable {
     @discardableResult
     func send(
         _ method: HTTPMethod, _ path: String, _ body: JSONValue? = nil, mayBeMissing: Bool = false,
-        using http: HTTPClient
+        using http: OutboundClient
     ) async throws -> JSONValue? {
         let (subject, key) = ("\(self.name) at \(self.url)", try self.keySource?.read())
         var request = HTTPClientRequest(

@@ -1,5 +1,5 @@
-internal import AsyncHTTPClient
 internal import MeshAPI
+internal import MeshModels
 
 /// A PostgreSQL table with the columns `id`, `embedding`, `content` and `metadata`.
 struct PgvectorStore: ExternalVectorStore {
@@ -9,7 +9,7 @@ struct PgvectorStore: ExternalVectorStore {
     /// Has only letters, digits, `_` and `-`.
     let table: String
 
-    func upsert(_ points: [VectorPoint], using http: HTTPClient) async throws {
+    func upsert(_ points: [VectorPoint], using http: OutboundClient) async throws {
         let rows = points.map { point -> JSONValue in
             [
                 "id": .string(point.id), "embedding": point.vector.json, "content": .string(point.content),
@@ -36,7 +36,7 @@ struct PgvectorStore: ExternalVectorStore {
         _ = try await self.run(creation.map { SQLStatement($0) } + [insert])
     }
 
-    func remove(matching filter: [String: String], keeping version: String?, using http: HTTPClient) async throws {
+    func remove(matching filter: [String: String], keeping version: String?, using http: OutboundClient) async throws {
         let text = """
             DELETE FROM "\(self.table)" WHERE metadata @> $1::jsonb AND metadata ->> '\(VectorPoint.versionKey)' <> $2
             """
@@ -45,7 +45,8 @@ struct PgvectorStore: ExternalVectorStore {
         ])
     }
 
-    func search(_ vector: [Float], matching filter: [String: String], limit: Int, using http: HTTPClient) async throws
+    func search(_ vector: [Float], matching filter: [String: String], limit: Int, using http: OutboundClient)
+        async throws
         -> [Passage]
     {
         let text = """

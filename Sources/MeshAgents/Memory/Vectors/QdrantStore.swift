@@ -1,4 +1,3 @@
-internal import AsyncHTTPClient
 internal import MeshAPI
 internal import MeshDocuments
 internal import MeshModels
@@ -16,7 +15,7 @@ struct QdrantStore: ExternalVectorStore {
         self.path = "/collections/" + collection
     }
 
-    func upsert(_ points: [VectorPoint], using http: HTTPClient) async throws {
+    func upsert(_ points: [VectorPoint], using http: OutboundClient) async throws {
         let list = points.map { point -> JSONValue in
             let payload = point.metadata.merging(["content": .string(point.content)]) { $1 }
             return ["id": .string(point.id), "vector": point.vector.json, "payload": .object(payload)]
@@ -33,26 +32,42 @@ struct QdrantStore: ExternalVectorStore {
         try await self.server.send(.PUT, path, body, using: http)
     }
 
-    func remove(matching filter: [String: String], keeping version: String?, using http: HTTPClient) async throws {
+    func remove(matching filter: [String: String], keeping version: String?, using http: OutboundClient) async throws {
         let kept = version.map { [VectorPoint.versionKey: $0] } ?? [:]
         let body: JSONValue = ["filter": ["must": Self.conditions(filter), "must_not": Self.conditions(kept)]]
-        try await self.server.send(.POST, self.path + "/points/delete?wait=true", body, mayBeMissing: true, using: http)
+        try await self.post("/points/delete?wait=true", body, filtering: Array(filter.keys) + kept.keys, using: http)
     }
 
-    func search(_ vector: [Float], matching filter: [String: String], limit: Int, using http: HTTPClient) async throws
+    func search(_ vector: [Float], matching filter: [String: String], limit: Int, using http: OutboundClient)
+        async throws
         -> [Passage]
     {
         let body: JSONValue = [
             "query": vector.json, "limit": .integer(limit), "with_payload": true,
             "filter": ["must": Self.conditions(filter)],
         ]
-        let answer = try await self.server.send(
-            .POST, self.path + "/points/query", body, mayBeMissing: true, using: http)
+        let answer = try await self.post("/points/query", body, filtering: Array(filter.keys), using: http)
         return (answer?["result"]?["points"]?.array ?? []).map {
             Passage(
                 id: $0["id"]?.text ?? "", content: $0["payload"]?["content"]?.text ?? "",
                 score: $0["score"]?.double ?? 0,
                 metadata: $0["payload"]?.object?.dictionary ?? [:])
+        }
+    }
+
+    /// In strict mode, as on Qdrant Cloud, a filter needs an index of each key. Nil if the collection is missing.
+    @discardableResult
+    private func post(_ operation: String, _ body: JSONValue, filtering keys: [String], using http: OutboundClient)
+        async throws -> JSONValue?
+    {
+        do {
+            return try await self.server.send(.POST, self.path + operation, body, mayBeMissing: true, using: http)
+        } catch let error as AgentError where error.message.lowercased().contains("index required") {
+            for key in keys.sorted() {
+                let index: JSONValue = ["field_name": .string(key), "field_schema": "keyword"]
+                try await self.server.send(.PUT, self.path + "/index?wait=true", index, using: http)
+            }
+            return try await self.server.send(.POST, self.path + operation, body, mayBeMissing: true, using: http)
         }
     }
 

@@ -1,4 +1,3 @@
-internal import AsyncHTTPClient
 internal import MeshAPI
 internal import MeshCore
 internal import MeshModels
@@ -26,7 +25,8 @@ final class MCPConnection: Sendable {
         hint: "ask the tool for less")
     private static let versions = ["2025-11-25", "2025-06-18", "2025-03-26", "2024-11-05"]
 
-    let http: HTTPClient
+    let http: OutboundClient
+    let tokens: OAuthTokens?
     let state = Mutex(State())
     let changed = Signal(period: .seconds(5))
     private let transport: MCPServer.Transport
@@ -36,8 +36,13 @@ final class MCPConnection: Sendable {
     /// Messages that no caller waits for.
     private let notices = AsyncStream.makeStream(of: JSONValue.self, bufferingPolicy: .bufferingOldest(256))
 
-    init(_ transport: MCPServer.Transport, http: HTTPClient, guardian: OrphanGuard?) {
-        (self.transport, self.http, self.guardian) = (transport, http, guardian)
+    init(_ server: MCPServer, http: OutboundClient, guardian: OrphanGuard?) {
+        (self.transport, self.http, self.guardian) = (server.transport, http, guardian)
+        switch server.transport {
+        case .stdio: self.tokens = nil
+        case .http(let endpoint), .sse(let endpoint):
+            self.tokens = server.oauth.map { OAuthTokens($0, for: endpoint.url, http: http) }
+        }
     }
 
     var isOpen: Bool { self.state.withLock { $0.end == nil } }
@@ -134,8 +139,9 @@ final class MCPConnection: Sendable {
         try await self.send(["jsonrpc": "2.0", "id": .integer(id), "method": .string(method), "params": parameters])
         for try await answer in answers {
             guard let error = answer["error"] else { return answer["result"] ?? .null }
-            let message = excerpt(of: (error["message"] ?? error).text.utf8, hiding: nil)
-            throw AgentError(.toolFailed, "refused \(method): \(message)")
+            let message =
+                (error["message"] ?? error).text + (error["data"].map { $0 == .null ? "" : " " + $0.text } ?? "")
+            throw AgentError(.toolFailed, "refused \(method): \(ToolLimits.text(of: Array(message.utf8)))")
         }
         throw CancellationError()
     }
@@ -156,7 +162,8 @@ final class MCPConnection: Sendable {
         switch self.transport {
         case .http: return
         case .sse(let endpoint): await self.readStream(at: endpoint)
-        case .stdio(let exec):
+        case .stdio(var exec):
+            do { exec = try exec.expandingVariables() } catch { return self.close(error) }
             let outcome = await ProgramRun.exchangeLines(
                 with: exec, input: self.input, lineBytesMax: Self.messageBytesMax, guardian: self.guardian
             ) { $0.isCut ? self.close(Self.tooLarge) : self.receive($0.bytes) }

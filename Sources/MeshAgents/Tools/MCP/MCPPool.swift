@@ -1,4 +1,3 @@
-internal import AsyncHTTPClient
 internal import MeshAPI
 internal import MeshModels
 internal import MeshSupport
@@ -19,11 +18,11 @@ final class MCPPool: Sendable {
     private static let connectionsMax = 256
     private static let idleTimeout = Duration.seconds(300)
 
-    private let http: HTTPClient
+    private let http: OutboundClient
     private let guardian: OrphanGuard?
     private let entries = Mutex<[ObjectIdentifier: Entry]>([:])
 
-    init(http: HTTPClient, guardian: OrphanGuard?) { (self.http, self.guardian) = (http, guardian) }
+    init(http: OutboundClient, guardian: OrphanGuard?) { (self.http, self.guardian) = (http, guardian) }
 
     /// The request's result. The timeout includes starting the server.
     func request(_ method: String, _ parameters: JSONValue, of server: MCPServer, timeout: Duration) async throws
@@ -60,6 +59,10 @@ final class MCPPool: Sendable {
             // The server may hang, so later requests get a new connection. Those in progress keep this one.
             isSuspect = true
             throw AgentError(.toolTimeout, "did not answer within \(timeout)", hint: "raise the tool's timeout")
+        } catch let error as AgentError where error.has(.mcpSessionExpired) {
+            // Other requests in progress learn for themselves whether the server has executed them.
+            isSuspect = true
+            throw error
         }
     }
 
@@ -74,7 +77,7 @@ final class MCPPool: Sendable {
                 throw AgentError(
                     .toolUnavailable, "cannot be reached: this node has \(Self.connectionsMax) MCP connections")
             }
-            let connection = MCPConnection(server.transport, http: self.http, guardian: self.guardian)
+            let connection = MCPConnection(server, http: self.http, guardian: self.guardian)
             // The connection outlives the request that opens it.
             let task = Task.detached {
                 await connection.run()

@@ -14,6 +14,7 @@ public struct MCPServer: Sendable {
     private static let pagesMax = 64
 
     let transport: Transport
+    let oauth: OAuthClient?
     /// Servers with the same identity share a connection.
     let identity: String
     /// How messages name the server.
@@ -24,13 +25,17 @@ public struct MCPServer: Sendable {
     init(_ fields: FieldReader, type: String) throws {
         if type == "mcp_stdio" {
             let exec = try ExecTool(fields).exec
-            self.transport = .stdio(exec)
+            (self.transport, self.oauth) = (.stdio(exec), nil)
             let variables = exec.environment.flatMap { [$0.key, $0.value] }
             self.identity = JSONValue(encoding: [exec.command, variables, [exec.directory ?? ""]]).json
         } else {
             let endpoint = try ToolEndpoint(fields)
             self.transport = type == "mcp_sse" ? .sse(endpoint) : .http(endpoint)
-            self.identity = type + endpoint.identity
+            self.oauth = try fields.optional("oauth")
+            guard self.oauth == nil || endpoint.keySource == nil else {
+                throw fields.error("oauth", "cannot be combined with a key", hint: "keep one of them")
+            }
+            self.identity = type + endpoint.identity + JSONValue(encoding: self.oauth?.identity ?? []).json
         }
         self.subject = "the MCP server '\(try fields.required("name", as: String.self))'"
         self.selected = try fields.optional("tools")
@@ -41,10 +46,16 @@ public struct MCPServer: Sendable {
         for _ in 0..<Self.pagesMax {
             let page = try await environment.servers.request("tools/list", parameters, of: self, timeout: timeout)
             tools += (page["tools"]?.array ?? []).compactMap { tool in
-                guard let name = tool["name"]?.string, self.selected?.contains(name) ?? true else { return nil }
+                guard let name = tool["name"]?.string, !name.isEmpty, self.selected?.contains(name) ?? true else {
+                    return nil
+                }
+                // A step could not record a schema that is nested too deeply.
+                let schema = tool["inputSchema"].map {
+                    $0.depth < AgentLimits.valueDepthMax - 2 ? $0 : ShownSchema.of($0)
+                }
                 return ListedTool(
-                    name: name, description: tool["description"]?.string ?? "",
-                    parameters: tool["inputSchema"] ?? ["type": "object"])
+                    name: name, description: tool["description"]?.string ?? "", parameters: schema ?? ["type": "object"]
+                )
             }
             guard let cursor = page["nextCursor"]?.string else { break }
             parameters = ["cursor": .string(cursor)]
@@ -65,22 +76,43 @@ public struct MCPServer: Sendable {
 struct MCPTool: ExternalTool {
     let server: MCPServer
     let name: String
+    /// The server's names of the parameters that the model knows by other names.
+    var originals: [String: String] = [:]
 
     func call(
         _ arguments: JSONValue, idempotencyKey: String, timeout: Duration, using environment: ToolEnvironment
     ) async throws -> String {
         var meta: [String: JSONValue] = ["meshnode/idempotencyKey": .string(idempotencyKey)]
         meta["traceparent"] = StepActivity.current?.traceparent.map(JSONValue.string)
-        let parameters: JSONValue = ["name": .string(self.name), "arguments": arguments, "_meta": .object(meta)]
+        var arguments = arguments.object ?? [:]
+        for (shown, original) in self.originals {
+            arguments[original] = arguments.removeValue(forKey: shown) ?? arguments[original]
+        }
+        let parameters: JSONValue = [
+            "name": .string(self.name), "arguments": .object(arguments), "_meta": .object(meta),
+        ]
         let result = try await environment.servers.request("tools/call", parameters, of: self.server, timeout: timeout)
         let parts = (result["content"]?.array ?? []).map { part in
             (part["text"] ?? part["resource"]?["text"] ?? part["uri"])?.string
                 ?? "[\(part["type"]?.text ?? "unknown") content is left out]"
         }
-        let text = parts.isEmpty ? result["structuredContent"]?.json ?? "" : parts.joined(separator: "\n")
+        let text = (parts + Self.data(in: result, missingFrom: parts)).joined(separator: "\n")
         guard result["isError"] != true else {
-            throw AgentError(.toolFailed, "\(self.name) failed: \(excerpt(of: text.utf8, hiding: nil))")
+            throw AgentError(.toolFailed, "\(self.name) failed: \(ToolLimits.text(of: Array(text.utf8)))")
         }
         return ToolLimits.text(of: Array(text.utf8))
+    }
+
+    /// The result's `structuredContent` as JSON, unless the texts repeat it. They may be only a summary.
+    private static func data(in result: JSONValue, missingFrom texts: [String]) -> [String] {
+        guard let data = result["structuredContent"], data != .null else { return [] }
+        func spells(_ text: String, _ value: JSONValue) -> Bool {
+            value.string == text || (try? JSON.decode(JSONValue.self, from: text.utf8)) == value
+        }
+        // The official SDK wraps a value that is no object in `result`, and gives each element of a list its own text.
+        let value = (data.object?.count == 1 ? data["result"] : nil) ?? data
+        let isList =
+            !texts.isEmpty && value.array?.count == texts.count && zip(texts, value.array ?? []).allSatisfy(spells)
+        return isList || texts.contains { spells($0, data) || spells($0, value) } ? [] : [data.json]
     }
 }

@@ -1,7 +1,8 @@
 {{- $name := include "meshnode.name" . }}
 {{- $image := printf "%s:%s" .Values.image.repository (.Values.image.tag | default .Chart.AppVersion) }}
 {{- $tls := .Values.tls.secretName }}
-{{- $main := pick .Values "replicas" "resources" "storage" "nodeSelector" "tolerations" }}
+{{- $main := pick .Values "replicas" "resources" "storage" "nodeSelector" "tolerations" "affinity" "hostSpread" }}
+{{- $openShift := or .Values.openShift (.Capabilities.APIVersions.Has "security.openshift.io/v1") }}
 {{- $pools := dict "main" $main }}
 {{- if .Values.gpu.replicas }}{{ $_ := set $pools "gpu" .Values.gpu }}{{ end }}
 {{- range $poolName, $pool := $pools }}
@@ -42,9 +43,11 @@ spec:
       terminationGracePeriodSeconds: 45
       securityContext:
         runAsNonRoot: true
+        {{- if not $openShift }}
         runAsUser: 7946
         runAsGroup: 7946
         fsGroup: 7946
+        {{- end }}
         # Otherwise every start would make the node's keys accessible to the group.
         fsGroupChangePolicy: OnRootMismatch
         seccompProfile: {type: RuntimeDefault}
@@ -60,11 +63,16 @@ spec:
       {{- with $pool.tolerations }}
       tolerations: {{- toYaml . | nindent 8 }}
       {{- end }}
+      {{- with $pool.affinity }}
+      affinity: {{- toYaml . | nindent 8 }}
+      {{- end }}
       topologySpreadConstraints:
-        {{- range $key, $rule := dict "topology.kubernetes.io/zone" $.Values.zoneSpread "kubernetes.io/hostname" "ScheduleAnyway" }}
+        {{- range $key, $rule := dict "topology.kubernetes.io/zone" $.Values.zoneSpread "kubernetes.io/hostname" ($pool.hostSpread | default "ScheduleAnyway") }}
         - topologyKey: {{ $key }}
           whenUnsatisfiable: {{ $rule }}
           maxSkew: 1
+          # Otherwise a machine that takes no such pod, like the control plane, would count as an empty one.
+          nodeTaintsPolicy: Honor
           labelSelector:
             matchLabels:
               {{- include "meshnode.selector" $ | nindent 14 }}
@@ -90,6 +98,7 @@ spec:
           workingDir: /etc/meshnode/definitions
           env:
             - {name: HOME, value: /data}
+            - {name: USER, value: meshnode}
             - {name: MESHNODE_DATA, value: /data/node}
             - {name: MESHNODE_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
             - {name: MESHNODE_ADVERTISE, valueFrom: {fieldRef: {fieldPath: status.podIP}}}

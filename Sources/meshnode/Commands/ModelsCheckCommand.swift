@@ -1,0 +1,38 @@
+internal import ArgumentParser
+internal import MeshAPI
+internal import MeshModels
+internal import MeshSupport
+
+struct ModelsCheckCommand: FolderCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "check",
+        abstract: "Make one small call with a tool to each model of an agent, and explain failures.",
+        discussion: "The node makes the calls, with its own keys and proxy. Exits with 1 if a model fails.")
+
+    @OptionGroup var client: ClientOptions
+    @OptionGroup var folder: FolderOptions
+    @Argument(help: "The name of the agent.") var agent: String
+
+    private struct Checks: Decodable { var models: [ModelCheck] }
+
+    func run() async throws {
+        try await self.withNode { node in
+            let (checks, bytes) = try await node.decoded(
+                Checks.self, "/v1/agents/\(percentEncoded(self.agent))/check", method: "POST",
+                timeout: ModelClient.checkTimeout + .seconds(15))
+            try self.output.show(bytes) { for line in checks.models.flatMap(Self.lines) { printLine(printable(line)) } }
+            if checks.models.contains(where: { $0.error != nil }) { throw ExitCode(ExitStatus.failed.rawValue) }
+        }
+    }
+
+    private static func lines(_ check: ModelCheck) -> [String] {
+        if let error = check.error {
+            return ["FAILED  \(error.message) (\(error.code))"]
+                + (error.hint.isEmpty ? [] : ["        fix: \(error.hint)"])
+        }
+        let outcome =
+            check.calledTool ? "called the tool" : "answered without a tool call, which its role does not need,"
+        let place = check.endpoint.map { " at \($0)" } ?? ""
+        return ["ok      \(check.provider) model '\(check.model)'\(place) \(outcome) in \(check.milliseconds) ms"]
+    }
+}
