@@ -8,7 +8,8 @@ import Testing
     ])
 
     @Test(arguments: [
-        "http://localhost:11434", "https://127.0.0.2/", "http://[::1]:1/", "https://corp.test", "https://a.b.corp.test.",
+        "http://localhost:11434", "https://127.0.0.2/", "http://[::1]:1/", "https://corp.test",
+        "https://a.b.corp.test.",
         "http://x.lab.test", "https://WIKI.test:8443", "http://10.1.2.3", "http://db.test:6333", "http://[fd00::1]",
         "https://[fd00::2]",
     ])

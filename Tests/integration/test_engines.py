@@ -1,7 +1,9 @@
 """Served models on real Ollama, and embeddings on llama.cpp and ONNX Runtime. The GPUs are stand-ins."""
 
 import unittest
+from pathlib import Path
 
+import httpx
 import openai
 
 import real_model
@@ -24,15 +26,25 @@ class Ollama(ServingCase):
         file = real_model.model_file(real_model.SMALL)
         self.deploy("plain", engine="ollama", program=program, source=str(file))
         self.wait_ready("plain")
-        # Ollama's own context would hold 4,096 tokens.
-        messages = [{"role": "user", "content": "one two three four " * 1100}]
-        usage = self.client.chat.completions.create(model="plain", messages=messages, max_tokens=1).usage
-        self.assertGreater(usage.prompt_tokens, 4400)
         # Ollama does not recognize this file's chat template.
         modelfile = self.mesh.folder / "Modelfile"
         modelfile.write_text(f"FROM {file}\n{(real_model.PROGRAMS / 'smollm2.Modelfile').read_text()}")
         self.deploy("small", engine="ollama", program=program, source=str(modelfile), gpu={"memory": "8GiB"})
         self.assert_answers_and_survives_its_node("small")
+
+
+class OllamaContext(ServingCase):
+    layout = (("alpha", 0),)
+
+    def test_the_model_gets_its_whole_context(self):
+        program = real_model.find_ollama() or self.skipTest("there is neither ollama nor a conda client")
+        self.deploy("plain", engine="ollama", program=program, source=str(real_model.model_file(real_model.SMALL)))
+        self.wait_ready("plain")
+        variables = Path(f"/proc/{self.programs()[0]}/environ").read_text().split("\0")
+        (address,) = (each.partition("=")[2] for each in variables if each.startswith("OLLAMA_HOST="))
+        (loaded,) = httpx.get(f"http://{address}/api/ps", trust_env=False).json()["models"]
+        # Ollama's default is 4,096.
+        self.assertEqual(loaded["context_length"], 8192)
 
 
 class Embeddings(ServingCase):
@@ -43,6 +55,13 @@ class Embeddings(ServingCase):
         self.assertEqual([len(vector) for vector in vectors], [384] * 3)
         self.assertGreater(cosine(vectors[0], vectors[1]), cosine(vectors[0], vectors[2]) + 0.3)
         return vectors
+
+    def test_llama_cpp_embeds_a_passage_of_more_than_512_tokens(self):
+        program = real_model.find_llama_server() or self.skipTest("there is neither llama-server nor a conda client")
+        # The embedding model's own limit is 512.
+        source, args = str(real_model.model_file(real_model.SMALL)), ["--threads", "1", "--pooling", "mean"]
+        self.deploy("long", engine="llama.cpp", program=program, source=source, embeddings=True, args=args)
+        self.assertGreater(self.client.embeddings.create(model="long", input="word " * 600).usage.prompt_tokens, 512)
 
     def test_llama_cpp_and_onnx_runtime_agree(self):
         program = real_model.find_llama_server()
