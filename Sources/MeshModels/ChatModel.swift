@@ -60,23 +60,55 @@ public struct ChatMessage: Hashable, Sendable, Codable {
     /// In a tool's result: the call that it answers.
     public var toolCallID: String?
     public var toolName: String?
+    /// In a user's message or a tool's result.
+    public var files: [ChatFile]?
 
     public init(
         _ role: Role, _ content: String, toolCalls: [ToolCall]? = nil, toolCallID: String? = nil,
-        toolName: String? = nil
+        toolName: String? = nil, files: [ChatFile]? = nil
     ) {
         self.role = role
         self.content = content
         self.toolCalls = toolCalls
         self.toolCallID = toolCallID
         self.toolName = toolName
+        self.files = files?.isEmpty == true ? nil : files
     }
 
     private enum CodingKeys: String, CodingKey {
-        case role, content
+        case role, content, files
         case toolCalls = "tool_calls"
         case toolCallID = "tool_call_id"
         case toolName = "name"
+    }
+}
+
+/// An image, a document or a recording in a message. Its stored form has the reference and never the bytes.
+public struct ChatFile: Hashable, Sendable, Codable {
+    public var name: String
+    /// In lower case and without parameters, such as `image/png`.
+    public var mediaType: String
+    public var size: Int
+    /// The id of the blob that holds the bytes.
+    public var blob: String?
+    /// Nil after decoding. Load them before a request, or the model is told only the file's name.
+    public var bytes: [UInt8]?
+
+    public init(name: String, mediaType: String, bytes: [UInt8], blob: String? = nil) {
+        self.init(name: name, mediaType: mediaType, size: bytes.count, blob: blob)
+        self.bytes = bytes
+    }
+
+    public init(name: String, mediaType: String, size: Int, blob: String?) {
+        self.name = name
+        self.mediaType = mediaType
+        self.size = size
+        self.blob = blob
+    }
+
+    private enum CodingKeys: String, CodingKey {
+        case name, size, blob
+        case mediaType = "media_type"
     }
 }
 
