@@ -1931,7 +1931,9 @@ components:
     Usage:
       type: object
       required: [tokens_in, tokens_out, cost]
-      properties: {tokens_in: {type: integer}, tokens_out: {type: integer}, cost: {type: number}}
+      properties:
+        {tokens_in: {type: integer}, tokens_out: {type: integer}, cost: {type: number}, tokens_cached: {type: integer},
+         tokens_cache_write: {type: integer}, tokens_reasoning: {type: integer}}
     RunError:
       type: object
       required: [code, message]
@@ -1957,6 +1959,8 @@ components:
         child: {type: [string, 'null'], description: The id of the run that is this step.}
         error: {anyOf: [{$ref: '#/components/schemas/RunError'}, {type: 'null'}]}
         arguments: {}
+        truncated: {type: boolean, description: A model's answer ended at its token limit.}
+        warnings: {type: array, items: {type: string}, description: What a model's request had to leave out.}
         question: {$ref: '#/components/schemas/Question'}
         answer:
           type: object
@@ -1974,7 +1978,8 @@ components:
          questions: {type: array, items: {$ref: '#/components/schemas/Question'}},
          steps: {type: array, items: {$ref: '#/components/schemas/Step'}}, created: {type: string, format: date-time},
          ended: {type: [string, 'null'], format: date-time}, waiting_for: {type: [string, 'null']},
-         owner: {type: [string, 'null'], description: The API key or token subject that started it.}, trace_id: {type: string}}
+         owner: {type: [string, 'null'], description: The API key or token subject that started it.}, trace_id: {type: string},
+         truncated: {type: boolean, description: The answer ended at the model's token limit.}}
     Role: {enum: [observer, invoker, worker, admin]}
     APIKey:
       type: object

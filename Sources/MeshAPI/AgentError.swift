@@ -33,6 +33,12 @@ public struct Usage: Hashable, Sendable, Codable {
     public var tokensOut: Int
     /// In the unit of the models' prices.
     public var cost: Double
+    /// The part of `tokensIn` that was read from a provider's cache. Nil if none was reported.
+    public var tokensCached: Int?
+    /// The part of `tokensIn` that was written to a provider's cache. Nil if none was reported.
+    public var tokensCacheWrite: Int?
+    /// The part of `tokensOut` that was reasoning. Nil if none was reported.
+    public var tokensReasoning: Int?
 
     /// Creates a count.
     public init(tokensIn: Int = 0, tokensOut: Int = 0, cost: Double = 0) {
@@ -43,14 +49,22 @@ public struct Usage: Hashable, Sendable, Codable {
 
     /// The counts come from model servers, so the sum wraps instead of trapping.
     public static func + (left: Usage, right: Usage) -> Usage {
-        Usage(
+        func add(_ left: Int?, _ right: Int?) -> Int? { left.map { $0 &+ (right ?? 0) } ?? right }
+        var sum = Usage(
             tokensIn: left.tokensIn &+ right.tokensIn, tokensOut: left.tokensOut &+ right.tokensOut,
             cost: left.cost + right.cost)
+        sum.tokensCached = add(left.tokensCached, right.tokensCached)
+        sum.tokensCacheWrite = add(left.tokensCacheWrite, right.tokensCacheWrite)
+        sum.tokensReasoning = add(left.tokensReasoning, right.tokensReasoning)
+        return sum
     }
 
     private enum CodingKeys: String, CodingKey {
         case tokensIn = "tokens_in"
         case tokensOut = "tokens_out"
+        case tokensCached = "tokens_cached"
+        case tokensCacheWrite = "tokens_cache_write"
+        case tokensReasoning = "tokens_reasoning"
         case cost
     }
 }

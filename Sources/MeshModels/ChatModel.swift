@@ -8,6 +8,10 @@ public protocol ChatModel: Sendable {
 
 public enum ChatEvent: Hashable, Sendable {
     case text(String)
+    /// The model's reasoning, or a summary of it. It is no part of the answer.
+    case reasoning(String)
+    /// All text so far is withdrawn.
+    case reset
     /// The request will be sent again. All text so far is withdrawn.
     case retry(reason: String, after: Duration)
 }
@@ -30,7 +34,7 @@ public struct ChatRequest: Hashable, Sendable {
 }
 
 public struct ChatReply: Hashable, Sendable {
-    /// The `.text` events since the last `.retry`, concatenated.
+    /// The `.text` events since the last `.retry` or `.reset`, concatenated.
     public var text: String
     public var toolCalls: [ToolCall]
     public var usage: Usage
@@ -38,6 +42,10 @@ public struct ChatReply: Hashable, Sendable {
     public var model: String
     /// The answer ended at the token limit.
     public var isTruncated: Bool
+    /// Put it into the assistant's message that repeats this reply.
+    public var reasoning: Reasoning?
+    /// What was left out of the request because the model refuses it.
+    public var warnings: [String] = []
 
     public init(
         text: String, toolCalls: [ToolCall], usage: Usage, provider: String, model: String, isTruncated: Bool = false
@@ -62,6 +70,8 @@ public struct ChatMessage: Hashable, Sendable, Codable {
     public var toolName: String?
     /// In a user's message or a tool's result.
     public var files: [ChatFile]?
+    /// In an assistant's message.
+    public var reasoning: Reasoning?
 
     public init(
         _ role: Role, _ content: String, toolCalls: [ToolCall]? = nil, toolCallID: String? = nil,
@@ -76,11 +86,23 @@ public struct ChatMessage: Hashable, Sendable, Codable {
     }
 
     private enum CodingKeys: String, CodingKey {
-        case role, content, files
+        case role, content, files, reasoning
         case toolCalls = "tool_calls"
         case toolCallID = "tool_call_id"
         case toolName = "name"
     }
+}
+
+/// What a model wants back with its own message: reasoning, signatures and thinking blocks. No other model gets it.
+///
+/// This is a stored format.
+public struct Reasoning: Hashable, Sendable, Codable {
+    /// A hash of the model's name and URL.
+    var origin: String
+    /// In the provider's own form. A part with a `place` stands for the message's text or its next call.
+    var parts: [JSONValue]
+
+    private enum CodingKeys: String, CodingKey { case origin, parts }
 }
 
 /// An image, a document or a recording in a message. Its stored form has the reference and never the bytes.
@@ -113,6 +135,9 @@ public struct ChatFile: Hashable, Sendable, Codable {
 }
 
 public struct ToolCall: Hashable, Sendable, Codable {
+    /// Replaces the arguments of a call that the token limit may have cut off. It is not JSON, so no tool accepts it.
+    public static let cutArguments = "(cut off at the token limit)"
+
     /// As the server gave it, so it may be empty or repeated.
     public var id: String
     public var name: String

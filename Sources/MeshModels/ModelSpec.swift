@@ -89,6 +89,7 @@ struct ModelCandidate: Sendable, Decodable {
     let price: ModelPrice
     let capabilities: Set<ModelCapability>
     let breaker: ModelHealth.Breaker
+    let dialect: DialectMemory
 
     init(from decoder: any Decoder) throws {
         let fields = try FieldReader(decoder)
@@ -98,8 +99,7 @@ struct ModelCandidate: Sendable, Decodable {
         self.providerName =
             try fields.choice("provider", among: names, unsupported: Providers.unsupported)
             ?? fields.choice("source", among: names, unsupported: Providers.unsupported) ?? "openai_compat"
-        guard let provider = Providers.all[self.providerName] else { preconditionFailure("an unlisted provider") }
-        self.provider = provider
+        guard var provider = Providers.all[self.providerName] else { preconditionFailure("an unlisted provider") }
         self.model = try fields.optional("model") ?? provider.defaultModel ?? fields.required("model")
         guard !self.model.isEmpty else { throw fields.error("model", "must not be empty") }
         if Providers.served.contains(self.providerName) {
@@ -108,19 +108,24 @@ struct ModelCandidate: Sendable, Decodable {
             let base: Endpoint =
                 try fields.optional("endpoint") ?? provider.defaultEndpoint.map { try Endpoint($0) }
                 ?? fields.required("endpoint")
+            if base.directory.hasSuffix("/responses"), let chat = provider as? OpenAIProvider {
+                provider = ResponsesProvider(server: chat)
+            }
             self.endpoint = base.replacingPath(provider.chatPath(below: base.directory))
             self.keySource =
                 try APIKey.Source(in: fields) ?? provider.defaultKeyVariable(at: base.host).map { .environment($0) }
         }
-        self.timeout = try fields.duration("timeout", in: .milliseconds(1) ... .seconds(86400)) ?? .seconds(120)
+        self.provider = provider
+        self.dialect = DialectMemory(host: self.endpoint?.host)
+        self.timeout = try fields.duration("timeout", in: .milliseconds(1) ... .seconds(86400)) ?? .seconds(600)
         self.retriesMax = try fields.integer("max_retries", in: 0...20) ?? 3
-        self.price = try ModelPrice(fields.section("price"))
         self.capabilities = Set(
             try fields.optional("capabilities", as: [ModelCapability].self) ?? ModelCapability.allCases)
         self.breaker = try ModelHealth.Breaker(fields.section("circuit_breaker"))
 
         var parameters: [String: JSONValue] = try fields.optional("parameters") ?? [:]
-        for key in Self.reservedParameters + ["api_key"] where parameters[key] != nil {
+        let reserved = Self.reservedParameters + (provider is ResponsesProvider ? ["input"] : [])
+        for key in reserved + ["api_key"] where parameters[key] != nil {
             throw decoder.error("cannot be set as a parameter", at: ["parameters", key], hint: "remove it")
         }
         for key in ["temperature", "max_tokens"] {
@@ -128,6 +133,7 @@ struct ModelCandidate: Sendable, Decodable {
             parameters[key] = parameters[key] ?? shorthand
         }
         self.parameters = parameters
+        self.price = try ModelPrice(fields.section("price"), cache: provider.cacheRates(with: parameters))
     }
 
     /// How messages name this model.

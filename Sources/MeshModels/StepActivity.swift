@@ -11,6 +11,8 @@ public final class StepActivity: Sendable {
         public var host: String?
         public var finishReason: String?
         public var toolCallID: String?
+        /// What the step's requests had to leave out.
+        public var warnings: [String] = []
         /// These three are kept only with `keepsContent`.
         public var messages: [ChatMessage]?
         public var reply: ChatMessage?
@@ -34,6 +36,11 @@ public final class StepActivity: Sendable {
     /// For a model that a worker has called.
     public func note(model: String) { self.state.withLock { $0.model = model } }
 
+    /// Warnings are recorded with the step, so their number is limited.
+    public func warn(_ warning: String) {
+        self.state.withLock { if $0.warnings.count < 8, !$0.warnings.contains(warning) { $0.warnings.append(warning) } }
+    }
+
     public func note(toolCall id: String, arguments: JSONValue) {
         let text = self.keepsContent ? arguments.json : nil
         self.state.withLock { ($0.toolCallID, $0.toolArguments) = (id.isEmpty ? nil : id, text) }
@@ -48,6 +55,7 @@ public final class StepActivity: Sendable {
     }
 
     func note(_ reply: ChatReply) {
+        reply.warnings.forEach(self.warn)
         self.state.withLock { notes in
             notes.finishReason = reply.isTruncated ? "length" : reply.toolCalls.isEmpty ? "stop" : "tool_call"
             if self.keepsContent { notes.reply = ChatMessage(.assistant, reply.text, toolCalls: reply.toolCalls) }

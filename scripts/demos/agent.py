@@ -104,6 +104,9 @@ def definition(server: real_model.Server, api_key_env: str | None) -> str:
     """The example's YAML, pointed at this server."""
     text = (EXAMPLE / "support.yaml").read_text()
     fields = asdict(server) | ({"api_key_env": api_key_env} if api_key_env else {})
+    if not api_key_env:
+        # A small local model calls the tool reliably only without sampling, and may not stop by itself.
+        fields["parameters"] = {"temperature": 0, "max_tokens": 200}
     lines = "".join(f"      {name}: {json.dumps(value)}\n" for name, value in fields.items())
     return re.sub(r" +provider: .*\n +endpoint: .*\n +model: .*\n", lambda _: lines, text, count=1)
 

@@ -126,6 +126,11 @@ struct Toolbox: Sendable {
         guard self.permissions.permits(tool.name, tool.entry) else {
             throw AgentError(.notPermitted, "the agent's permissions do not allow \(tool.name)")
         }
+        guard call.arguments != ToolCall.cutArguments else {
+            throw AgentError(
+                .modelTruncated, "the call of \(tool.name) was cut off at the token limit, and was not executed",
+                hint: "make the call shorter")
+        }
         let text = call.arguments.allSatisfy(\.isWhitespace) ? "{}" : call.arguments
         guard let arguments = try? JSON.decode(JSONValue.self, from: text.utf8),
             arguments.depth <= AgentLimits.valueDepthMax

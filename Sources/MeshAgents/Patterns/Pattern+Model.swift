@@ -11,6 +11,9 @@ extension Pattern {
         var calls: [ToolCall]?
         /// The model's text, if the step has streamed something else or nothing.
         var text: String?
+        var reasoning: Reasoning?
+        /// How often the dialog was shortened before the model took it.
+        var shortenings: Int?
     }
 
     private static let callsMax = 64
@@ -26,7 +29,7 @@ extension Pattern {
             request.role = self.spec.roleMap[role] ?? role
             request.providerKey = try await run.providerKey()
             let output = streams ? self.spec.guardrails.stream(isStructured: self.spec.outputSchema != nil) : nil
-            let reply = try await self.chat(request, earlier: dialog.earlier, to: output, in: step)
+            let (reply, shortenings) = try await self.chat(request, dialog, to: output, in: step)
             step.count(reply.usage)
             let streamed = try output?.finish(in: step) ?? ""
             guard reply.toolCalls.count <= Self.callsMax else {
@@ -40,7 +43,7 @@ extension Pattern {
                     throw AgentError(
                         .modelTruncated,
                         "\(reply.provider) model '\(reply.model)' reached its token limit before it answered",
-                        hint: "raise the model's max_tokens")
+                        hint: "raise the model's max_tokens, or its context if the conversation nearly fills that")
                 }
                 step.progress(["truncated": true])
             }
@@ -52,35 +55,40 @@ extension Pattern {
             }
             return Reply(
                 provider: reply.provider, model: reply.model, calls: calls.isEmpty ? nil : calls,
-                text: streamed == reply.text ? nil : reply.text)
+                text: streamed == reply.text ? nil : reply.text, reasoning: reply.reasoning,
+                shortenings: shortenings == 0 ? nil : shortenings)
         }
     }
 
-    /// While the request exceeds the model's context, the older half of the session's exchanges is left out.
-    private func chat(_ request: ChatRequest, earlier: Int, to output: GuardedStream?, in step: RunStep) async throws
-        -> ChatReply
+    /// While the request exceeds the model's context, the dialog is shortened.
+    private func chat(_ request: ChatRequest, _ dialog: Dialog, to output: GuardedStream?, in step: RunStep)
+        async throws -> (reply: ChatReply, shortenings: Int)
     {
-        var (request, earlier) = (request, earlier)
+        var (request, dialog, shortenings) = (request, dialog, 0)
+        // Reasoning would show what the rules remove from the answer.
+        let showsReasoning = self.spec.guardrails.outputRules.allSatisfy { $0.action == .warn || $0.cost != nil }
         while true {
             do {
-                return try await self.model.chat(request) { event in
+                let reply = try await self.model.chat(request) { event in
                     switch event {
                     case .text(let text): output?.add(text, to: step)
+                    case .reasoning(let text): if showsReasoning { step.reasoning(text) }
+                    case .reset:
+                        output?.reset()
+                        step.reset()
                     case .retry(let reason, let pause):
                         output?.reset()
                         step.retry(because: reason, after: pause)
                     }
                 }
+                return (reply, shortenings)
             } catch let error as AgentError where error.has(.modelContextLength) {
-                let starts = (0...earlier).filter { request.messages[$0].role == .user }
-                guard starts.count > 1 else { throw error }
-                let dropped = starts[0]..<starts[starts.count / 2]
-                request.messages.removeSubrange(dropped)
-                earlier -= dropped.count
+                guard let reason = dialog.shorten() else { throw error }
+                request.messages = dialog.messages
+                shortenings += 1
                 output?.reset()
-                step.retry(
-                    because: "the conversation exceeds the model's context, so its older half is left out", after: .zero
-                )
+                step.retry(because: reason, after: .zero)
+                StepActivity.current?.warn(reason)
             }
         }
     }
@@ -118,6 +126,13 @@ extension Pattern {
 extension RunContext.Recorded<Pattern.Reply> {
     /// The model's text before guardrails.
     var modelText: String { self.value.text ?? self.text }
+
+    /// The assistant's message for the next request, or with another text for the session.
+    func message(_ text: String, calls: [ToolCall]) -> ChatMessage {
+        var message = ChatMessage(.assistant, text, toolCalls: calls)
+        message.reasoning = self.value.reasoning
+        return message
+    }
 }
 
 extension RunStep {

@@ -13,10 +13,12 @@ struct Pattern: Sendable {
     /// The messages for a model. The first `earlier` of them are from before this run.
     struct Dialog: Sendable {
         var messages: [ChatMessage]
-        let earlier: Int
+        var earlier: Int
+        /// The user's messages that report a tool's result, by their distance from `earlier`.
+        var reports: Set<Int> = []
 
         func adding(_ text: String, as role: ChatMessage.Role = .user) -> Dialog {
-            Dialog(messages: self.messages + [ChatMessage(role, text)], earlier: self.earlier)
+            Dialog(messages: self.messages + [ChatMessage(role, text)], earlier: self.earlier, reports: self.reports)
         }
     }
 
@@ -28,6 +30,8 @@ struct Pattern: Sendable {
         /// What led to it, in case the model must correct it.
         var dialog: Dialog
         var role: String
+        /// What the model wants back with the text.
+        var reasoning: Reasoning?
     }
 
     var spec: AgentSpec
@@ -58,7 +62,9 @@ struct Pattern: Sendable {
                 return JSONValue.null
             }
         }
-        run.remember(ChatMessage(.assistant, text))
+        var answer = ChatMessage(.assistant, text)
+        answer.reasoning = draft.reasoning
+        run.remember(answer)
         return output
     }
 
@@ -124,7 +130,7 @@ struct Pattern: Sendable {
             draft.dialog = draft.dialog.adding(draft.text, as: .assistant).adding(
                 "That answer is invalid: \(violations). Answer again, with only JSON that matches the schema.")
             let reply = try await self.ask(draft.role, draft.dialog, schema: schema.json, streams: true, in: run)
-            (draft.text, draft.streamed) = (reply.modelText, reply.text)
+            (draft.text, draft.streamed, draft.reasoning) = (reply.modelText, reply.text, reply.value.reasoning)
         }
     }
 }

@@ -12,18 +12,23 @@ extension Pattern {
         async throws -> Draft
     {
         var dialog = dialog
+        // The session keeps the calls that shortening leaves out, so their ids stay taken.
+        let given = dialog.messages
         let tools = self.toolbox.descriptions
         // Servers that enforce a response format do not let the model call tools.
         let schema = isFinal && tools.isEmpty ? self.spec.outputSchema?.json : nil
         for _ in 0..<self.spec.maxIterations {
             let reply = try await self.ask(role, dialog, tools: tools, schema: schema, streams: isFinal, in: run)
+            for _ in 0..<(reply.value.shortenings ?? 0) { _ = dialog.shorten() }
             guard let requested = reply.value.calls else {
-                return Draft(text: reply.modelText, streamed: reply.text, dialog: dialog, role: role)
+                return Draft(
+                    text: reply.modelText, streamed: reply.text, dialog: dialog, role: role,
+                    reasoning: reply.value.reasoning)
             }
-            let calls = Self.withUniqueIDs(requested, step: reply.key, run: run.id, after: dialog.messages)
+            let calls = Self.withUniqueIDs(requested, step: reply.key, run: run.id, after: given + dialog.messages)
             // The conversation keeps only the text that has passed the guardrails.
-            if remembers { run.remember(ChatMessage(.assistant, reply.text, toolCalls: calls)) }
-            dialog.messages.append(ChatMessage(.assistant, reply.modelText, toolCalls: calls))
+            if remembers { run.remember(reply.message(reply.text, calls: calls)) }
+            dialog.messages.append(reply.message(reply.modelText, calls: calls))
             dialog.messages += try await run.all(Array(calls.enumerated())) { entry, branch in
                 let (index, call) = entry
                 let text = try await self.toolbox.result(of: call, key: "\(reply.key)/\(index)", in: branch)

@@ -20,7 +20,7 @@ extension Pattern {
             }
             let result = try await self.delegate(
                 order?["task"] ?? .string(task), to: worker, key: reply.key + "/0", in: run)
-            dialog = dialog.adding(reply.modelText, as: .assistant).adding("\(worker) answered:\n\(result)")
+            dialog = dialog.adding(reply.modelText, as: .assistant).adding(report: "\(worker) answered:\n\(result)")
         }
         throw self.exhausted
     }

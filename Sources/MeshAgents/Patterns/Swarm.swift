@@ -24,7 +24,7 @@ extension Pattern {
                 note = "\(next) answered:\n\(result)\n\n\(note)"
             }
             role = self.spec.model.hasRole(next) || self.spec.roleMap[next] != nil ? next : "reasoner"
-            dialog = draft.dialog.adding(draft.text, as: .assistant).adding(note)
+            dialog = draft.dialog.adding(draft.text, as: .assistant).adding(report: note)
         }
         throw self.exhausted
     }

@@ -96,6 +96,8 @@ extension Attempt {
         var end = await StepActivity.$current.withValue(activity) { await body() }
         let notes = activity.notes
         if end.usage != nil { end.model = notes.model?.clipped(to: 128) }
+        if notes.finishReason == "length" { end.isTruncated = true }
+        if !notes.warnings.isEmpty { end.warnings = notes.warnings.map { $0.clipped(to: 512) } }
         return Telemetry.Step(start: start, end: end, notes: notes, began: began, ended: wallClock())
     }
 

@@ -16,6 +16,11 @@ final class AttemptStep: StepOutput {
         self.live.add(text: text)
     }
 
+    fileprivate func reasoning(_ text: String) {
+        self.announce()
+        self.live.add(reasoning: text)
+    }
+
     func reset(key: String) { self.live.withdraw() }
 
     func progress(_ value: JSONValue, key: String) {
@@ -25,6 +30,9 @@ final class AttemptStep: StepOutput {
 }
 
 extension RunStep {
+    /// Streams a model's reasoning to readers. It is not recorded, and is no part of the step's text.
+    package func reasoning(_ text: String) { (self.output as? AttemptStep)?.reasoning(text) }
+
     /// `run` must differ between two runs that had the same id, one after the other.
     convenience init(key: String, run: String, live: LiveStep, announce: @escaping @Sendable () -> Void = {}) {
         self.init(key: key, idempotencyKey: digest(run, key), output: AttemptStep(live: live, announce: announce))

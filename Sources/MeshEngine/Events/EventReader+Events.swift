@@ -14,8 +14,9 @@ extension EventReader {
             position.bytes += item.text?.utf8.count ?? 0
             self.cursor[history.id].steps[step.index] = position
             let chunk = item.text.flatMap { ChunkText.chunks(in: $0, values: step.start.values == true).first }
-            let data = chunk ?? item.progress ?? .null
-            self.add(item.text == nil ? .progress : .chunk, data, step: step.start.key, in: history)
+            let data = chunk ?? item.reasoning.map(JSONValue.string) ?? item.progress ?? .null
+            let kind: RunEvent.Kind = item.text != nil ? .chunk : item.reasoning != nil ? .reasoning : .progress
+            self.add(kind, data, step: step.start.key, in: history)
         }
     }
 

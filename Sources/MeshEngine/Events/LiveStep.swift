@@ -9,6 +9,7 @@ final class LiveStep: Sendable {
     struct Item: Codable, Sendable {
         var text: String?
         var progress: JSONValue?
+        var reasoning: String?
     }
 
     struct Page: Codable, Sendable {
@@ -24,12 +25,14 @@ final class LiveStep: Sendable {
         var items: [Item] = []
         var textBytes = 0
         var progressBytes = 0
+        var reasoningBytes = 0
         var isEnded = false
     }
 
     /// A read without new items returns after at most this time.
     static let pollPeriod = Duration.seconds(5)
     private static let progressBytesMax = 64 << 10
+    private static let reasoningBytesMax = 512 << 10
     /// Small chunks take far more memory than their text.
     private static let itemsMax = 1_000_000
     private static let pageBytesMax = 64 << 10
@@ -63,6 +66,14 @@ final class LiveStep: Sendable {
         }
     }
 
+    /// Like progress, with a buffer of its own.
+    func add(reasoning: String) {
+        self.change { state in
+            state.reasoningBytes += reasoning.utf8.count
+            if state.reasoningBytes <= Self.reasoningBytesMax { state.items.append(Item(reasoning: reasoning)) }
+        }
+    }
+
     func withdraw() { self.change { $0 = State(first: $0.first + $0.items.count + 1) } }
 
     func end() { self.change { $0.isEnded = true } }
@@ -86,7 +97,7 @@ final class LiveStep: Sendable {
             let rest = state.items.dropFirst(first - state.first)
             var bytes = 0
             let items = rest.prefix { item in
-                defer { bytes += 16 + (item.text?.utf8.count ?? 0) }
+                defer { bytes += 16 + ((item.text ?? item.reasoning)?.utf8.count ?? 0) }
                 return bytes < Self.pageBytesMax
             }
             return Page(first: first, items: Array(items), isEnded: state.isEnded && items.count == rest.count)

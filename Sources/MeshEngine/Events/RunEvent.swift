@@ -3,7 +3,7 @@ public import MeshAPI
 /// An event of a run or of one of its descendants.
 public struct RunEvent: Sendable {
     public enum Kind: String, Sendable {
-        case started, progress, chunk, step, reset, completed, failed, canceled
+        case started, progress, chunk, reasoning, step, reset, completed, failed, canceled
         case inputRequired = "input_required"
     }
 

@@ -64,6 +64,10 @@ struct StepEnd: Codable, Sendable {
     var usage: Usage?
     /// The model that `usage` belongs to, if it is known.
     var model: String?
+    /// A model's answer ended at its token limit.
+    var isTruncated: Bool?
+    /// What the step's model requests had to leave out.
+    var warnings: [String]?
     /// Random for each answer to a question, so that its sender can tell whether it was the first.
     var token: String?
     /// What the step wrote below `/state`.
@@ -73,7 +77,7 @@ struct StepEnd: Codable, Sendable {
     var at: UInt64 = 0
 
     private enum CodingKeys: String, CodingKey {
-        case key, result, error, text, firstItem, usage, model, token, files, blob, at
+        case key, result, error, text, firstItem, usage, model, isTruncated, warnings, token, files, blob, at
     }
 }
 

@@ -92,7 +92,8 @@ public struct RunHistory: Sendable {
             parent: self.record.parent?.run, question: self.questions.first, questions: self.questions, steps: steps,
             created: wallTime(self.record.created),
             ended: self.end.map { wallTime($0.at) }, waitingFor: self.end == nil ? self.waitingFor : nil,
-            traceID: self.record.trace?.id)
+            traceID: self.record.trace?.id,
+            truncated: self.status == .completed ? steps.last { $0.kind == "model" }?.truncated : nil)
     }
 
     func view(of step: Step) -> StepView {
@@ -107,7 +108,8 @@ public struct RunHistory: Sendable {
             node: step.node,
             started: wallTime(step.start.at), ended: (step.end?.at ?? self.end?.at).map(wallTime),
             usage: step.end?.usage ?? Usage(), child: step.start.child,
-            error: step.end == nil && self.end != nil ? .canceled : step.end?.error, question: question, answer: answer)
+            error: step.end == nil && self.end != nil ? .canceled : step.end?.error, question: question, answer: answer,
+            truncated: step.end?.isTruncated, warnings: step.end?.warnings)
     }
 
     private var waitingFor: String? {

@@ -28,10 +28,12 @@ public struct RunView: Codable, Sendable {
     @Nullable public var waitingFor: String?
     /// Only of a run that belongs to a trace.
     public var traceID: String?
+    /// Only of a completed run whose answer ended at the model's token limit.
+    public var truncated: Bool?
 
     private enum CodingKeys: String, CodingKey {
         case id, agent, session, status, input, output, error, usage, attempts, parent, question, steps, created, ended
-        case questions, owner
+        case questions, owner, truncated
         case waitingFor = "waiting_for"
         case traceID = "trace_id"
     }
@@ -53,4 +55,8 @@ public struct StepView: Codable, Sendable {
     /// Only of a question.
     public var question: Question?
     public var answer: Answer?
+    /// Only if a model's answer ended at its token limit.
+    public var truncated: Bool?
+    /// Only if a model's request had to leave something out.
+    public var warnings: [String]?
 }

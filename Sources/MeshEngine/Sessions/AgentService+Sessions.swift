@@ -35,8 +35,10 @@ extension AgentService {
         let page = try await self.actors.conversation(at: path, min(first, count)..<count, bytesMax: Self.pageBytesMax)
         let waiting =
             gate.pages == nil ? gate.waiting : try await self.actors.call(path, GateActor.Command.readQueue).answer
+        // Reasoning is kept for its model only. It has not passed the guardrails.
         return SessionView(
-            agent: agent, session: name, messages: page.messages, running: gate.running.first, waiting: waiting,
+            agent: agent, session: name, messages: page.messages.withoutReasoning, running: gate.running.first,
+            waiting: waiting,
             next: page.end < count ? String(page.end) : nil)
     }
 

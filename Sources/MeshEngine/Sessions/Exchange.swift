@@ -27,11 +27,15 @@ struct Exchange: Sendable {
         return closed
     }
 
-    /// As an entry of the conversation. One that is too large loses its tool calls first, and then the ends of its texts.
+    /// As an entry of the conversation. One that is too large loses its reasoning, then its tool calls, and then the ends
+    /// of its texts.
     func encoded(isCanceled: Bool = false, partialText: String? = nil) -> [UInt8]? {
         var messages = self.closed(isCanceled: isCanceled, partialText: partialText)
         guard !messages.isEmpty else { return nil }
         var bytes = JSON.encode(messages)
+        guard bytes.count > Self.bytesMax else { return bytes }
+        messages = messages.withoutReasoning
+        bytes = JSON.encode(messages)
         guard bytes.count > Self.bytesMax else { return bytes }
         messages = messages.filter { $0.role != .tool && $0.toolCalls == nil }
         var length = Self.bytesMax
@@ -45,6 +49,16 @@ struct Exchange: Sendable {
             length /= 2
         } while bytes.count > Self.bytesMax && length > 0
         return length > 0 ? bytes : nil
+    }
+}
+
+extension [ChatMessage] {
+    var withoutReasoning: [ChatMessage] {
+        self.map { message in
+            var message = message
+            message.reasoning = nil
+            return message
+        }
     }
 }
 

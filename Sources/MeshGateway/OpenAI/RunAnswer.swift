@@ -19,7 +19,6 @@ struct RunAnswer {
     private var skipped: Set<String> = []
     /// The text of the last step that was forwarded.
     private var lastText = ""
-    private var isTruncated = false
     private(set) var end: End?
     /// False once the run has ended or waits for a person.
     private(set) var needsCancel = true
@@ -47,9 +46,7 @@ struct RunAnswer {
                 .badGateway, "stream_reset", "run \(self.run) was interrupted, and has withdrawn text of this stream",
                 hint: "discard the text and send the request again")
         case .reset: self.skipped.remove(step)
-        case .step where data["ended"]?.string == nil: self.isTruncated = false
-        case .step where step == self.current: self.current = nil
-        case .progress where data["truncated"]?.bool == true: self.isTruncated = true
+        case .step where step == self.current && data["ended"]?.string != nil: self.current = nil
         case .completed:
             self.needsCancel = false
             self.end = self.end(of: data)
@@ -84,7 +81,7 @@ struct RunAnswer {
         )
         return End(
             text: isSent ? "" : (self.forwarded.isEmpty ? "" : "\n\n") + output,
-            finishReason: self.isTruncated ? "length" : "stop",
+            finishReason: run["truncated"] == true ? "length" : "stop",
             usage: [
                 "prompt_tokens": .integer(tokensIn), "completion_tokens": .integer(tokensOut),
                 "total_tokens": .integer(tokensIn &+ tokensOut), "cost": run["usage"]?["cost"] ?? .null,

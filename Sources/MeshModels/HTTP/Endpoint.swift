@@ -9,7 +9,7 @@ public struct Endpoint: Sendable, Decodable, CustomStringConvertible {
 
     private let origin: String
     private var path: String
-    private let query: String?
+    private var query: String?
     let host: String
 
     /// Errors do not repeat the text, which may hold a secret.
@@ -43,6 +43,12 @@ public struct Endpoint: Sendable, Decodable, CustomStringConvertible {
 
     /// `path` is percent-encoded, and begins with a slash.
     public func appending(_ path: String) -> Endpoint { self.replacingPath(self.directory + path) }
+
+    var withoutQuery: Endpoint {
+        var copy = self
+        copy.query = nil
+        return copy
+    }
 
     func replacingPath(_ path: String) -> Endpoint {
         var copy = self

@@ -33,14 +33,21 @@ extension HTTPClientResponse.Body {
 }
 
 extension HTTPHeaders {
-    /// The wait in `retry-after-ms`, or in `Retry-After` as seconds or as a date (RFC 9110, 10.2.3).
+    /// The wait in `retry-after-ms`, or in `Retry-After` as seconds or as a date (RFC 9110, 10.2.3), or else the time
+    /// until a used-up rate limit is reset.
     package func retryAfter() -> Duration? {
         let text = self.first(name: "retry-after") ?? ""
         let seconds =
             self.first(name: "retry-after-ms").flatMap { Double($0) }.map { $0 / 1000 } ?? Double(text)
             ?? Self.date(text)?.timeIntervalSinceNow
-        guard let seconds, seconds.isFinite else { return nil }
+        guard let seconds, seconds.isFinite else { return self.limitReset }
         return .milliseconds(Int(Swift.min(Swift.max(0, seconds), 1e9) * 1000))
+    }
+
+    private var limitReset: Duration? {
+        ["requests", "tokens"].filter { self.first(name: "x-ratelimit-remaining-\($0)") == "0" }
+            .compactMap { self.first(name: "x-ratelimit-reset-\($0)").flatMap { ServerError.duration($0.prefix(40)) } }
+            .max()
     }
 
     /// Reads `Sun, 06 Nov 1994 08:49:37 GMT`.

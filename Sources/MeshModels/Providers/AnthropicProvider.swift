@@ -2,14 +2,15 @@ internal import MeshAPI
 
 /// Anthropic's Messages API, `POST /v1/messages`.
 struct AnthropicProvider: Provider {
-    /// The API requires a limit.
-    private static let defaultMaxTokens = 4096
+    /// The API requires a limit, and thinking counts towards it.
+    private static let defaultMaxTokens = 32_000
 
     var defaultEndpoint: String? { "https://api.anthropic.com" }
     var defaultModel: String? { nil }
-    var optionalFields: [String] { [] }
+    var optionalFields: [String] { ["cache_control"] }
     var keyHeader: String { "x-api-key" }
     var headers: [String: String] { ["anthropic-version": "2023-06-01"] }
+    var fileKinds: [ChatFile.Kind] { [.image, .pdf] }
 
     func defaultKeyVariable(at host: String) -> String? { host == "api.anthropic.com" ? "ANTHROPIC_API_KEY" : nil }
 
@@ -18,19 +19,37 @@ struct AnthropicProvider: Provider {
         return directory.dropLast(suffix.count) + "/v1/messages"
     }
 
-    func body(of request: ChatRequest, model: String, parameters: [String: JSONValue]) -> [String: JSONValue] {
+    func cacheRates(with parameters: [String: JSONValue]) -> (read: Double, write: Double) {
+        (0.1, parameters["cache_control"]?["ttl"] == "1h" ? 2 : 1.25)
+    }
+
+    func body(of request: ChatRequest, model: String, parameters: [String: JSONValue], quirks: Set<Quirk>)
+        -> [String: JSONValue]
+    {
+        let budget = parameters["thinking"]?["budget_tokens"]?.integer ?? 0
+        // At the top level it marks the end of the conversation, which the run's next request begins with.
+        let cache = parameters["cache_control"] ?? ["type": "ephemeral"]
         var body: [String: JSONValue] = [
             "model": .string(model), "messages": .array(Self.turns(of: request)), "stream": true,
-            "max_tokens": .integer(Self.defaultMaxTokens),
+            "max_tokens": .integer(max(Self.defaultMaxTokens, budget &+ 4_096)),
         ]
-        let system = request.messages.filter { $0.role == .system }.map(\.content).joined(separator: "\n\n")
-        if !system.isEmpty { body["system"] = .string(system) }
-        if !request.tools.isEmpty {
-            body["tools"] = .array(
-                request.tools.map {
-                    ["name": .string($0.name), "description": .string($0.description), "input_schema": $0.parameters]
-                })
+        var tools = request.tools.map { tool -> [String: JSONValue] in
+            ["name": .string(tool.name), "description": .string(tool.description), "input_schema": tool.parameters]
         }
+        let text = request.messages.filter { $0.role == .system }.map(\.content).joined(separator: "\n\n")
+        var system: [[String: JSONValue]] =
+            text.allSatisfy(\.isWhitespace) ? [] : [["type": "text", "text": .string(text)]]
+        if cache != .null {
+            body["cache_control"] = cache
+            // Other runs share only the tools and the system prompt, so the end of those is marked too.
+            if !system.isEmpty {
+                system[0]["cache_control"] = cache
+            } else if !tools.isEmpty {
+                tools[tools.count - 1]["cache_control"] = cache
+            }
+        }
+        if !system.isEmpty { body["system"] = .array(system.map { .object($0) }) }
+        if !tools.isEmpty { body["tools"] = .array(tools.map { .object($0) }) }
         return body.merging(parameters.filter { $0.value != .null }) { _, configured in configured }
     }
 
@@ -52,19 +71,34 @@ struct AnthropicProvider: Provider {
     /// The API refuses blank text blocks. It may refuse tool blocks in a request without tools, so those become text.
     private static func blocks(of message: ChatMessage, hasTools: Bool) -> [JSONValue] {
         func text(_ text: String) -> JSONValue { ["type": "text", "text": .string(text)] }
-        if message.role == .tool {
-            guard hasTools else { return [text("Result of \(message.toolName ?? "the tool"): \(message.content)")] }
-            let id = self.identifier(message.toolCallID ?? "")
-            return [["type": "tool_result", "tool_use_id": id, "content": .string(message.content)]]
+        let files = (message.files ?? []).map { file -> JSONValue in
+            let source: JSONValue = ["type": "base64", "media_type": .string(file.mediaType), "data": file.base64]
+            guard file.kind == .pdf else { return ["type": "image", "source": source] }
+            return ["type": "document", "source": source, "title": .string(file.name)]
         }
-        let calls = (message.toolCalls ?? []).map { call -> JSONValue in
+        var message = message
+        if message.role == .tool {
+            guard hasTools else {
+                return [text("Result of \(message.toolName ?? "the tool"): \(message.content)")] + files
+            }
+            let parts = (message.content.allSatisfy(\.isWhitespace) ? [] : [text(message.content)]) + files
+            let content: JSONValue = files.isEmpty ? .string(message.content) : .array(parts)
+            return [
+                ["type": "tool_result", "tool_use_id": self.identifier(message.toolCallID ?? ""), "content": content]
+            ]
+        }
+        // Thinking blocks are valid only before the text or the calls that they led to.
+        if message.toolCalls == nil ? message.content.allSatisfy(\.isWhitespace) : !hasTools { message.reasoning = nil }
+        let blocks = message.blocks { piece, _ in
+            text(piece)
+        } call: { call, _ in
             guard hasTools else { return text("Called \(call.name) with \(call.arguments)") }
             return [
                 "type": "tool_use", "id": self.identifier(call.id), "name": .string(call.name),
                 "input": call.argumentObject ?? [:],
             ]
         }
-        return (message.content.allSatisfy(\.isWhitespace) ? [] : [text(message.content)]) + calls
+        return files + blocks
     }
 
     /// After a fallback the conversation has other providers' ids, whose punctuation the API refuses.
@@ -76,29 +110,46 @@ struct AnthropicProvider: Provider {
         guard let event = try? JSON.decode(JSONValue.self, from: json), let type = event["type"]?.string else {
             return nil
         }
-        var delta = ReplyDelta(isLast: type == "message" || type == "message_stop", error: event["error"])
-        let usage = event["usage"] ?? event["message"]?["usage"]
-        if let fresh = usage?["input_tokens"]?.integer {
-            let cached = ["cache_creation_input_tokens", "cache_read_input_tokens"].compactMap { usage?[$0]?.integer }
-            delta.tokensIn = cached.reduce(fresh, &+)
+        var delta = ReplyDelta(error: event["error"])
+        if let usage = event["usage"] ?? event["message"]?["usage"] {
+            let (read, written) = (usage["cache_read_input_tokens"], usage["cache_creation_input_tokens"])
+            delta.usage.tokensIn = [usage["input_tokens"], read, written].compactMap { $0?.integer }.reduce(0, &+)
+            delta.usage.tokensOut = usage["output_tokens"]?.integer ?? 0
+            (delta.usage.tokensCached, delta.usage.tokensCacheWrite) = (read?.integer, written?.integer)
+            delta.usage.tokensReasoning = usage["output_tokens_details"]?["thinking_tokens"]?.integer
         }
-        delta.tokensOut = usage?["output_tokens"]?.integer
-        let reason = (event["delta"] ?? event)["stop_reason"]?.string
-        delta.isTruncated = reason == "max_tokens" || reason == "model_context_window_exceeded"
-        delta.isFiltered = reason == "refusal"
-
-        let isWhole = type == "message"
+        delta.ending = .init(reason: (event["delta"] ?? event)["stop_reason"]?.string)
+        if type == "message" || type == "message_stop" { delta.ending = delta.ending ?? .complete }
         for block in event["content"]?.array ?? [event["content_block"] ?? event["delta"] ?? .null] {
-            delta.text += block["text"]?.string ?? ""
-            guard block["type"] == "tool_use" || block["type"] == "input_json_delta" else { continue }
-            // A stream announces a call with an empty `input`, and sends the real one in pieces.
-            let function: JSONValue = [
-                "name": block["name"] ?? .null, "arguments": block[isWhole ? "input" : "partial_json"] ?? .null,
-            ]
-            let call: JSONValue = ["index": event["index"] ?? .null, "id": block["id"] ?? .null, "function": function]
-            delta.calls.append(ReplyDelta.Call(call, isWhole: isWhole))
+            Self.add(block, index: type == "message" ? nil : event["index"] ?? 0, to: &delta)
         }
         return delta
+    }
+
+    /// Takes a whole block, which has no index, or the start or a piece of one.
+    private static func add(_ block: JSONValue, index: JSONValue?, to delta: inout ReplyDelta) {
+        let slot = index?.text
+        switch block["type"]?.string {
+        case "thinking", "thinking_delta", "signature_delta":
+            let texts = ["thinking": block["thinking"]?.string ?? "", "signature": block["signature"]?.string ?? ""]
+            delta.reasoning += block["thinking"]?.string ?? ""
+            delta.parts.append(.init(slot: slot, fields: ["type": "thinking"], texts: texts))
+        case "redacted_thinking": delta.parts.append(.init(fields: block.object?.dictionary ?? [:]))
+        case "tool_use", "input_json_delta":
+            // A stream announces a call with an empty `input`, and sends the real one in pieces.
+            let function: JSONValue = [
+                "name": block["name"] ?? .null, "arguments": block[index == nil ? "input" : "partial_json"] ?? .null,
+            ]
+            let call: JSONValue = ["index": index ?? .null, "id": block["id"] ?? .null, "function": function]
+            delta.calls.append(ReplyDelta.Call(call, isWhole: index == nil))
+            delta.parts.append(.init(slot: slot, place: .call))
+        default:
+            guard let text = block["text"]?.string else { return }
+            var part = ReplyDelta.Part(slot: slot, place: .text)
+            part.textBytes = text.utf8.count
+            delta.text += text
+            delta.parts.append(part)
+        }
     }
 
     func notFound(_ message: String, model: String) -> AgentError {

@@ -4,7 +4,8 @@ internal import MeshCore
 /// Why one request to a model failed.
 enum ModelFailure: Error {
     case network(NetworkFailure)
-    case timeout(Duration)
+    /// `wasAlive`: the server kept sending comments, but nothing of the answer.
+    case timeout(Duration, wasAlive: Bool = false)
     /// A status other than 2xx, with the wait that the server asks for.
     case status(UInt, ServerError, retryAfter: Duration?)
     /// An error inside a successful response.
@@ -21,10 +22,29 @@ enum ModelFailure: Error {
         switch self {
         case .network(let failure): failure.kind != .tls
         case .timeout, .interrupted, .malformed: true
-        case .status(let status, let error, _): Self.isTransient(status) && !error.isContextLength && !error.isQuota
-        case .reported(let error): Self.isTransient(error.status ?? 500) && !error.isContextLength && !error.isQuota
+        case .status(let status, let error, _): Self.isTransient(status) && !error.isAboutRequest && !error.isQuota
+        case .reported(let error): Self.isTransient(error.status ?? 500) && !error.isAboutRequest && !error.isQuota
         case .mesh(let error): ![.notFound, .invalidArgument, .tooLarge].contains(error.code)
         case .tooLarge, .filtered: false
+        }
+    }
+
+    /// The error, if it may be about something that the request can change. Local servers use 500 for that too.
+    var refusal: ServerError? {
+        switch self {
+        case .status(let status, let error, _) where [400, 404, 415, 422, 500].contains(status): error
+        case .reported(let error) where [400, 422].contains(error.status ?? 0) || error.isInvalidCall: error
+        default: nil
+        }
+    }
+
+    /// The wait that the server asks for.
+    var retryAfter: Duration? {
+        switch self {
+        case .status(_, _, let wait): wait
+        case .reported(let error): error.retryAfter
+        case .mesh(let error): error.retryAfter
+        default: nil
         }
     }
 
@@ -53,9 +73,9 @@ enum ModelFailure: Error {
                 case .other: .modelProviderUnavailable
                 }
             return AgentError(code, failure.message, hint: failure.hint)
-        case .timeout(let limit):
+        case .timeout(let limit, let wasAlive):
             return AgentError(
-                .modelTimeout, "it sent nothing for \(limit)",
+                .modelTimeout, "it sent \(wasAlive ? "only keep-alives" : "nothing") for \(limit)",
                 hint: "check the server's load, or raise the model's timeout")
         case .status(let status, let error, let retryAfter):
             let wait = retryAfter.map { " (it asks to wait for \($0))" } ?? ""
@@ -91,10 +111,20 @@ enum ModelFailure: Error {
     private static func cause(status: UInt, _ error: ServerError, message: String, _ candidate: ModelCandidate)
         -> AgentError
     {
+        if error.isInvalidCall {
+            return AgentError(
+                .modelInvalidToolCall, "the server refused the model's tool calls: \(message)",
+                hint: "simplify the tool's parameters, or use a stronger model")
+        }
+        if error.isFiltered {
+            return AgentError(
+                .modelContentFiltered, "its content filter refused the request: \(message)", hint: "rephrase the input")
+        }
         if error.isContextLength, status != 429 {
             return AgentError(
                 .modelContextLength, "the conversation exceeds the model's context: \(message)",
-                hint: "shorten the input, lower memory.conversational.max_turns, or give the model a larger context")
+                hint: "shorten the input, lower memory.conversational.max_turns, or give the model a larger context"
+                    + (candidate.provider is OllamaProvider ? " with parameters.num_ctx" : ""))
         }
         let (code, hint): (AgentError.Code, String)
         switch status {
@@ -115,33 +145,4 @@ enum ModelFailure: Error {
         }
         return AgentError(code, message, hint: hint)
     }
-}
-
-/// What a server says about an error, in any of the usual shapes.
-struct ServerError {
-    private static let contextPhrases = [
-        "context_length", "context length", "context size", "context_size", "context window", "prompt is too long",
-        "`inputs` tokens + `max_new_tokens`", "`inputs` must have less than", "maximum model length",
-    ]
-
-    /// Short, and without the key.
-    let message: String
-    /// The HTTP status that the body names.
-    let status: UInt?
-    private let body: String
-
-    init(body: [UInt8], key: APIKey?) {
-        let text = String(decoding: body, as: UTF8.self)
-        let json = try? JSON.decode(JSONValue.self, from: text.utf8)
-        let error = (json?.array?.first ?? json).map { $0["error"] ?? $0 }
-        let message = error.map { ($0["message"] ?? $0["detail"] ?? $0).text } ?? text
-        self.message = excerpt(of: message.utf8, hiding: key)
-        self.status = error?["code"]?.integer.flatMap { (400..<600).contains($0) ? UInt($0) : nil }
-        self.body = String(text.prefix(4096))
-    }
-
-    var isContextLength: Bool { Self.contextPhrases.contains { self.body.lowercased().contains($0) } }
-    var isQuota: Bool { self.mentions("insufficient_quota") }
-
-    func mentions(_ word: String) -> Bool { self.body.contains(word) }
 }

@@ -3,12 +3,14 @@ internal import MeshAPI
 /// Ollama's own API, `POST /api/chat`.
 struct OllamaProvider: Provider {
     /// Parameters that are fields of the request. All others go into its `options`.
-    private static let requestFields = ["format", "keep_alive", "think"]
+    private static let requestFields = ["format", "keep_alive", "think", "truncate", "shift"]
 
     var defaultEndpoint: String? { "http://localhost:11434" }
     var defaultModel: String? { "llama3" }
     var optionalFields: [String] { [] }
     var keyHeader: String { "Authorization" }
+    var fileKinds: [ChatFile.Kind] { [.image] }
+    var hasThinkTags: Bool { true }
 
     func defaultKeyVariable(at host: String) -> String? { nil }
 
@@ -17,9 +19,13 @@ struct OllamaProvider: Provider {
         return directory.dropLast(suffix.count) + "/api/chat"
     }
 
-    func body(of request: ChatRequest, model: String, parameters: [String: JSONValue]) -> [String: JSONValue] {
+    func body(of request: ChatRequest, model: String, parameters: [String: JSONValue], quirks: Set<Quirk>)
+        -> [String: JSONValue]
+    {
         var body: [String: JSONValue] = [
             "model": .string(model), "messages": .array(request.messages.map(Self.json)), "stream": true,
+            // Otherwise Ollama silently drops the oldest messages when the prompt or the answer fills the context.
+            "truncate": false, "shift": false,
         ]
         if request.tools.isEmpty {
             body["format"] = request.responseSchema
@@ -41,6 +47,8 @@ struct OllamaProvider: Provider {
         var json: [String: JSONValue] = ["role": .string(message.role.rawValue), "content": .string(message.content)]
         json["tool_name"] = message.toolName.map(JSONValue.string)
         json["tool_call_id"] = message.toolCallID.map(JSONValue.string)
+        json["images"] = message.files.map { .array($0.map(\.base64)) }
+        json["thinking"] = message.reasoning?.parts.first?["thinking"]
         if let calls = message.toolCalls, !calls.isEmpty {
             json["tool_calls"] = .array(
                 calls.map {
@@ -56,10 +64,11 @@ struct OllamaProvider: Provider {
     private struct Line: Decodable {
         struct Message: Decodable {
             var content: String?
+            var thinking: String?
             var toolCalls: [JSONValue]?
 
             enum CodingKeys: String, CodingKey {
-                case content
+                case content, thinking
                 case toolCalls = "tool_calls"
             }
         }
@@ -81,10 +90,13 @@ struct OllamaProvider: Provider {
 
     func delta(from json: [UInt8]) -> ReplyDelta? {
         guard let line = try? JSON.decode(Line.self, from: json) else { return nil }
-        return ReplyDelta(
-            text: line.message?.content ?? "", calls: (line.message?.toolCalls ?? []).map { .init($0, isWhole: true) },
-            tokensIn: line.tokensIn, tokensOut: line.tokensOut, isLast: line.done == true,
-            isTruncated: line.doneReason == "length", error: line.error)
+        var delta = ReplyDelta(
+            text: line.message?.content ?? "", reasoning: line.message?.thinking ?? "",
+            calls: (line.message?.toolCalls ?? []).map { .init($0, isWhole: true) },
+            usage: Usage(tokensIn: line.tokensIn ?? 0, tokensOut: line.tokensOut ?? 0), error: line.error)
+        if !delta.reasoning.isEmpty { delta.parts = [.init(slot: "thinking", texts: ["thinking": delta.reasoning])] }
+        if line.done == true { delta.ending = .init(reason: line.doneReason) ?? .complete }
+        return delta
     }
 
     func notFound(_ message: String, model: String) -> AgentError {

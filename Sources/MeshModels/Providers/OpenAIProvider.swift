@@ -1,4 +1,5 @@
 internal import MeshAPI
+internal import MeshCore
 
 /// OpenAI's chat completions API, and the dialects of the servers that imitate it.
 struct OpenAIProvider: Provider {
@@ -11,6 +12,8 @@ struct OpenAIProvider: Provider {
     /// The path of an endpoint that has none.
     var defaultDirectory = "/v1"
     var optionalFields: [String] { ["stream_options", "response_format"] }
+    var fileKinds: [ChatFile.Kind] { [.image, .pdf, .audio] }
+    var hasThinkTags: Bool { true }
 
     /// OpenAI's key is not sent to any other server unless the definition says so.
     func defaultKeyVariable(at host: String) -> String? { host == "api.openai.com" ? "OPENAI_API_KEY" : nil }
@@ -21,9 +24,11 @@ struct OpenAIProvider: Provider {
             ? directory : (directory.isEmpty ? self.defaultDirectory : directory) + suffix
     }
 
-    func body(of request: ChatRequest, model: String, parameters: [String: JSONValue]) -> [String: JSONValue] {
+    func body(of request: ChatRequest, model: String, parameters: [String: JSONValue], quirks: Set<Quirk>)
+        -> [String: JSONValue]
+    {
         var body: [String: JSONValue] = [
-            "model": .string(model), "messages": .array(request.messages.map(Self.json)), "stream": true,
+            "model": .string(model), "messages": .array(Self.messages(of: request, quirks)), "stream": true,
             "stream_options": ["include_usage": true],
         ]
         if !request.tools.isEmpty {
@@ -34,66 +39,82 @@ struct OpenAIProvider: Provider {
         return body.merging(parameters) { _, configured in configured }.filter { $0.value != .null }
     }
 
-    private static func json(_ message: ChatMessage) -> JSONValue {
-        var json: [String: JSONValue] = ["role": .string(message.role.rawValue), "content": .string(message.content)]
-        json["tool_call_id"] = message.toolCallID.map(JSONValue.string)
-        if let calls = message.toolCalls, !calls.isEmpty {
-            json["tool_calls"] = .array(
-                calls.map { call in
-                    let arguments = call.argumentObject == nil ? "{}" : call.arguments
-                    return [
-                        "id": .string(call.id), "type": "function",
-                        "function": ["name": .string(call.name), "arguments": .string(arguments)],
-                    ]
-                })
+    /// A tool's result can hold only text, so the files of a round of calls follow it in a user's message.
+    private static func messages(of request: ChatRequest, _ quirks: Set<Quirk>) -> [JSONValue] {
+        var (messages, files) = ([JSONValue](), [ChatFile]())
+        func add(_ message: ChatMessage) {
+            if quirks.contains(.answerAfterTool), message.role == .user, messages.last?["role"] == "tool" {
+                messages.append(["role": "assistant", "content": "OK."])
+            }
+            messages.append(self.json(message, quirks))
         }
+        for (index, var message) in request.messages.enumerated() {
+            if message.role == .tool { files += message.files.take() ?? [] }
+            add(message)
+            guard !files.isEmpty, request.messages.dropFirst(index + 1).first?.role != .tool else { continue }
+            add(ChatMessage(.user, "The tools returned \(files.map(\.label).joined(separator: ", ")).", files: files))
+            files = []
+        }
+        return messages
+    }
+
+    private static func json(_ message: ChatMessage, _ quirks: Set<Quirk>) -> JSONValue {
+        func identifier(_ id: String) -> JSONValue {
+            let isShort = id.utf8.count == 9 && id.allSatisfy { $0.isASCII && ($0.isLetter || $0.isNumber) }
+            guard quirks.contains(.shortCallIDs), !isShort else { return .string(id) }
+            return .string(String(String(sipHash24(id.utf8, key: (0, 0)) | 1 << 63, radix: 36).suffix(9)))
+        }
+        let (parts, calls) = (message.reasoning?.parts ?? [], message.toolCalls ?? [])
+        // Mistral and others refuse an empty answer, and many templates refuse two user's messages in a row.
+        let isEmpty = message.role == .assistant && calls.isEmpty && message.content.allSatisfy(\.isWhitespace)
+        let text = JSONValue.string(isEmpty ? "(no answer)" : message.content)
+        var json: [String: JSONValue] = ["role": .string(message.role.rawValue), "content": text]
+        json["tool_call_id"] = message.toolCallID.map(identifier)
+
+        let thoughts = parts.filter { $0["type"] == "thinking" }.map { part -> JSONValue in
+            var chunk = part.object ?? JSONObject()
+            chunk["thinking"] = [["type": "text", "text": part["thinking"] ?? ""]]
+            return .object(chunk)
+        }
+        let files = (message.files ?? []).map { self.part($0, quirks) }
+        if !thoughts.isEmpty || !files.isEmpty {
+            json["content"] = .array(thoughts + (text == "" ? [] : [["type": "text", "text": text]]) + files)
+        }
+        for part in parts where part["type"] == nil && part["place"] == nil {
+            json.merge(part.object?.dictionary ?? [:]) { own, _ in own }
+        }
+        if case let details = parts.filter({ $0["type"] != nil && $0["type"] != "thinking" }), !details.isEmpty {
+            json["reasoning_details"] = .array(details)
+        }
+        if message.role == .assistant, quirks.contains(.reasoningRequired), json["reasoning_content"] == nil {
+            json["reasoning_content"] = " "
+        }
+
+        var extras = parts.filter { $0["place"] == "call" }.map { $0["extra_content"] }
+        // Google's documented stand-in for the signature of a call that Gemini did not make.
+        if extras.isEmpty, quirks.contains(.signatureRequired) {
+            extras = [["google": ["thought_signature": "skip_thought_signature_validator"]]]
+        }
+        let written = calls.enumerated().map { index, call -> JSONValue in
+            var json: [String: JSONValue] = [
+                "id": identifier(call.id), "type": "function",
+                "function": ["name": .string(call.name), "arguments": .string(call.argumentText)],
+            ]
+            if index < extras.count { json["extra_content"] = extras[index] }
+            return .object(json)
+        }
+        if !written.isEmpty { json["tool_calls"] = .array(written) }
         return .object(json)
     }
 
-    /// A chunk of a stream, or a whole completion. Fields whose type varies between servers are `JSONValue`.
-    private struct Chunk: Decodable {
-        struct Choice: Decodable {
-            var delta: Message?
-            var message: Message?
-            var finishReason: String?
-
-            enum CodingKeys: String, CodingKey {
-                case delta, message
-                case finishReason = "finish_reason"
-            }
+    private static func part(_ file: ChatFile, _ quirks: Set<Quirk>) -> JSONValue {
+        if let format = file.audioFormat {
+            return ["type": "input_audio", "input_audio": ["data": file.base64, "format": .string(format)]]
         }
-
-        struct Message: Decodable {
-            var content: JSONValue?
-            var refusal: String?
-            var toolCalls: JSONValue?
-
-            enum CodingKeys: String, CodingKey {
-                case content, refusal
-                case toolCalls = "tool_calls"
-            }
+        guard file.kind == .pdf, !quirks.contains(.documentsAsImages) else {
+            return ["type": "image_url", "image_url": ["url": file.dataURL]]
         }
-
-        var choices: [Choice]?
-        var usage: JSONValue?
-        var error: JSONValue?
-    }
-
-    func delta(from json: [UInt8]) -> ReplyDelta? {
-        guard let chunk = try? JSON.decode(Chunk.self, from: json) else { return nil }
-        var delta = ReplyDelta(
-            tokensIn: chunk.usage?["prompt_tokens"]?.integer, tokensOut: chunk.usage?["completion_tokens"]?.integer,
-            error: chunk.error)
-        guard let choice = chunk.choices?.first else { return delta }
-        let message = choice.delta ?? choice.message
-        let parts = message?.content?.array?.compactMap { $0["text"]?.string }
-        delta.text = (message?.content?.string ?? parts?.joined() ?? "") + (message?.refusal ?? "")
-        let calls = message?.toolCalls.map { $0.array ?? [$0] } ?? []
-        delta.calls = calls.map { ReplyDelta.Call($0, isWhole: choice.delta == nil) }
-        delta.isLast = choice.finishReason?.isEmpty == false || (choice.delta == nil && choice.message != nil)
-        delta.isTruncated = choice.finishReason == "length"
-        delta.isFiltered = choice.finishReason == "content_filter"
-        return delta
+        return ["type": "file", "file": ["filename": .string(file.name), "file_data": file.dataURL]]
     }
 
     func notFound(_ message: String, model: String) -> AgentError {

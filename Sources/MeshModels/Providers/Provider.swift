@@ -10,12 +10,20 @@ protocol Provider: Sendable {
     var keyHeader: String { get }
     /// Further headers of every request.
     var headers: [String: String] { get }
+    /// The files that the format has a form for.
+    var fileKinds: [ChatFile.Kind] { get }
+    /// The server may leave the reasoning in the text, between tags.
+    var hasThinkTags: Bool { get }
 
     /// The variable that holds the key if the definition names none.
     func defaultKeyVariable(at host: String) -> String?
     /// `directory` is the path of the configured endpoint, without a trailing slash.
     func chatPath(below directory: String) -> String
-    func body(of request: ChatRequest, model: String, parameters: [String: JSONValue]) -> [String: JSONValue]
+    /// The messages have only files of `fileKinds`, and only this model's reasoning. A null parameter removes a field.
+    func body(of request: ChatRequest, model: String, parameters: [String: JSONValue], quirks: Set<Quirk>)
+        -> [String: JSONValue]
+    /// The usual prices of reading and writing the prompt cache, as multiples of the price of input.
+    func cacheRates(with parameters: [String: JSONValue]) -> (read: Double, write: Double)
     /// Decodes one JSON object of the response. Nil if the bytes are not such an object.
     func delta(from json: [UInt8]) -> ReplyDelta?
     /// The error for the status 404, whose message is `message`.
@@ -24,12 +32,16 @@ protocol Provider: Sendable {
 
 extension Provider {
     var headers: [String: String] { [:] }
+    var hasThinkTags: Bool { false }
+
+    func cacheRates(with parameters: [String: JSONValue]) -> (read: Double, write: Double) { (1, 1) }
 }
 
 enum Providers {
     static let all: [String: any Provider] = [
         "openai_compat": OpenAIProvider.openAI,
         "openai": OpenAIProvider.openAI,
+        "openai_responses": ResponsesProvider(server: .openAI),
         "azure": OpenAIProvider.azure,
         "azure_openai": OpenAIProvider.azure,
         "vllm": OpenAIProvider(defaultEndpoint: "http://localhost:8000"),
@@ -61,5 +73,34 @@ extension ToolCall {
     /// Nil if the arguments are broken. Servers parse the calls in a conversation, and would refuse it.
     var argumentObject: JSONValue? {
         (try? JSON.decode(JSONValue.self, from: self.arguments.utf8))?.object.map(JSONValue.object)
+    }
+
+    var argumentText: String { self.argumentObject == nil ? "{}" : self.arguments }
+}
+
+extension ChatMessage {
+    /// The reasoning, text and calls in the order in which the model wrote them. Blank text is left out.
+    ///
+    /// The closures get the part that marks the place, if there is one.
+    func blocks(text: (String, JSONValue?) -> JSONValue, call: (ToolCall, JSONValue?) -> JSONValue) -> [JSONValue] {
+        let parts = self.reasoning?.parts ?? []
+        var (rest, calls) = (Array(self.content.utf8)[...], (self.toolCalls ?? [])[...])
+        // A guardrail may have changed the text.
+        let isOriginal = parts.reduce(0) { $0 &+ ($1["bytes"]?.integer ?? 0) } == rest.count
+        var blocks: [JSONValue] = []
+        func addText(bytes: Int, at place: JSONValue?) {
+            let piece = String(decoding: rest.prefix(bytes), as: UTF8.self)
+            rest = rest.dropFirst(bytes)
+            if !piece.allSatisfy(\.isWhitespace) { blocks.append(text(piece, place)) }
+        }
+        for part in parts {
+            switch part["place"]?.string.flatMap(ReplyDelta.Part.Place.init) {
+            case .text: addText(bytes: isOriginal ? max(0, part["bytes"]?.integer ?? 0) : rest.count, at: part)
+            case .call: if let next = calls.popFirst() { blocks.append(call(next, part)) }
+            case nil: blocks.append(part)
+            }
+        }
+        addText(bytes: rest.count, at: nil)
+        return blocks + calls.map { call($0, nil) }
     }
 }

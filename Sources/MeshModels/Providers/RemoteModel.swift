@@ -1,12 +1,18 @@
 internal import AsyncHTTPClient
 internal import MeshAPI
 internal import MeshCore
+internal import MeshSupport
 internal import NIOCore
 internal import NIOHTTP1
 internal import Synchronization
 
 /// One model behind HTTP or served by the mesh, with retries.
 struct RemoteModel: ChatModel {
+    private struct Answer {
+        var reply: ChatReply
+        var startedInThought: Bool
+    }
+
     /// A server that asks for a longer wait is treated as failed.
     private static let retryAfterMax = Duration.seconds(60)
     private static let errorBytesMax = 16 << 10
@@ -17,29 +23,30 @@ struct RemoteModel: ChatModel {
 
     func chat(_ request: ChatRequest, emit: @escaping @Sendable (ChatEvent) -> Void) async throws -> ChatReply {
         let candidate = self.candidate
-        var body = candidate.provider.body(of: request, model: candidate.model, parameters: candidate.parameters)
+        var call = ModelCall(request, to: candidate)
+        if try await self.ignoresImages(of: request) { call.dialect.quirks.insert(.textOnly) }
+        var sent = try call.request()
         var (retries, timeouts) = (0, 0)
         while true {
             try Task.checkCancellation()
             let failure: ModelFailure
-            switch try await self.send(body, emit: emit) {
-            case .success(let reply): return reply
+            switch try await self.send(sent, emit: emit) {
+            case .success(let answer):
+                call.dialect.startsInThought = answer.startedInThought
+                candidate.dialect.keep(call.dialect)
+                return answer.reply
             case .failure(let cause): failure = cause
             }
-            var wait = Duration.milliseconds(250 << min(retries, 5)) * Double.random(in: 0.75...1.25)
-            if case .timeout = failure { timeouts += 1 }
-            if case .mesh(let error) = failure { wait = max(wait, error.retryAfter ?? .zero) }
-            if case .status(let status, let error, let retryAfter) = failure {
-                let fields = candidate.provider.optionalFields.filter {
-                    body[$0] != nil && candidate.parameters[$0] == nil
-                }
-                if [400, 422, 500].contains(status), let refused = fields.first(where: error.mentions) {
-                    body[refused] = nil
-                    continue
-                }
-                wait = max(wait, retryAfter ?? .zero)
+            if let changed = try call.request(after: failure, of: sent) {
+                if case .reported = failure { emit(.reset) }
+                sent = changed
+                continue
             }
+            let backoff = Duration.milliseconds(250 << min(retries, 5)) * Double.random(in: 0.75...1.25)
+            let wait = max(backoff, failure.retryAfter ?? .zero)
+            if case .timeout = failure { timeouts += 1 }
             var error = failure.error(of: candidate)
+            if let url = sent.endpoint, url.url != candidate.endpoint?.url { error.message += " (sent to \(url))" }
             // Each timeout has already cost a long wait, so only the first is retried.
             guard failure.isTransient, retries < candidate.retriesMax, timeouts < 2, wait <= Self.retryAfterMax else {
                 if retries > 0 { error.message += " (\(retries + 1) attempts)" }
@@ -51,25 +58,48 @@ struct RemoteModel: ChatModel {
         }
     }
 
-    /// One request. Throws only if the key is missing or the task is cancelled.
-    private func send(
-        _ body: [String: JSONValue], emit: @escaping @Sendable (ChatEvent) -> Void
-    ) async throws -> Result<ChatReply, ModelFailure> {
-        let key: APIKey?
-        do { key = try self.candidate.keySource?.read() } catch {
+    /// Ollama answers as if there were no images when its model has no vision, so it is asked first.
+    private func ignoresImages(of request: ChatRequest) async throws -> Bool {
+        guard self.candidate.provider is OllamaProvider, let chat = self.candidate.endpoint,
+            request.messages.contains(where: { $0.files?.contains { $0.kind == .image } == true })
+        else { return false }
+        let show = HTTPClientRequest(
+            posting: ["model": .string(self.candidate.model)],
+            to: chat.replacingPath(chat.directory.dropLast("chat".count) + "show"), key: try self.key(),
+            in: self.candidate.provider.keyHeader)
+        // If this fails, the chat request will say why.
+        let body = try? await withTimeout(.seconds(30)) {
+            await self.pools.withClient {
+                try? await $0.execute(show, deadline: .distantFuture).body.first(bytes: 4 << 20)
+            }
+        }
+        let description = try? JSON.decode(JSONValue.self, from: body ?? [])
+        return description?["capabilities"]?.array?.contains("vision") == false
+    }
+
+    private func key() throws(AgentError) -> APIKey? {
+        do { return try self.candidate.keySource?.read() } catch {
             throw AgentError(.modelAPIKeyMissing, "\(self.candidate.label): \(error.message)", hint: error.hint)
         }
+    }
+
+    /// One request. Throws only if the key is missing or the task is cancelled.
+    private func send(
+        _ sent: ModelCall.Request, emit: @escaping @Sendable (ChatEvent) -> Void
+    ) async throws -> Result<Answer, ModelFailure> {
+        let key = try self.key()
         let watchdog = Watchdog(timeout: self.candidate.timeout)
-        let result = await withTaskGroup(of: Result<ChatReply, ModelFailure>?.self) { group in
+        let result = await withTaskGroup(of: Result<Answer, ModelFailure>?.self) { group in
             group.addTask {
-                guard let endpoint = self.candidate.endpoint else {
-                    return await self.exchangeInMesh(body, watchdog: watchdog, emit: emit)
+                guard let endpoint = sent.endpoint else {
+                    return await self.exchangeInMesh(sent, watchdog: watchdog, emit: emit)
                 }
-                let provider = self.candidate.provider
-                var request = HTTPClientRequest(posting: .object(body), to: endpoint, key: key, in: provider.keyHeader)
+                let provider = sent.provider
+                var request = HTTPClientRequest(
+                    posting: .object(sent.body), to: endpoint, key: key, in: provider.keyHeader)
                 request.headers.add(contentsOf: provider.headers.map { ($0.key, $0.value) })
                 return await self.pools.withClient {
-                    await self.exchange(request, on: $0, key: key, watchdog: watchdog, emit: emit)
+                    await self.exchange(request, sent, on: $0, key: key, watchdog: watchdog, emit: emit)
                 }
             }
             group.addTask {
@@ -81,25 +111,26 @@ struct RemoteModel: ChatModel {
             if let first { return first }
             // The exchange still has a result if it was only waiting for the end of the response.
             let late = await group.next() ?? nil
-            if case .failure(.network)? = late { return .failure(.timeout(self.candidate.timeout)) }
-            return late ?? .failure(.timeout(self.candidate.timeout))
+            if case .failure(.network)? = late { return .failure(watchdog.failure) }
+            return late ?? .failure(watchdog.failure)
         }
         try Task.checkCancellation()
         return result
     }
 
     private func exchange(
-        _ request: HTTPClientRequest, on http: HTTPClient, key: APIKey?, watchdog: Watchdog,
+        _ request: HTTPClientRequest, _ sent: ModelCall.Request, on http: HTTPClient, key: APIKey?, watchdog: Watchdog,
         emit: @escaping @Sendable (ChatEvent) -> Void
-    ) async -> Result<ChatReply, ModelFailure> {
-        var reader = ResponseReader(provider: self.candidate.provider, key: key) { emit(.text($0)) }
+    ) async -> Result<Answer, ModelFailure> {
+        var reader = ResponseReader(sent, key: key, emit: emit)
         do {
             let response = try await http.execute(request, deadline: .distantFuture)
             guard (200..<300).contains(response.status.code) else {
                 watchdog.expire(within: .seconds(2))
                 let error = ServerError(
                     body: (try? await response.body.first(bytes: Self.errorBytesMax)) ?? [], key: key)
-                return .failure(.status(response.status.code, error, retryAfter: response.headers.retryAfter()))
+                let wait = response.headers.retryAfter() ?? error.retryAfter
+                return .failure(.status(response.status.code, error, retryAfter: wait))
             }
             // Reading to the end of the body keeps the connection reusable.
             for try await buffer in response.body where !reader.isClosed {
@@ -114,20 +145,20 @@ struct RemoteModel: ChatModel {
             if !Task.isCancelled { try? reader.finish() }
             guard reader.isComplete else { return .failure(.network(NetworkFailure(error, hiding: key))) }
         }
-        return .success(self.reply(from: reader))
+        return .success(self.answer(to: sent, from: reader))
     }
 
     private func exchangeInMesh(
-        _ body: [String: JSONValue], watchdog: Watchdog, emit: @escaping @Sendable (ChatEvent) -> Void
-    ) async -> Result<ChatReply, ModelFailure> {
+        _ sent: ModelCall.Request, watchdog: Watchdog, emit: @escaping @Sendable (ChatEvent) -> Void
+    ) async -> Result<Answer, ModelFailure> {
         guard let served = self.served else {
             return .failure(.mesh(MeshError(.notFound, "this node serves no models")))
         }
-        var reader = ResponseReader(provider: self.candidate.provider, key: nil) { emit(.text($0)) }
+        var reader = ResponseReader(sent, key: nil, emit: emit)
         // Not thrown through `post`, which would blame the replica for it.
         var failure: ModelFailure?
         do {
-            try await served.post("/v1/chat/completions", body: JSON.encode(body), to: self.candidate.model) {
+            try await served.post("/v1/chat/completions", body: JSON.encode(sent.body), to: self.candidate.model) {
                 response in
                 guard (200..<300).contains(response.status) else {
                     var body: [UInt8] = []
@@ -149,17 +180,19 @@ struct RemoteModel: ChatModel {
         } catch {
             guard reader.isComplete else {
                 // Only the watchdog's cancellation is reported; `send` throws for any other.
-                if Task.isCancelled { return .failure(.timeout(self.candidate.timeout)) }
+                if Task.isCancelled { return .failure(watchdog.failure) }
                 return .failure((error as? MeshError).map { .mesh($0) } ?? .interrupted)
             }
         }
-        return failure.map { .failure($0) } ?? .success(self.reply(from: reader))
+        return failure.map { .failure($0) } ?? .success(self.answer(to: sent, from: reader))
     }
 
-    private func reply(from reader: ResponseReader) -> ChatReply {
-        ChatReply(
+    private func answer(to sent: ModelCall.Request, from reader: ResponseReader) -> Answer {
+        var reply = ChatReply(
             text: reader.reply.text, toolCalls: reader.reply.toolCalls, usage: reader.reply.usage,
             provider: self.candidate.providerName, model: self.candidate.model, isTruncated: reader.reply.isTruncated)
+        (reply.reasoning, reply.warnings) = (reader.reply.reasoning(from: sent.origin), sent.warnings)
+        return Answer(reply: reply, startedInThought: reader.startedInThought)
     }
 }
 
@@ -171,29 +204,52 @@ extension ResponseReader {
             watchdog.expire(within: .seconds(1))
         } else if self.events > events {
             watchdog.restart()
+        } else {
+            watchdog.keepAlive()
         }
     }
 }
 
 /// A deadline that moves, without a timer for each move.
 private final class Watchdog: Sendable {
+    private struct State {
+        var deadline: ContinuousClock.Instant
+        /// Keep-alives do not move the deadline beyond this.
+        var latest: ContinuousClock.Instant
+    }
+
+    /// How much longer than the timeout a server may keep a request in its queue.
+    private static let queueTimeMax = Duration.seconds(30 * 60)
+
     private let timeout: Duration
-    private let deadline: Mutex<ContinuousClock.Instant>
+    private let state: Mutex<State>
 
     init(timeout: Duration) {
         self.timeout = timeout
-        self.deadline = Mutex(.now + timeout)
+        self.state = Mutex(Self.start(timeout))
     }
 
-    func restart() { self.deadline.withLock { $0 = .now + self.timeout } }
+    private static func start(_ timeout: Duration) -> State {
+        let deadline = ContinuousClock.now + timeout
+        return State(deadline: deadline, latest: deadline + Self.queueTimeMax)
+    }
+
+    var failure: ModelFailure {
+        self.state.withLock { $0.deadline == $0.latest }
+            ? .timeout(self.timeout + Self.queueTimeMax, wasAlive: true) : .timeout(self.timeout)
+    }
+
+    func restart() { self.state.withLock { $0 = Self.start(self.timeout) } }
+
+    func keepAlive() { self.state.withLock { $0.deadline = min(.now + self.timeout, $0.latest) } }
 
     /// Brings the deadline forward. This is noticed within a second.
-    func expire(within grace: Duration) { self.deadline.withLock { $0 = min($0, .now + grace) } }
+    func expire(within grace: Duration) { self.state.withLock { $0.deadline = min($0.deadline, .now + grace) } }
 
     /// Returns when the deadline has passed, or the task is cancelled.
     func expiry() async {
         while !Task.isCancelled {
-            let remaining = self.deadline.withLock { $0 } - .now
+            let remaining = self.state.withLock { $0.deadline } - .now
             guard remaining > .zero else { return }
             try? await Task.sleep(for: min(remaining, .seconds(1)))
         }

@@ -8,12 +8,14 @@ internal import NIOCore
 struct ResponseReader {
     /// Leaves room for a whole reply in which every character is escaped.
     static let eventBytesMax = 2 << 20
-    /// Ends a stream that never adds to the reply, such as endless reasoning.
+    /// Ends a stream that never adds to the reply.
     private static let bodyBytesMax = 128 << 20
 
     private let provider: any Provider
     private let key: APIKey?
-    private let emit: (String) -> Void
+    private let emit: (ChatEvent) -> Void
+    /// Nil if the text cannot hold reasoning.
+    private var tags: ThinkTags?
     private var lines = LineSplitter()
     /// The lines of a JSON object that spans several.
     private var pending: [UInt8] = []
@@ -27,9 +29,12 @@ struct ResponseReader {
     private(set) var isComplete = false
     /// Nothing more is expected, not even usage.
     private(set) var isClosed = false
+    /// The text closed a thought that it had not opened.
+    private(set) var startedInThought = false
 
-    init(provider: any Provider, key: APIKey?, emit: @escaping (String) -> Void) {
-        self.provider = provider
+    init(_ request: ModelCall.Request, key: APIKey?, emit: @escaping (ChatEvent) -> Void) {
+        self.provider = request.provider
+        self.tags = request.provider.hasThinkTags ? ThinkTags(startsInThought: request.startsInThought) : nil
         self.key = key
         self.emit = emit
     }
@@ -71,7 +76,8 @@ struct ResponseReader {
             guard data.starts(with: "[DONE]".utf8) else { return try self.add(data) }
             try self.endEvent()
             guard self.events > 0 else { throw .interrupted }
-            (self.isComplete, self.isClosed) = (true, true)
+            try self.complete()
+            self.isClosed = true
         } else if field.name == "error" {
             // Older versions of llama.cpp.
             throw .reported(ServerError(body: Array(field.value), key: self.key))
@@ -98,16 +104,52 @@ struct ResponseReader {
     private mutating func apply(_ data: ArraySlice<UInt8>) throws(ModelFailure) -> Bool {
         // A model can produce invalid UTF-8, which is replaced instead of failing the answer.
         let json = Array(String(decoding: data, as: UTF8.self).utf8)
-        guard let delta = self.provider.delta(from: json) else { return false }
-        if delta.error != nil { throw .reported(ServerError(body: json, key: self.key)) }
-        if delta.isFiltered { throw .filtered }
-        try self.reply.add(delta)
+        guard var delta = self.provider.delta(from: json) else { return false }
+        if let error = delta.error, error != .null {
+            throw .reported(ServerError(body: JSON.encode(["error": error]), key: self.key))
+        }
+        if delta.ending == .filtered { throw .filtered }
+        if case .brokeOff(let reason) = delta.ending {
+            throw .reported(ServerError(body: Array("the answer broke off with '\(reason)'".utf8), key: self.key))
+        }
+        if !delta.text.isEmpty, let split = self.tags?.split(delta.text) {
+            (delta.reasoning, delta.text) = (delta.reasoning + split.reasoning, split.text)
+        }
+        try self.take(delta)
         self.events += 1
-        if !delta.text.isEmpty { self.emit(delta.text) }
-        if delta.isLast {
-            self.isComplete = true
+        if delta.ending != nil {
+            try self.complete()
             self.isClosed = self.isEventStream == false
         }
         return true
+    }
+
+    private mutating func take(_ delta: ReplyDelta) throws(ModelFailure) {
+        try self.reply.add(delta)
+        if !delta.reasoning.isEmpty { self.emit(.reasoning(delta.reasoning)) }
+        if !delta.text.isEmpty { self.emit(.text(delta.text)) }
+    }
+
+    /// Settles what was reasoning and what was the answer.
+    private mutating func complete() throws(ModelFailure) {
+        if var tags = self.tags.take() {
+            let rest = tags.split("", isLast: true)
+            try self.take(ReplyDelta(text: rest.text, reasoning: rest.reasoning))
+            if tags.wasOpened {
+                guard !tags.isInThought || self.reply.isTruncated || !self.reply.toolCalls.isEmpty else {
+                    throw .interrupted
+                }
+            } else if tags.isInThought, !self.reply.isTruncated {
+                try self.take(ReplyDelta(text: tags.assumed))
+            } else if !tags.assumed.isEmpty {
+                self.startedInThought = true
+            } else if let (reasoning, text) = ThinkTags.splitUnopened(self.reply.text) {
+                self.startedInThought = true
+                self.reply.removeText()
+                self.emit(.reset)
+                try self.take(ReplyDelta(text: text, reasoning: reasoning))
+            }
+        }
+        self.isComplete = true
     }
 }

@@ -3,7 +3,7 @@ public import MeshCore
 /// A caller's own key for one provider. It is deliberately not `Codable`, so that it cannot end up in a journal.
 public struct ProviderKey: Hashable, Sendable {
     private static let bytesMax = 4 << 10
-    private static let aliases = ["openai_compat": "openai", "azure_openai": "azure"]
+    private static let aliases = ["openai_compat": "openai", "openai_responses": "openai", "azure_openai": "azure"]
 
     public let provider: String
     let key: APIKey

@@ -56,10 +56,14 @@ enum ModelCapability: String, Sendable, CaseIterable, Decodable {
 struct ModelPrice: Sendable {
     private let input: Double
     private let output: Double
+    private let cachedInput: Double
+    private let cacheWrite: Double
 
-    init(_ fields: FieldReader?) throws {
-        func amount(_ key: String) throws -> Double {
+    /// `cache` gives the default prices of cached input, as multiples of the price of input.
+    init(_ fields: FieldReader?, cache: (read: Double, write: Double)) throws {
+        func amount(_ key: String, default standard: Double? = nil) throws -> Double {
             guard let fields else { return 0 }
+            if let standard, try !fields.has(key) { return standard }
             let value = try fields.required(key, as: Double.self)
             guard (0...1e9).contains(value) else {
                 throw fields.error(key, "must be from 0 to 1000000000", hint: "give the price of a million tokens")
@@ -68,11 +72,16 @@ struct ModelPrice: Sendable {
         }
         self.input = try amount("input")
         self.output = try amount("output")
+        self.cachedInput = try amount("cached_input", default: self.input * cache.read)
+        self.cacheWrite = try amount("cache_write", default: self.input * cache.write)
     }
 
     var total: Double { self.input + self.output }
 
     func cost(of usage: Usage) -> Double {
-        (Double(usage.tokensIn) * self.input + Double(usage.tokensOut) * self.output) / 1_000_000
+        let (cached, written) = (Double(usage.tokensCached ?? 0), Double(usage.tokensCacheWrite ?? 0))
+        let fresh = max(0, Double(usage.tokensIn) - cached - written)
+        let input = fresh * self.input + cached * self.cachedInput + written * self.cacheWrite
+        return (input + Double(usage.tokensOut) * self.output) / 1_000_000
     }
 }

@@ -42,7 +42,7 @@ struct NewCommand: ParsableCommand {
         spec:
           identity: {description: Answers questions.}
           model:
-            # For a hosted model: {provider: openai, model: gpt-4o-mini, api_key_env: OPENAI_API_KEY}
+            # For a hosted model: {provider: openai, model: gpt-6-luna, api_key_env: OPENAI_API_KEY}
             primary: {provider: ollama, model: llama3.2}
           prompts: {system: You are a helpful assistant. Answer briefly.}
           orchestration: {pattern: react, max_iterations: 10}

@@ -13,6 +13,7 @@ struct AnswerPrinter {
     private var printed: [UInt8] = []
     private var confirmed = 0
     private var isMidLine = false
+    private var warnings: Set<String> = []
 
     init(
         run: String, streams: Bool = true, output: @escaping ([UInt8]) -> Void = printRaw,
@@ -37,6 +38,9 @@ struct AnswerPrinter {
         case .reset where isOwn && event.step == self.step: self.confirmed = 0
         case .step where ["model", "body", "answer"].contains(event.data["kind"]?.string ?? ""):
             if isOwn, event.step == self.step, event.data["ended"] != .null { self.dropWithdrawn() }
+            for warning in event.data["warnings"]?.array ?? [] where self.warnings.insert(warning.text).inserted {
+                self.say(prefix + warning.text)
+            }
         case .step:
             let name = "\(prefix)\(event.data["kind"]?.text ?? "") \(event.data["name"]?.string ?? event.step ?? "")"
             if event.data["ended"] == .null { self.say(name) }
@@ -44,7 +48,11 @@ struct AnswerPrinter {
         case .progress where event.data.string != nil: self.say(prefix + event.data.text)
         case .progress:
             if event.data["truncated"] == true { self.say("\(prefix)the answer was cut at the model's token limit") }
-            if let reason = event.data["retry"]?.string { self.say("\(prefix)\(reason); trying again") }
+            if let reason = event.data["retry"]?.string {
+                // The step repeats it as a warning if it has shortened the conversation.
+                self.warnings.insert(reason)
+                self.say("\(prefix)\(reason); trying again")
+            }
             if let node = event.data["node"]?.string { self.say("\(prefix)interrupted; continuing on \(node)") }
         case .completed where isOwn:
             // An agent need not stream its output.

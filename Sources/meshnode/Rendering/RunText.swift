@@ -39,6 +39,8 @@ struct RunText {
             ("tokens", "\(run.usage.tokensIn) in, \(run.usage.tokensOut) out"), ("waits for", run.waitingFor),
             ("input", run.input.text), ("output", run.output?.text), ("error", run.error.map { "\($0) (\($0.code))" }),
         ]
+        if run.truncated == true { fields.append(("warning", "the answer was cut at the model's token limit")) }
+        fields += Set(run.steps.flatMap { $0.warnings ?? [] }).sorted().map { ("warning", $0) }
         fields.append(("traceback", run.error?.details?["traceback"]?.string))
         fields += run.questions.map { ("question", "\($0.id): \($0.prompt)\nexpects \($0.schema.json)") }
         for step in run.steps {

@@ -11,7 +11,6 @@ spec:
       provider: ollama # or openai_compat, with an endpoint that ends in /v1 and perhaps api_key_env
       endpoint: http://127.0.0.1:11434
       model: llama3.2
-      parameters: {temperature: 0, max_tokens: 200}
       timeout: 300
   prompts: {system: You help the customers of a bicycle shop.}
   orchestration: {pattern: react, max_iterations: 5, timeout_seconds: 900}

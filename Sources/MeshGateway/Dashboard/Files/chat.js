@@ -84,7 +84,7 @@ export function chat(agent, pageSignal) {
     await follow(run.id, current, (name, event) => {
       trace.receive(name, event);
       if (event.run === run.id && hasEnded(name)) run = event.data;
-      else if (name !== "chunk") refreshSoon();
+      else if (name !== "chunk" && name !== "reasoning") refreshSoon();
       renderSoon();
     }, report);
     if (!current.aborted) setBusy(false);

@@ -86,7 +86,7 @@ export function runPage({ name: id, signal }) {
   function receive(name, event) {
     trace.receive(name, event);
     if (event.run === id && hasEnded(name)) run = event.data;
-    else if (name !== "chunk") refreshSoon();
+    else if (name !== "chunk" && name !== "reasoning") refreshSoon();
     renderSoon();
   }
 

@@ -46,6 +46,7 @@ class RunInfo(BaseModel):
     output: Any = None
     error: dict[str, Any] | None = None
     usage: Usage = Field(default_factory=Usage)
+    truncated: bool = False
     attempts: int = 0
     waiting_for: str | None = None
     questions: list[Question] = Field(default_factory=list)

@@ -1,0 +1,36 @@
+internal import Synchronization
+
+/// What is known about the requests that one model accepts.
+struct Dialect: Sendable {
+    var quirks: Set<Quirk> = []
+    /// The fields and parameters that it refuses.
+    var omitted: Set<String> = []
+    /// Its limit on output, if that is below the provider's default.
+    var tokensMax: Int?
+    /// Its chat template opens `<think>`, so its answers only close it.
+    var startsInThought = false
+}
+
+/// Keeps what refusals have taught about one model, so that a node is refused once and not in every call.
+final class DialectMemory: Sendable {
+    private let dialect: Mutex<Dialect>
+
+    init(host: String?) {
+        let known = Quirk.signs.filter { $0.hosts.contains(host ?? "") }
+        self.dialect = Mutex(Dialect(quirks: Set(known.map(\.quirk))))
+    }
+
+    var current: Dialect { self.dialect.withLock { $0 } }
+
+    /// Call it only after an answer: a change that did not help must not affect other requests.
+    func keep(_ learned: Dialect) {
+        self.dialect.withLock { dialect in
+            for sign in Quirk.signs where sign.isLasting && learned.quirks.contains(sign.quirk) {
+                dialect.quirks.insert(sign.quirk)
+            }
+            dialect.omitted.formUnion(learned.omitted)
+            dialect.tokensMax = learned.tokensMax ?? dialect.tokensMax
+            dialect.startsInThought = learned.startsInThought
+        }
+    }
+}

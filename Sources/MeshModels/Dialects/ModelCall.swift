@@ -1,0 +1,166 @@
+internal import MeshAPI
+internal import MeshCore
+
+/// One call of one model. It turns the conversation into a request, and changes that when the server refuses it.
+struct ModelCall: Sendable {
+    /// What is sent, and how the response is read.
+    struct Request: Sendable {
+        let provider: any Provider
+        /// Nil for a model that the mesh serves.
+        let endpoint: Endpoint?
+        let body: [String: JSONValue]
+        /// Names the model and its API in `Reasoning`.
+        let origin: String
+        let startsInThought: Bool
+        /// What the request lacks of the definition or the conversation.
+        let warnings: [String]
+        /// The images, documents and recordings in the body.
+        let files: [ChatFile]
+    }
+
+    private static let correctionsMax = 2
+    /// Every model of Anthropic allows this many output tokens.
+    private static let tokensMin = 4_096
+
+    private let candidate: ModelCandidate
+    private var chat: ChatRequest
+    var dialect: Dialect
+    /// Holds for this conversation only, which leaves little room for the answer.
+    private var tokensLeft: Int?
+    private var corrections = 0
+
+    init(_ chat: ChatRequest, to candidate: ModelCandidate) {
+        self.candidate = candidate
+        self.chat = chat
+        self.dialect = candidate.dialect.current
+    }
+
+    /// Throws if the model cannot take a file of the last user's message.
+    func request() throws(AgentError) -> Request {
+        var (provider, endpoint) = (self.candidate.provider, self.candidate.endpoint)
+        if self.dialect.quirks.contains(.responsesAPI), let chat = provider as? OpenAIProvider, let url = endpoint {
+            provider = ResponsesProvider(server: chat)
+            endpoint = ResponsesProvider.endpoint(beside: url)
+        }
+        let place = "\(endpoint?.description ?? "") \(self.candidate.model)"
+        let origin = String(sipHash24(place.utf8, key: (0, 0)), radix: 16)
+        var (chat, warnings) = (self.chat, [String]())
+        chat.messages = try self.messages(for: provider, origin: origin, warnings: &warnings)
+        let body = provider.body(
+            of: chat, model: self.candidate.model, parameters: self.parameters(warnings: &warnings),
+            quirks: self.dialect.quirks)
+        return Request(
+            provider: provider, endpoint: endpoint, body: body, origin: origin,
+            startsInThought: self.dialect.startsInThought, warnings: warnings,
+            files: chat.messages.flatMap { $0.files ?? [] })
+    }
+
+    /// A null removes a field from the body.
+    private func parameters(warnings: inout [String]) -> [String: JSONValue] {
+        var parameters = self.candidate.parameters
+        if self.dialect.quirks.contains(.otherLimitName), self.candidate.provider is OpenAIProvider {
+            let (old, new) = (parameters["max_tokens"], parameters["max_completion_tokens"])
+            (parameters["max_tokens"], parameters["max_completion_tokens"]) =
+                old == nil ? (new, nil) : (nil, new ?? old)
+        }
+        if let limit = self.tokensLeft ?? self.dialect.tokensMax { parameters["max_tokens"] = .integer(limit) }
+        for name in self.dialect.omitted.sorted() + (self.dialect.quirks.contains(.withoutThinking) ? ["thinking"] : [])
+        {
+            guard parameters.updateValue(.null, forKey: name) != nil else { continue }
+            warnings.append("\(self.candidate.label) refuses the parameter '\(name)', so it is left out")
+        }
+        return parameters
+    }
+
+    /// Leaves only this model's reasoning, and only the files that it can take.
+    private func messages(for provider: any Provider, origin: String, warnings: inout [String]) throws(AgentError)
+        -> [ChatMessage]
+    {
+        var messages = self.chat.messages
+        let quirks = self.dialect.quirks
+        let question = messages.dropLast(self.corrections).lastIndex { $0.role == .user } ?? 0
+        let firstReasoning =
+            quirks.contains(.withoutReasoning) || quirks.contains(.reasoningRefused)
+            ? messages.count : quirks.contains(.withoutEarlierReasoning) ? question : 0
+        for index in messages.indices {
+            if index < firstReasoning || messages[index].reasoning?.origin != origin { messages[index].reasoning = nil }
+            for file in messages[index].files.take() ?? [] {
+                if let text = file.text {
+                    messages[index].append("The file \(file.label):\n\(text)")
+                } else if file.bytes == nil {
+                    messages[index].append("[The file \(file.label) is no longer attached.]")
+                } else if provider.fileKinds.contains(file.kind), !quirks.contains(.textOnly) {
+                    messages[index].files = (messages[index].files ?? []) + [file]
+                } else {
+                    // A tool's file or an old one must not end the run, or every later run of the session.
+                    guard index != question else { throw self.unsupported([file], because: nil) }
+                    messages[index].append("[The file \(file.label) is left out: this model cannot read it.]")
+                    warnings.append("\(self.candidate.label) cannot take \(file.label), so it is left out")
+                }
+            }
+        }
+        return messages
+    }
+
+    // MARK: Refusals
+
+    /// The request to send instead of the one that failed. Nil if the failure asks for no change.
+    mutating func request(after failure: ModelFailure, of sent: Request) throws(AgentError) -> Request? {
+        guard let error = failure.refusal else { return nil }
+        if error.isInvalidCall {
+            guard self.corrections < Self.correctionsMax else { return nil }
+            self.corrections += 1
+            self.chat.messages.append(
+                ChatMessage(.user, "Your tool call was invalid, and was not executed: \(error.message)\nTry again."))
+            return try self.request()
+        }
+        // A change counts only if it alters the request, so this ends.
+        for changed in self.changes(for: error, of: sent) {
+            guard let request = try? changed.request(), request.body != sent.body else { continue }
+            self = changed
+            return request
+        }
+        guard !sent.files.isEmpty, !error.isContextLength, error.mentions(anyOf: Wording.files) else { return nil }
+        throw self.unsupported(sent.files, because: error.message)
+    }
+
+    /// What the refusal may ask for, the most likely first.
+    private func changes(for error: ServerError, of sent: Request) -> [ModelCall] {
+        func changed(_ change: (inout ModelCall) -> Void) -> ModelCall {
+            var call = self
+            change(&call)
+            return call
+        }
+        let configured = self.candidate.parameters
+        var changes: [ModelCall] = []
+        let hasOwnLimit = configured["max_tokens"] != nil || configured["max_completion_tokens"] != nil
+        if !hasOwnLimit, let limit = sent.body["max_tokens"]?.integer, error.mentions("max_tokens") {
+            if error.isContextLength {
+                guard configured["thinking"]?["budget_tokens"] == nil else { return [] }
+                changes.append(changed { $0.tokensLeft = min(limit, Self.tokensMin) })
+            } else if let named = error.numbers.filter({ $0 >= Self.tokensMin && $0 < limit }).max() {
+                changes.append(changed { $0.dialect.tokensMax = named })
+            }
+        }
+        guard !error.isContextLength else { return changes }
+        for sign in Quirk.signs where error.mentions(anyOf: sign.phrases) {
+            changes.append(changed { $0.dialect.quirks.insert(sign.quirk) })
+        }
+        let optional = sent.provider.optionalFields.filter { configured[$0] == nil && error.mentions($0) }
+        let tuning = error.unsupported(among: Wording.tuningParameters.filter { configured[$0] != nil })
+        return changes + (optional + tuning).map { name in changed { $0.dialect.omitted.insert(name) } }
+    }
+
+    private func unsupported(_ files: [ChatFile], because reason: String?) -> AgentError {
+        let names = files.prefix(3).map(\.label).joined(separator: ", ")
+        return AgentError(
+            .modelUnsupportedInput, "\(self.candidate.label) cannot take \(names)" + (reason.map { ": \($0)" } ?? ""),
+            hint: "use a model that reads this type of file, or send its content as text")
+    }
+}
+
+extension ChatMessage {
+    fileprivate mutating func append(_ paragraph: String) {
+        self.content += (self.content.isEmpty ? "" : "\n\n") + paragraph
+    }
+}

@@ -1,0 +1,71 @@
+/// The words that servers use for the same things, in lower case.
+enum Wording {
+    static let contextOverflow = [
+        "context_length", "context length", "context size", "context_size", "context window", "context limit",
+        "prompt is too long", "input is too long", "input too long", "`inputs` tokens + `max_new_tokens`",
+        "`inputs` must have less than", "maximum model length", "maximum prompt length", "maximum input length",
+        "exceeds the maximum number of tokens allowed", "input tokens exceed", "exceeded model token limit",
+        "reduce the length of the messages", "while limit is",
+    ]
+    static let filteredPrompt = [
+        "\"content_filter\"", "content_policy_violation", "responsibleaipolicyviolation", "content management policy",
+        "content exists risk", "violating our usage policy",
+    ]
+    /// The server has checked the model's tool call itself.
+    static let invalidCall = [
+        "tool_use_failed", "tool call validation failed", "error parsing tool call", "failed to parse tool call",
+        "malformed_function_call",
+    ]
+    /// The model does not take a parameter at all, as opposed to a value that is out of range.
+    static let unsupported = [
+        "unsupported", "not support", "deprecated", "unknown", "unrecognized", "not permitted", "not allowed",
+        "not enabled", "cannot both", "may only be", "only 1 is allowed", "must be unset",
+    ]
+    static let files = [
+        "image", "vision", "multimodal", "multi-modal", "audio", "pdf", "file", "document", "content part",
+        "content type", "must be a string",
+    ]
+    /// A wait follows.
+    static let waits = ["retrydelay", "retry in", "retry after", "try again in", "try again after", "retry_after"]
+
+    /// The parameters that only tune an answer. A model that refuses one is asked without it.
+    static let tuningParameters = [
+        "temperature", "top_p", "top_k", "min_p", "presence_penalty", "frequency_penalty", "repetition_penalty",
+        "logit_bias", "logprobs", "top_logprobs", "seed", "stop", "reasoning_effort", "verbosity",
+        "parallel_tool_calls",
+    ]
+
+    /// The HTTP status for the `type` or `code` of an error inside a stream.
+    static let statuses: [String: UInt] = [
+        "invalid_request_error": 400, "invalid_prompt": 400, "invalid_image": 400, "authentication_error": 401,
+        "permission_error": 403, "not_found_error": 404, "request_too_large": 413, "rate_limit_error": 429,
+        "rate_limit_exceeded": 429, "too_many_requests": 429, "server_error": 500,
+    ]
+
+    /// A reason that is not listed means that the answer broke off.
+    static let endings: [(ending: ReplyDelta.Ending, reasons: Set<String>)] = [
+        (
+            .complete,
+            [
+                "stop", "tool_calls", "tool_call", "function_call", "tool_use", "end_turn", "stop_sequence", "eos",
+                "eos_token", "end", "complete", "completed",
+            ]
+        ),
+        (
+            .tokenLimit,
+            ["length", "model_length", "max_tokens", "max_output_tokens", "model_context_window_exceeded"]
+        ),
+        (
+            .filtered,
+            [
+                "content_filter", "refusal", "safety", "recitation", "prohibited_content", "blocklist", "spii",
+                "sensitive",
+            ]
+        ),
+    ]
+
+    /// What a server without a reasoning parser leaves around the reasoning.
+    static let thinkTags = [
+        ("<think>", "</think>"), ("<thinking>", "</thinking>"), ("<thought>", "</thought>"), ("[THINK]", "[/THINK]"),
+    ]
+}

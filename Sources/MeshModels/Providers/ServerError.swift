@@ -1,0 +1,68 @@
+internal import MeshAPI
+
+/// What a server says about an error, in any of the usual shapes.
+struct ServerError {
+    /// Short, and without the key.
+    let message: String
+    /// The HTTP status that the body names or implies.
+    let status: UInt?
+    /// The request's field that is at fault, if the server names it apart from the message.
+    private let parameter: String?
+    /// In lower case.
+    private let body: String
+
+    init(body: [UInt8], key: APIKey?) {
+        let text = String(decoding: body, as: UTF8.self)
+        let json = try? JSON.decode(JSONValue.self, from: text.utf8)
+        let error = (json?.array?.first ?? json).map { $0["error"] ?? $0 }
+        let message = error.map { ($0["message"] ?? $0["detail"] ?? $0).text } ?? text
+        self.message = excerpt(of: message.utf8, hiding: key)
+        let labels = ["code", "status_code", "type"].compactMap { error?[$0]?.text }
+        self.status = labels.compactMap { UInt($0) ?? Wording.statuses[$0] }.first { (400..<600).contains($0) }
+        self.parameter = error?["param"]?.string
+        self.body = text.prefix(4096).lowercased()
+    }
+
+    var isContextLength: Bool { self.mentions(anyOf: Wording.contextOverflow) }
+    var isFiltered: Bool { self.mentions(anyOf: Wording.filteredPrompt) }
+    var isInvalidCall: Bool { self.mentions(anyOf: Wording.invalidCall) }
+    var isQuota: Bool { self.mentions("insufficient_quota") }
+    /// The same request would fail again, whatever the status says.
+    var isAboutRequest: Bool { self.isContextLength || self.isFiltered || self.isInvalidCall }
+
+    func mentions(_ word: String) -> Bool { self.body.contains(word) }
+    func mentions(anyOf phrases: [String]) -> Bool { phrases.contains(where: self.mentions) }
+
+    var numbers: [Int] { self.message.split { !$0.isNumber }.compactMap { Int($0) } }
+
+    /// The parameters that the error calls unsupported, in its order. It may write `top_p` as `topP`.
+    func unsupported(among names: [String]) -> [String] {
+        guard self.mentions(anyOf: Wording.unsupported) else { return [] }
+        func plain(_ name: some StringProtocol) -> String { name.lowercased().filter { $0 != "_" && $0 != "." } }
+        let words = self.message.split { !$0.isLetter && $0 != "_" }.map(plain)
+        return ([plain(self.parameter ?? "")] + words).compactMap { word in names.first { plain($0) == word } }
+    }
+
+    /// The wait that the body asks for: `"retryDelay": "5s"`, `try again in 1m2.5s` or `retry after 26 seconds`.
+    var retryAfter: Duration? {
+        Wording.waits.compactMap { phrase in
+            self.body.firstRange(of: phrase).flatMap { Self.duration(self.body[$0.upperBound...].prefix(40)) }
+        }.max()
+    }
+
+    /// Reads the numbers and units at the start of a text. A number without a unit counts seconds.
+    static func duration(_ text: Substring) -> Duration? {
+        var rest = text.drop { "\": ".contains($0) }
+        var seconds: Double?
+        while case let digits = rest.prefix(while: { $0.isNumber || $0 == "." }), let number = Double(digits) {
+            rest = rest.dropFirst(digits.count).drop { $0 == " " }
+            let unit = rest.prefix(while: \.isLetter)
+            rest = rest.dropFirst(unit.count)
+            let scales: [(prefix: String, seconds: Double)] = [
+                ("ms", 0.001), ("milli", 0.001), ("m", 60), ("h", 3_600), ("d", 86_400),
+            ]
+            seconds = (seconds ?? 0) + number * (scales.first { unit.hasPrefix($0.prefix) }?.seconds ?? 1)
+        }
+        return seconds.map { .milliseconds(Int((min($0, 1e9) * 1000).rounded())) }
+    }
+}

@@ -1,0 +1,74 @@
+/// Separates the reasoning from the answer in a text that begins with `<think>`, as it streams.
+struct ThinkTags {
+    private enum State: Equatable {
+        case start
+        case thought(closing: [UInt8])
+        /// White space after the closing tag.
+        case gap
+        case answer
+    }
+
+    private static let tags = Wording.thinkTags.map { (opening: Array($0.0.utf8), closing: Array($0.1.utf8)) }
+    /// Of the white space that may precede the opening tag.
+    private static let heldBytesMax = 64
+
+    private var state = State.start
+    /// What may still become a tag.
+    private var held: [UInt8] = []
+    private let startsInThought: Bool
+    /// The text began with an opening tag.
+    private(set) var wasOpened = false
+    /// The reasoning so far, if it is only assumed to be that.
+    private(set) var assumed = ""
+
+    init(startsInThought: Bool) { self.startsInThought = startsInThought }
+
+    var isInThought: Bool { if case .thought = self.state { true } else { false } }
+
+    mutating func split(_ piece: String, isLast: Bool = false) -> (reasoning: String, text: String) {
+        if self.state == .answer { return ("", piece) }
+        self.held += piece.utf8
+        if self.state == .start { self.open(isLast: isLast) }
+        var reasoning = ""
+        if case .thought(let closing) = self.state {
+            let tag = self.held.firstRange(of: closing)
+            let partial = isLast ? nil : (1..<closing.count).last { self.held.suffix($0) == closing.prefix($0) }
+            let end = tag?.lowerBound ?? self.held.count - (partial ?? 0)
+            reasoning = String(decoding: self.held[..<end], as: UTF8.self)
+            self.held.removeFirst(tag?.upperBound ?? end)
+            if !self.wasOpened { self.assumed += reasoning }
+            if tag != nil { self.state = .gap }
+        }
+        if self.state == .gap {
+            self.held = Array(self.held.drop(while: Self.isSpace))
+            if !self.held.isEmpty { self.state = .answer }
+        }
+        guard self.state == .answer else { return (reasoning, "") }
+        defer { self.held = [] }
+        return (reasoning, String(decoding: self.held, as: UTF8.self))
+    }
+
+    private mutating func open(isLast: Bool) {
+        let start = self.held.drop(while: Self.isSpace)
+        if let tag = Self.tags.first(where: { start.starts(with: $0.opening) }) {
+            self.held = Array(start.dropFirst(tag.opening.count))
+            (self.state, self.wasOpened) = (.thought(closing: tag.closing), true)
+        } else if isLast || self.held.count > Self.heldBytesMax
+            || !Self.tags.contains(where: { $0.opening.starts(with: start) })
+        {
+            self.state = self.startsInThought ? .thought(closing: Self.tags[0].closing) : .answer
+        }
+    }
+
+    /// Divides a whole text whose opening tag was in the prompt. A tag that the text only mentions does not count.
+    static func splitUnopened(_ text: String) -> (reasoning: String, text: String)? {
+        let (bytes, tags) = (Array(text.utf8), Self.tags[0])
+        guard bytes.contains(UInt8(ascii: "<")), let tag = bytes.firstRange(of: tags.closing) else { return nil }
+        let (before, after) = (bytes[..<tag.lowerBound], bytes[tag.upperBound...])
+        let isQuoted = before.last.map(" `'\"".utf8.contains) == true && after.first != UInt8(ascii: "\n")
+        guard !isQuoted, before.firstRange(of: tags.opening) == nil else { return nil }
+        return (String(decoding: before, as: UTF8.self), String(decoding: after.drop(while: isSpace), as: UTF8.self))
+    }
+
+    private static func isSpace(_ byte: UInt8) -> Bool { byte == 0x20 || (0x09...0x0D).contains(byte) }
+}
