@@ -42,7 +42,8 @@ import Testing
                 messages: Self.messages, tools: [.init(name: "f", description: "d", parameters: ["type": "object"])])
             request.providerKey = try ProviderKey(provider: "anthropic", secret: "key")
             let reply = try await model.chat(request)
-            #expect(reply.text == "Looking." && reply.usage == Usage(tokensIn: 25, tokensOut: 9))
+            #expect(reply.text == "Looking." && reply.reasoning == nil)
+            #expect(reply.usage.tokensIn == 25 && reply.usage.tokensOut == 9 && reply.usage.tokensCached == 5)
             #expect(
                 reply.toolCalls == [
                     .init(id: "t1", name: "f", arguments: #"{"x":2}"#), .init(id: "t2", name: "f", arguments: "{}"),
@@ -51,7 +52,8 @@ import Testing
             #expect(sent.uri == "/v1/messages" && sent.headers["x-api-key"] == ["key"])
             #expect(sent.headers["anthropic-version"] == ["2023-06-01"])
             let expected = """
-                {"model": "m", "stream": true, "max_tokens": 4096, "system": "Be brief.",
+                {"model": "m", "stream": true, "max_tokens": 32000, "cache_control": {"type": "ephemeral"},
+                 "system": [{"type": "text", "text": "Be brief.", "cache_control": {"type": "ephemeral"}}],
                  "tools": [{"name": "f", "description": "d", "input_schema": {"type": "object"}}],
                  "messages": [
                   {"role": "user", "content": [{"type": "text", "text": "hi"}]},

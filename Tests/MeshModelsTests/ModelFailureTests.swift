@@ -41,6 +41,8 @@ import Testing
         ),
         (.response(200, "error: {\"code\":400,\"message\":\"exceeds the context size\"}\n\n"), "model_context_length"),
         (.response(400, #"{"detail":"no"}"#), "model_request_rejected"),
+        (.response(400, #"{"error":{"message":"no","code":"content_filter"}}"#), "model_content_filtered"),
+        (.response(200, "data: {\"error\":{\"type\":\"invalid_request_error\"}}\n\n"), "model_request_rejected"),
         (.response(401, ""), "model_authentication_failed"),
         (.response(404, "none"), "model_not_found"),
         (.response(307, "", headers: ["Location": "/elsewhere"]), "model_redirected"),

@@ -40,8 +40,18 @@ final class ModelFixture: Sendable {
     var events: [ChatEvent] { self.emitted.withLock { $0 } }
     var retries: [Duration] { self.events.compactMap { if case .retry(_, let wait) = $0 { wait } else { nil } } }
 
-    /// What a reader that obeys `.retry` has.
-    var text: String { self.events.reduce("") { if case .text(let text) = $1 { $0 + text } else { "" } } }
+    /// What a reader that obeys `.retry` and `.reset` has.
+    var text: String {
+        self.events.reduce("") { text, event in
+            switch event {
+            case .text(let piece): text + piece
+            case .reasoning: text
+            case .retry, .reset: ""
+            }
+        }
+    }
+
+    var reasoning: String { self.events.reduce("") { if case .reasoning(let text) = $1 { $0 + text } else { $0 } } }
 
     func chat(_ request: ChatRequest = ChatRequest(messages: [ChatMessage(.user, "hi")])) async throws -> ChatReply {
         try await self.model.chat(request) { event in self.emitted.withLock { $0.append(event) } }

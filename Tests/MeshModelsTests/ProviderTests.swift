@@ -72,6 +72,7 @@ import Testing
             let body = try #require(model.server.requests[0].body)
             #expect(model.server.requests[0].uri == "/api/chat")
             #expect(body["options"] == ["num_predict": 9] && body["think"] == false && body["tools"] == Self.tools)
+            #expect(body["truncate"] == false && body["shift"] == false && model.reasoning == "hm")
             let messages = try #require(body["messages"]?.array)
             #expect(messages[0]["tool_calls"]?.array?.map { $0["function"]?["arguments"] } == [["x": 1], [:]])
             #expect(messages[1]["tool_name"] == "f")

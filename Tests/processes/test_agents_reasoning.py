@@ -1,0 +1,97 @@
+"""What a run and its session keep of a model's reasoning, and what they say when a request lacked something."""
+
+import json
+import unittest
+
+from agent_support import AgentCase, webhook_tool
+from provider_replies import NEEDS_RESPONSES, SIGNATURE, chat, claude, refusal, responses, stream
+from scripted import Call, Request, Status
+
+CLAUDE = {"provider": "anthropic"}
+
+
+class Reasoning(AgentCase):
+    def test_reasoning_is_an_event_and_returns_only_to_its_model(self) -> None:
+        model = self.model(stream(claude(None)), stream(claude("shipped")))
+        tools = [webhook_tool(self.webhook(["found"]))]
+        agent = self.agent(model, primary={**CLAUDE, "price": {"input": 1e6, "output": 0}}, tools=tools)
+        events = list(self.stream(f"/v1/agents/{agent}/run", {"input": "Where is 7?", "session": "s"}))
+        self.assertIn(("reasoning", "Let me see."), [(event.name, event.data) for event in events])
+        self.assertEqual([event.data for event in events if event.name == "chunk"], ["shipped"])
+        tokens = {"tokens_in": 2180, "tokens_cached": 2000, "tokens_cache_write": 160, "tokens_reasoning": 30}
+        self.assertEqual(events[-1].data["usage"], {**tokens, "tokens_out": 40, "cost": 20 + 200 + 200})
+
+        self.ask(agent, "And now?", session="s")
+        thinking = {"type": "thinking", "thinking": "Let me see.", "signature": SIGNATURE}
+        self.assertEqual([blocks[0] for blocks in model.requests[2].contents("assistant")], [thinking] * 2)
+        self.assertNotIn("Let me see", json.dumps(self.get(f"/v1/agents/{agent}/sessions/s")))
+
+        other = self.model(stream(claude("yes")))
+        self.agent(other, name=agent, primary=CLAUDE, tools=tools)
+        self.ask(agent, "Really?", session="s")
+        self.assertEqual(len(other.requests[0].contents("assistant")), 3)
+        self.assertNotIn(SIGNATURE, json.dumps(other.requests[0].body))
+
+    def test_output_rules_hide_the_reasoning(self) -> None:
+        rules = {"output": [{"type": "pii_detection"}]}
+        agent = self.agent(self.model(["<think>It is ann@example.com.</think>", "Ask Ann."]), guardrails=rules)
+        events = list(self.stream(f"/v1/agents/{agent}/run", {"input": "Who?"}))
+        self.assertEqual(events[-1].data["output"], "Ask Ann.")
+        self.assertNotIn("example.com", json.dumps([event.data for event in events]))
+
+    def test_a_refusal_is_learned_once_and_a_dropped_parameter_is_a_warning(self) -> None:
+        no_temperature = refusal("Unsupported parameter: 'temperature' is not supported.", param="temperature")
+        model = self.model(NEEDS_RESPONSES, no_temperature, stream(responses(None)), stream(responses("shipped")))
+        agent = self.agent(model, primary={"temperature": 0}, tools=[webhook_tool(self.webhook(["found"]))])
+        run = self.ask(agent)
+        self.assertEqual(run["output"], "shipped")
+        self.assertEqual([each.path for each in model.requests], ["/v1/chat/completions"] + ["/v1/responses"] * 3)
+        self.assertEqual(model.requests[3].body["input"][1]["encrypted_content"], SIGNATURE)
+        for step in (run["steps"][0], run["steps"][2]):
+            self.assertIn("refuses the parameter 'temperature'", step["warnings"][0])
+
+    def test_the_token_limit_marks_the_run_and_stops_a_call(self) -> None:
+        model = self.model(*map(stream, [claude(None, "max_tokens"), claude("no"), claude("It is", "max_tokens")]))
+        tool = self.webhook(["found"])
+        agent = self.agent(model, primary=CLAUDE, tools=[webhook_tool(tool)])
+        run = self.ask(agent)
+        self.assertEqual((tool.requests, run["steps"][1]["error"]["code"]), ([], "model_truncated"))
+        self.assertEqual([each.get("truncated") for each in (run, *run["steps"])], [None, True, None, None])
+        run = self.get(f"/v1/runs/{self.ask(agent)['id']}")
+        self.assertEqual((run["output"], run["truncated"]), ("It is", True))
+        answer = self.request(
+            "POST", "/v1/chat/completions", {"model": agent, "messages": [{"role": "user", "content": "hi"}]}
+        )
+        self.assertEqual(answer["choices"][0]["finish_reason"], "length")
+
+    def test_the_oldest_results_are_shortened_once_and_the_question_stays(self) -> None:
+        def reply(request: Request) -> list[Status] | list[Call]:
+            results = request.contents("tool")
+            if sum(map(len, results)) > 15_000:
+                return refusal("The input token count exceeds the maximum number of tokens allowed.")
+            return [Call("lookup", {"order": 7})] if len(results) < 3 else stream(chat("shipped"))
+
+        model, long = self.model(reply), f"first {'é' * 9_000} last"
+        run = self.ask(self.agent(model, tools=[webhook_tool(self.webhook([long], [long], ["short"]))]), "Where?")
+        self.assertEqual((len(model.requests), model.requests[-1].contents("user")), (5, ["Where?"]))
+        old, newer, newest = model.requests[-1].contents("tool")
+        self.assertRegex(old, r"^first é{50,200}\n\[… shortened to fit the model's context …\]\né+ last$")
+        self.assertEqual((len(newer) > 8_500, newest), (True, "short"))
+        warnings = [warning for step in run["steps"] for warning in step.get("warnings", [])]
+        self.assertEqual(["results of tools are shortened" in warning for warning in warnings], [True])
+
+    def test_a_supervisor_s_results_are_shortened_too(self) -> None:
+        def reply(request: Request) -> list[Status] | list[str]:
+            last = request.contents("user")[-1]
+            if len(last) > 6_000:
+                return refusal("prompt is too long")
+            is_done = last.startswith("lookup answered")
+            return [json.dumps({"final_answer": "ok"} if is_done else {"delegate": "lookup", "task": {"order": 7}})]
+
+        tools = [webhook_tool(self.webhook(["x" * 9_000]))]
+        agent = self.agent(self.model(reply), tools=tools, orchestration={"pattern": "supervisor"})
+        self.assertEqual(self.ask(agent)["output"], "ok")
+
+
+if __name__ == "__main__":
+    unittest.main()
