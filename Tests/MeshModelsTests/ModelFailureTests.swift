@@ -12,6 +12,7 @@ import Testing
     private static let transient: [(Script, String)] = [
         (.response(503, #"{"error":{"code":503,"message":"Loading model"}}"#), "model_provider_unavailable"),
         (.response(429, "slow down"), "model_rate_limited"),
+        (.response(429, "input tokens exceed the limit for this minute"), "model_rate_limited"),
         ([.cut], "model_stream_interrupted"),
         ([.head(200), .send(partial), .cut], "model_stream_interrupted"),
         (.response(200, partial), "model_stream_interrupted"),

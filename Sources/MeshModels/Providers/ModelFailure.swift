@@ -22,8 +22,8 @@ enum ModelFailure: Error {
         switch self {
         case .network(let failure): failure.kind != .tls
         case .timeout, .interrupted, .malformed: true
-        case .status(let status, let error, _): Self.isTransient(status) && !error.isAboutRequest && !error.isQuota
-        case .reported(let error): Self.isTransient(error.status ?? 500) && !error.isAboutRequest && !error.isQuota
+        case .status(let status, let error, _): Self.isTransient(status, error)
+        case .reported(let error): Self.isTransient(error.status ?? 500, error)
         case .mesh(let error): ![.notFound, .invalidArgument, .tooLarge].contains(error.code)
         case .tooLarge, .filtered: false
         }
@@ -48,8 +48,11 @@ enum ModelFailure: Error {
         }
     }
 
-    private static func isTransient(_ status: UInt) -> Bool {
-        [408, 409, 425, 429].contains(status) || (status >= 500 && status != 501)
+    private static func isTransient(_ status: UInt, _ error: ServerError) -> Bool {
+        guard !error.isQuota else { return false }
+        // A limit on tokens per minute may be worded like a full context.
+        if status == 429 { return true }
+        return ([408, 409, 425].contains(status) || (status >= 500 && status != 501)) && !error.isAboutRequest
     }
 
     /// The message names the provider, the endpoint and the cause.
