@@ -1,5 +1,6 @@
 """Requests to hosted models against the types of their official SDKs, and context overflow on real Ollama."""
 
+import base64
 import dataclasses
 import json
 import subprocess
@@ -16,6 +17,13 @@ from provider_replies import Event, chat, claude, gemini, responses, stream
 from scripted import Request, Status
 
 SDKS = ("openai==3.76.1", "anthropic==2.25.0", "google-genai==3.12.0")
+FILES = [
+    {"name": name, "media_type": media_type, "data": base64.b64encode(data).decode()}
+    for name, media_type, data in [
+        ("a.png", "image/png", b"\x89PNG\r\n\x1a\n"),
+        ("b.pdf", "application/pdf", b"%PDF-1.4"),
+    ]
+]
 
 
 class OfficialTypes(AgentCase):
@@ -26,15 +34,17 @@ class OfficialTypes(AgentCase):
         return done.stdout.splitlines()
 
     def exchanges(self, reply: Callable[[str | None], list[Event]], **primary: Any) -> list[tuple[str, Any]]:
-        """The requests of a session with a tool call and of a run with a schema, and the mock's own events."""
+        """The requests of a session with files and a tool call and of a run with a schema, and the mock's events."""
         model = self.model(stream(reply(None)), stream(reply('{"order": 7}')))
         primary["max_tokens"] = 500
         tools = [webhook_tool(self.webhook(["found"]))]
         agent = self.agent(model, primary=primary, tools=tools, prompts={"system": "Help."})
-        self.ask(agent, session="s")
+        self.ask(agent, session="s", files=FILES)
         self.ask(agent, session="s")
         self.ask(self.agent(model, primary=primary, output_schema=ORDER_SCHEMA))
         self.assertEqual(len(model.requests), 4)
+        for file in FILES:
+            self.assertIn(file["data"], json.dumps(model.requests[0].body))
         events = [(f"{reply.__name__} event", event) for event in reply(None) + reply("text")]
         return [(reply.__name__, request.body) for request in model.requests] + events
 
