@@ -8,6 +8,10 @@ public protocol ChatModel: Sendable {
 
 public enum ChatEvent: Hashable, Sendable {
     case text(String)
+    /// The model's reasoning, or a summary of it. It is no part of the answer.
+    case reasoning(String)
+    /// All text so far is withdrawn.
+    case reset
     /// The request will be sent again. All text so far is withdrawn.
     case retry(reason: String, after: Duration)
 }
@@ -30,7 +34,7 @@ public struct ChatRequest: Hashable, Sendable {
 }
 
 public struct ChatReply: Hashable, Sendable {
-    /// The `.text` events since the last `.retry`, concatenated.
+    /// The `.text` events since the last `.retry` or `.reset`, concatenated.
     public var text: String
     public var toolCalls: [ToolCall]
     public var usage: Usage
@@ -38,6 +42,10 @@ public struct ChatReply: Hashable, Sendable {
     public var model: String
     /// The answer ended at the token limit.
     public var isTruncated: Bool
+    /// Put it into the assistant's message that repeats this reply.
+    public var reasoning: Reasoning?
+    /// What was left out of the request because the model refuses it.
+    public var warnings: [String] = []
 
     public init(
         text: String, toolCalls: [ToolCall], usage: Usage, provider: String, model: String, isTruncated: Bool = false
@@ -60,27 +68,76 @@ public struct ChatMessage: Hashable, Sendable, Codable {
     /// In a tool's result: the call that it answers.
     public var toolCallID: String?
     public var toolName: String?
+    /// In a user's message or a tool's result.
+    public var files: [ChatFile]?
+    /// In an assistant's message.
+    public var reasoning: Reasoning?
 
     public init(
         _ role: Role, _ content: String, toolCalls: [ToolCall]? = nil, toolCallID: String? = nil,
-        toolName: String? = nil
+        toolName: String? = nil, files: [ChatFile]? = nil
     ) {
         self.role = role
         self.content = content
         self.toolCalls = toolCalls
         self.toolCallID = toolCallID
         self.toolName = toolName
+        self.files = files?.isEmpty == true ? nil : files
     }
 
     private enum CodingKeys: String, CodingKey {
-        case role, content
+        case role, content, files, reasoning
         case toolCalls = "tool_calls"
         case toolCallID = "tool_call_id"
         case toolName = "name"
     }
 }
 
+/// What a model wants back with its own message: reasoning, signatures and thinking blocks. No other model gets it.
+///
+/// This is a stored format.
+public struct Reasoning: Hashable, Sendable, Codable {
+    /// A hash of the model's name and URL.
+    var origin: String
+    /// In the provider's own form. A part with a `place` stands for the message's text or its next call.
+    var parts: [JSONValue]
+
+    private enum CodingKeys: String, CodingKey { case origin, parts }
+}
+
+/// An image, a document or a recording in a message. Its stored form has the reference and never the bytes.
+public struct ChatFile: Hashable, Sendable, Codable {
+    public var name: String
+    /// In lower case and without parameters, such as `image/png`.
+    public var mediaType: String
+    public var size: Int
+    /// The id of the blob that holds the bytes.
+    public var blob: String?
+    /// Nil after decoding. Load them before a request, or the model is told only the file's name.
+    public var bytes: [UInt8]?
+
+    public init(name: String, mediaType: String, bytes: [UInt8], blob: String? = nil) {
+        self.init(name: name, mediaType: mediaType, size: bytes.count, blob: blob)
+        self.bytes = bytes
+    }
+
+    public init(name: String, mediaType: String, size: Int, blob: String?) {
+        self.name = name
+        self.mediaType = mediaType
+        self.size = size
+        self.blob = blob
+    }
+
+    private enum CodingKeys: String, CodingKey {
+        case name, size, blob
+        case mediaType = "media_type"
+    }
+}
+
 public struct ToolCall: Hashable, Sendable, Codable {
+    /// Replaces the arguments of a call that the token limit may have cut off. It is not JSON, so no tool accepts it.
+    public static let cutArguments = "(cut off at the token limit)"
+
     /// As the server gave it, so it may be empty or repeated.
     public var id: String
     public var name: String

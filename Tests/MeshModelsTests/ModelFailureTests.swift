@@ -12,6 +12,7 @@ import Testing
     private static let transient: [(Script, String)] = [
         (.response(503, #"{"error":{"code":503,"message":"Loading model"}}"#), "model_provider_unavailable"),
         (.response(429, "slow down"), "model_rate_limited"),
+        (.response(429, "input tokens exceed the limit for this minute"), "model_rate_limited"),
         ([.cut], "model_stream_interrupted"),
         ([.head(200), .send(partial), .cut], "model_stream_interrupted"),
         (.response(200, partial), "model_stream_interrupted"),
@@ -41,6 +42,8 @@ import Testing
         ),
         (.response(200, "error: {\"code\":400,\"message\":\"exceeds the context size\"}\n\n"), "model_context_length"),
         (.response(400, #"{"detail":"no"}"#), "model_request_rejected"),
+        (.response(400, #"{"error":{"message":"no","code":"content_filter"}}"#), "model_content_filtered"),
+        (.response(200, "data: {\"error\":{\"type\":\"invalid_request_error\"}}\n\n"), "model_request_rejected"),
         (.response(401, ""), "model_authentication_failed"),
         (.response(404, "none"), "model_not_found"),
         (.response(307, "", headers: ["Location": "/elsewhere"]), "model_redirected"),

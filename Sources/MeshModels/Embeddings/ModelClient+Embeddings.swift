@@ -39,7 +39,7 @@ extension ModelClient {
                 let answer = try await withTimeout(spec.timeout) { try await self.post(body, spec, key: key) }
                 if (200..<300).contains(answer.status) { return answer.body }
                 let error = ServerError(body: answer.body, key: key)
-                asked = answer.retryAfter
+                asked = answer.retryAfter ?? error.retryAfter
                 cause = "HTTP \(answer.status)\(asked.map { " (it asks to wait for \($0))" } ?? ""): \(error.message)"
                 hint =
                     answer.status == 429

@@ -9,7 +9,7 @@ public struct Endpoint: Sendable, Decodable, CustomStringConvertible {
 
     private let origin: String
     private var path: String
-    private let query: String?
+    private var query: String?
     let host: String
 
     /// Errors do not repeat the text, which may hold a secret.
@@ -43,6 +43,12 @@ public struct Endpoint: Sendable, Decodable, CustomStringConvertible {
 
     /// `path` is percent-encoded, and begins with a slash.
     public func appending(_ path: String) -> Endpoint { self.replacingPath(self.directory + path) }
+
+    var withoutQuery: Endpoint {
+        var copy = self
+        copy.query = nil
+        return copy
+    }
 
     /// The URL of a metadata document about this one: its path follows the well-known name (RFC 8414, 3.1).
     package func wellKnown(_ name: String) -> Endpoint { self.replacingPath("/.well-known/\(name)\(self.directory)") }
