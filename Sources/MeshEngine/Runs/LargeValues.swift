@@ -38,7 +38,10 @@ extension ActorClient {
     /// Astromesh's answer shows results of steps too, up to this size.
     private static let shownResultBytesMax = 512 << 10
 
-    /// Calls a run actor. The permit is released after the first try, so that a partition without a leader holds none.
+    /// Calls a run actor.
+    ///
+    /// A repeat keeps the permit only if this node leads the partition, and so is slow itself. Otherwise a partition
+    /// without a leader could take every permit.
     func call<Answer: Decodable>(
         run id: String, _ command: RunActor.Command, entries: [[UInt8]] = [], hasParent: Bool = false,
         holding permit: Permits.Permit? = nil
@@ -49,8 +52,15 @@ extension ActorClient {
             line = JSON.encode(try await self.storingLargeValues(of: command, hasParent: hasParent))
         }
         let body = entries.reduce(into: line) { $0 += [0x0A] + $1 }
-        return try Lines.answer(
-            Answer.self, in: try await self.send(body, to: SystemPath.run(id), tried: { permit?.release() }))
+        let path = SystemPath.run(id)
+        defer { permit?.release() }
+        let reply = try await self.send(
+            body, to: path,
+            failed: {
+                let mesh = self.mesh as? any PartitionedMesh
+                if mesh.map({ $0.leads($0.placement.partition(of: path)) }) != true { permit?.release() }
+            })
+        return try Lines.answer(Answer.self, in: reply)
     }
 
     func loadingLargeValues(of entry: JournalEntry, _ detail: JournalDetail) async throws -> JournalEntry {

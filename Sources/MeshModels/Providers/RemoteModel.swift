@@ -119,7 +119,8 @@ struct RemoteModel: ChatModel {
     }
 
     private func exchange(
-        _ request: HTTPClientRequest, _ sent: ModelCall.Request, on http: OutboundClient, key: APIKey?, watchdog: Watchdog,
+        _ request: HTTPClientRequest, _ sent: ModelCall.Request, on http: OutboundClient, key: APIKey?,
+        watchdog: Watchdog,
         emit: @escaping @Sendable (ChatEvent) -> Void
     ) async -> Result<Answer, ModelFailure> {
         var reader = ResponseReader(sent, key: key, emit: emit)

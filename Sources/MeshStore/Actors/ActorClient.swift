@@ -21,17 +21,17 @@ package struct ActorClient: Sendable {
         try Lines.answer(type, in: try await self.send(Lines.join(command, entries), to: path))
     }
 
-    /// Returns the reply as it is. After the first try it calls `tried`, and `repeated` replaces the body.
+    /// Returns the reply as it is. After a failed try it calls `failed`, and `repeated` replaces the body.
     package func send(
-        _ body: [UInt8], to path: ActorPath, repeated: (() -> [UInt8])? = nil, tried: (() -> Void)? = nil
+        _ body: [UInt8], to path: ActorPath, repeated: (() -> [UInt8])? = nil, failed: (() -> Void)? = nil
     ) async throws -> [UInt8] {
         var message = OutgoingMessage(path: path, body: body, timeout: Self.callTimeouts.lowerBound)
         var backoff = PollBackoff(for: self.timeout)
         while true {
             do {
-                defer { tried?() }
                 return try await self.mesh.call(message).body
             } catch let error as MeshError where [.unavailable, .overloaded, .deadlineExceeded].contains(error.code) {
+                failed?()
                 guard try await backoff.wait() else {
                     var error = error
                     if error.hint.isEmpty {
