@@ -14,7 +14,7 @@ from typing import Any
 from . import _exceptions, _json, _threads
 from ._actor import ActorContext, ActorDefinition, AfterIdle, AfterMessage, OneTime
 from ._connection import Connection, Frame
-from ._errors import InvalidInput, MeshError
+from ._errors import InvalidInput, InvalidOutput, MeshError
 
 log = logging.getLogger("meshnode")
 _STOP_HOOK_SECONDS = 10
@@ -113,7 +113,7 @@ class Activation:
             "set": {key: _json.decode(value) for key, value in changes.items() if value is not None},
             "delete": [key for key, value in changes.items() if value is None],
         }
-        _json.encode_result(fields, None, f"the turn of {context.path}")
+        _json.encode_lossy(fields, f"the turn of {context.path}", InvalidOutput)
         self._connection.send({"type": "answer", "id": self._id, **fields})
 
     def _message(self, envelope: Frame) -> Any:

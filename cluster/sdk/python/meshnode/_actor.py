@@ -94,7 +94,7 @@ class State(MutableMapping[str, Any]):
     def changes(self) -> dict[str, bytes | None]:
         """What differs from the stored state; None stands for a deleted key."""
         for key, value in self._open.items():
-            self._current[key] = _json.encode_result(value, None, f"the state '{key}'")
+            self._current[key] = _json.encode_result(value, None, f"the state '{key}'", all_fields=True)
         keys = self._touched | self._open.keys()
         return {key: self._current.get(key) for key in keys if self._current.get(key) != self._stored.get(key)}
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import functools
 import sys
 import types
-from collections.abc import Callable, Coroutine, Generator
+from collections.abc import AsyncGenerator, Callable, Coroutine, Generator
 from typing import Any, NoReturn, TypeVar
 
 T = TypeVar("T")
@@ -36,11 +36,7 @@ class Call(Coroutine[Any, Any, T]):
 
     def __init__(self, coroutine: Coroutine[Any, Any, T], awaits: Awaits, method: str) -> None:
         self._coroutine, self._awaits = coroutine, awaits
-        caller = sys._getframe(1)
-        while caller.f_back and caller.f_globals.get("__name__") in (__name__, "meshnode._context"):
-            caller = caller.f_back
-        self._place = f"ctx.{method}() at {caller.f_code.co_filename}:{caller.f_lineno}"
-        awaits.pending[id(self)] = self._place
+        awaits.pending[id(self)] = self._place = _place_of(method)
 
     def claim(self) -> None:
         """Notes that the call is awaited, or was given to something that awaits or closes it."""
@@ -122,6 +118,55 @@ class Call(Coroutine[Any, Any, T]):
         raise _not_awaited(self._place)
 
 
+class _Unread:
+    """The chunks of a child. The child starts with the first read, so a stream that nobody reads is a mistake."""
+
+    def __init__(self, chunks: Any, awaits: Awaits) -> None:
+        self._chunks, self._awaits = chunks, awaits
+        awaits.pending[id(self)] = _place_of("stream")
+
+    def __del__(self) -> None:
+        if place := self._awaits.pending.pop(id(self), None):
+            self._awaits.forgotten = self._awaits.forgotten or place
+
+    def __getattr__(self, name: str) -> Any:
+        return getattr(self._chunks, name)
+
+    @property  # type: ignore[misc]
+    def __class__(self) -> type:
+        """For `inspect.isasyncgen` and `inspect.isgenerator`."""
+        return type(self._chunks)
+
+    def _claimed(self) -> Any:
+        self._awaits.pending.pop(id(self), None)
+        return self._chunks
+
+
+class Stream(_Unread, AsyncGenerator[Any, Any]):
+    def __anext__(self) -> Any:
+        return self._claimed().__anext__()
+
+    def asend(self, value: Any) -> Any:
+        return self._claimed().asend(value)
+
+    def athrow(self, *error: Any) -> Any:
+        return self._claimed().athrow(*error)
+
+    def aclose(self) -> Any:
+        return self._claimed().aclose()
+
+
+class BlockingStream(_Unread, Generator[Any, Any, Any]):
+    def send(self, value: Any) -> Any:
+        return self._claimed().send(value)
+
+    def throw(self, *error: Any) -> Any:
+        return self._claimed().throw(*error)
+
+    def close(self) -> None:
+        self._claimed().close()
+
+
 class WatchedMethod(functools.partial[Any]):
     """An `async def` method whose calls go through `watch`. As a partial, it passes `inspect.iscoroutinefunction`."""
 
@@ -131,5 +176,14 @@ class WatchedMethod(functools.partial[Any]):
         return self.watch(self.func.__name__, self.func(*args, **options))
 
 
+def _place_of(method: str) -> str:
+    caller = sys._getframe(1)
+    while caller.f_back and caller.f_globals.get("__name__") in (__name__, "meshnode._context", "meshnode._blocking"):
+        caller = caller.f_back
+    return f"ctx.{method}() at {caller.f_code.co_filename}:{caller.f_lineno}"
+
+
 def _not_awaited(place: str) -> TypeError:
+    if place.startswith("ctx.stream("):
+        return TypeError(f"{place} was not iterated, so its agent never ran; loop over its chunks, or use ctx.call")
     return TypeError(f"{place} was not awaited; put `await` before it, or use ctx.blocking in a `def` function")

@@ -7,16 +7,23 @@ import functools
 import uuid
 from collections.abc import Awaitable, Callable, Iterable, Iterator
 from datetime import datetime
-from typing import TYPE_CHECKING, Any, TypeVar, overload
+from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, TypeVar, overload
 
+from ._awaits import BlockingStream
 from ._threads import block, block_iterating, invoke
 
 if TYPE_CHECKING:
+    from typing_extensions import Unpack
+
     from ._context import Answer, Context, Seconds, Target
+    from ._signatures import Agent, ChildOptions, Chunks, Trigger
+    from ._steps import Retry
 
     Branch = tuple[Target, Any] | Callable[[], Any]
 
+A = TypeVar("A")
 T = TypeVar("T")
+P = ParamSpec("P")
 
 
 class BlockingContext:
@@ -45,9 +52,58 @@ class BlockingContext:
     @overload
     def step(self, name: str, function: Callable[..., Any], /, *args: Any, returns: type[T], **kwargs: Any) -> T: ...
     @overload
-    def step(self, name: str, function: Callable[..., Awaitable[T]], /, *args: Any, **kwargs: Any) -> T: ...
+    def step(self, name: str, function: Callable[..., Any], /, *args: Any, returns: object, **kwargs: Any) -> Any: ...
     @overload
-    def step(self, name: str, function: Callable[..., T], /, *args: Any, **kwargs: Any) -> T: ...
+    def step(
+        self, name: str, function: Callable[..., Awaitable[T]], /, *, retry: Retry | int | None, **kwargs: Any
+    ) -> T: ...
+    @overload
+    def step(
+        self,
+        name: str,
+        function: Callable[Concatenate[A, ...], Awaitable[T]],
+        first: A,
+        /,
+        *args: Any,
+        retry: Retry | int | None,
+        **kwargs: Any,
+    ) -> T: ...
+    @overload
+    def step(self, name: str, function: Callable[..., T], /, *, retry: Retry | int | None, **kwargs: Any) -> T: ...
+    @overload
+    def step(
+        self,
+        name: str,
+        function: Callable[Concatenate[A, ...], T],
+        first: A,
+        /,
+        *args: Any,
+        retry: Retry | int | None,
+        **kwargs: Any,
+    ) -> T: ...
+    @overload
+    def step(self, name: str, function: Callable[..., Awaitable[T]], /, *, once: bool, **kwargs: Any) -> T: ...
+    @overload
+    def step(
+        self,
+        name: str,
+        function: Callable[Concatenate[A, ...], Awaitable[T]],
+        first: A,
+        /,
+        *args: Any,
+        once: bool,
+        **kwargs: Any,
+    ) -> T: ...
+    @overload
+    def step(self, name: str, function: Callable[..., T], /, *, once: bool, **kwargs: Any) -> T: ...
+    @overload
+    def step(
+        self, name: str, function: Callable[Concatenate[A, ...], T], first: A, /, *args: Any, once: bool, **kwargs: Any
+    ) -> T: ...
+    @overload
+    def step(self, name: str, function: Callable[P, Awaitable[T]], /, *args: P.args, **kwargs: P.kwargs) -> T: ...
+    @overload
+    def step(self, name: str, function: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> T: ...
     def step(self, name: str, function: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:
         return block(self._loop, lambda: self._context.step(name, function, *args, **kwargs))
 
@@ -63,11 +119,40 @@ class BlockingContext:
     def sleep(self, seconds: Seconds) -> None:
         block(self._loop, lambda: self._context.sleep(seconds))
 
+    @overload
+    def call(self, agent: str, input: Any = None, *, returns: type[T], **options: Unpack[ChildOptions]) -> T: ...
+    @overload
+    def call(self, agent: str, input: Any = None, *, returns: Any = None, **options: Unpack[ChildOptions]) -> Any: ...
+    @overload
+    def call(self, agent: Agent[A, Any], input: A, *, returns: type[T], **options: Unpack[ChildOptions]) -> T: ...
+    @overload
+    def call(
+        self, agent: Trigger[Any], input: None = None, *, returns: type[T], **options: Unpack[ChildOptions]
+    ) -> T: ...
+    @overload
+    def call(self, agent: Agent[A, Chunks], input: A, **options: Unpack[ChildOptions]) -> Any: ...
+    @overload
+    def call(self, agent: Trigger[Chunks], input: None = None, **options: Unpack[ChildOptions]) -> Any: ...
+    @overload
+    def call(self, agent: Agent[A, Awaitable[T]], input: A, **options: Unpack[ChildOptions]) -> T: ...
+    @overload
+    def call(self, agent: Trigger[Awaitable[T]], input: None = None, **options: Unpack[ChildOptions]) -> T: ...
+    @overload
+    def call(self, agent: Agent[A, T], input: A, **options: Unpack[ChildOptions]) -> T: ...
+    @overload
+    def call(self, agent: Trigger[T], input: None = None, **options: Unpack[ChildOptions]) -> T: ...
+    @overload
+    def call(self, agent: Agent[A, Any], input: A, *, returns: Any, **options: Unpack[ChildOptions]) -> Any: ...
+    @overload
+    def call(
+        self, agent: Trigger[Any], input: None = None, *, returns: Any, **options: Unpack[ChildOptions]
+    ) -> Any: ...
     def call(self, agent: Target, input: Any = None, **options: Any) -> Any:
         return block(self._loop, lambda: self._context.call(agent, input, **options))
 
     def stream(self, agent: Target, input: Any = None, **options: Any) -> Iterator[Any]:
-        return block_iterating(self._loop, lambda: self._context.stream(agent, input, **options))
+        chunks = block_iterating(self._loop, lambda: self._context.stream(agent, input, **options))
+        return BlockingStream(chunks, self._context._execution.awaits)
 
     def sequence(self, branches: Iterable[Branch]) -> list[Any]:
         """A branch is an agent and its input, or a function without arguments, which gets a thread of its own."""

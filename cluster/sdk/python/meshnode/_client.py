@@ -227,7 +227,7 @@ class Client:
         contract = await self._checked_contract(name, verb)
         if payload is None and (contract.input_schema or {}).get("type") == "object":
             payload = {}
-        body = _json.encode_input({"input": payload, **options}, f"the input for '{name}'", lossless=True)
+        body = _json.encode_input({"input": payload, **options}, f"the input for '{name}'")
         return f"/v1/agents/{segment(name)}/run", body
 
     async def _checked_contract(self, name: str, verb: Literal["call", "stream", "send", "subscribe"]) -> AgentContract:

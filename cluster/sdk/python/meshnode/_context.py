@@ -11,22 +11,28 @@ from collections.abc import AsyncGenerator, Awaitable, Callable, Coroutine, Iter
 from contextvars import ContextVar
 from dataclasses import dataclass
 from datetime import datetime, timedelta, timezone
-from typing import TYPE_CHECKING, Any, Generic, TypeVar, overload
+from typing import TYPE_CHECKING, Any, Concatenate, Generic, ParamSpec, TypeVar, overload
 
 from . import _json, _threads
-from ._awaits import Call, WatchedMethod
+from ._awaits import Call, Stream, WatchedMethod
 from ._blocking import BlockingContext
 from ._branches import Start, run_branches
 from ._chunks import ChunkFilter
 from ._errors import InvalidInput, InvalidOutput, from_wire
+from ._losses import Loss
 from ._scope import Scope, current_scope
 from ._steps import ActiveStep, Retry, current_step, result_adapter, run_step
 from ._usage import Budget, run_options
 
 if TYPE_CHECKING:
-    from ._execution import Execution
+    from typing_extensions import Unpack
 
+    from ._execution import Execution
+    from ._signatures import Agent, ChildOptions, Chunks, Trigger
+
+A = TypeVar("A")
 T = TypeVar("T")
+P = ParamSpec("P")
 Pending = Coroutine[Any, Any, T]
 Target = str | Callable[..., Any]
 """An agent's name, or a function that was registered as one."""
@@ -96,15 +102,71 @@ class Context:
         step = self._step()
         return step.traceparent if step else self._execution.frame.get("traceparent")
 
+    # A ParamSpec allows no further keywords, so beside an option only the first argument is checked.
     @overload
     def step(
         self, name: str, function: Callable[..., Any], /, *args: Any, returns: type[T], **kwargs: Any
     ) -> Pending[T]: ...
     @overload
-    def step(self, name: str, function: Callable[..., Awaitable[T]], /, *args: Any, **kwargs: Any) -> Pending[T]: ...
-    @overload
-    def step(self, name: str, function: Callable[..., T], /, *args: Any, **kwargs: Any) -> Pending[T]: ...
     def step(
+        self, name: str, function: Callable[..., Any], /, *args: Any, returns: object, **kwargs: Any
+    ) -> Pending[Any]: ...
+    @overload
+    def step(
+        self, name: str, function: Callable[..., Awaitable[T]], /, *, retry: Retry | int | None, **kwargs: Any
+    ) -> Pending[T]: ...
+    @overload
+    def step(
+        self,
+        name: str,
+        function: Callable[Concatenate[A, ...], Awaitable[T]],
+        first: A,
+        /,
+        *args: Any,
+        retry: Retry | int | None,
+        **kwargs: Any,
+    ) -> Pending[T]: ...
+    @overload
+    def step(
+        self, name: str, function: Callable[..., T], /, *, retry: Retry | int | None, **kwargs: Any
+    ) -> Pending[T]: ...
+    @overload
+    def step(
+        self,
+        name: str,
+        function: Callable[Concatenate[A, ...], T],
+        first: A,
+        /,
+        *args: Any,
+        retry: Retry | int | None,
+        **kwargs: Any,
+    ) -> Pending[T]: ...
+    @overload
+    def step(self, name: str, function: Callable[..., Awaitable[T]], /, *, once: bool, **kwargs: Any) -> Pending[T]: ...
+    @overload
+    def step(
+        self,
+        name: str,
+        function: Callable[Concatenate[A, ...], Awaitable[T]],
+        first: A,
+        /,
+        *args: Any,
+        once: bool,
+        **kwargs: Any,
+    ) -> Pending[T]: ...
+    @overload
+    def step(self, name: str, function: Callable[..., T], /, *, once: bool, **kwargs: Any) -> Pending[T]: ...
+    @overload
+    def step(
+        self, name: str, function: Callable[Concatenate[A, ...], T], first: A, /, *args: Any, once: bool, **kwargs: Any
+    ) -> Pending[T]: ...
+    @overload
+    def step(
+        self, name: str, function: Callable[P, Awaitable[T]], /, *args: P.args, **kwargs: P.kwargs
+    ) -> Pending[T]: ...
+    @overload
+    def step(self, name: str, function: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> Pending[T]: ...
+    def step(  # type: ignore[misc]  # The function's own keywords cannot be named like an option.
         self,
         name: str,
         function: Callable[..., Any],
@@ -118,6 +180,7 @@ class Context:
         """Calls `function(*args, **kwargs)`, and records its result or exception.
 
         The result goes through JSON, and comes back as the type `returns`, by default the function's return annotation.
+        With `AgentMesh(keep_types=True)` it needs neither, and comes back as the type that it had.
         `retry` is a `Retry` or a number of attempts. With `once`, an interrupted step raises `OutcomeUnknown` instead
         of being executed again.
         """
@@ -134,7 +197,11 @@ class Context:
         body = functools.partial(_threads.invoke, function, *args, **kwargs)
         scope = self._scope()
         policy = Retry(retry) if isinstance(retry, int) else retry
-        return self._watch("step", run_step(self._execution, scope, scope.key(name), fields, body, adapter, policy))
+        keeps = returns is not Any and self._execution.handler.keep_types
+        if returns is None and adapter is None and not keeps:
+            self._execution.has_plain_results = True
+        key = scope.key(name)
+        return self._watch("step", run_step(self._execution, scope, key, fields, body, adapter, policy, keeps))
 
     def now(self) -> Pending[datetime]:
         """The time in UTC, recorded."""
@@ -155,6 +222,42 @@ class Context:
         key = self._scope().key("sleep")
         return self._watch("sleep", self._wait("sleep", key, {"ms": milliseconds(seconds)}, lambda _: None))
 
+    @overload
+    def call(
+        self, agent: str, input: Any = None, *, returns: type[T], **options: Unpack[ChildOptions]
+    ) -> Pending[T]: ...
+    @overload
+    def call(
+        self, agent: str, input: Any = None, *, returns: Any = None, **options: Unpack[ChildOptions]
+    ) -> Pending[Any]: ...
+    @overload
+    def call(
+        self, agent: Agent[A, Any], input: A, *, returns: type[T], **options: Unpack[ChildOptions]
+    ) -> Pending[T]: ...
+    @overload
+    def call(
+        self, agent: Trigger[Any], input: None = None, *, returns: type[T], **options: Unpack[ChildOptions]
+    ) -> Pending[T]: ...
+    @overload
+    def call(self, agent: Agent[A, Chunks], input: A, **options: Unpack[ChildOptions]) -> Pending[Any]: ...
+    @overload
+    def call(self, agent: Trigger[Chunks], input: None = None, **options: Unpack[ChildOptions]) -> Pending[Any]: ...
+    @overload
+    def call(self, agent: Agent[A, Awaitable[T]], input: A, **options: Unpack[ChildOptions]) -> Pending[T]: ...
+    @overload
+    def call(self, agent: Trigger[Awaitable[T]], input: None = None, **options: Unpack[ChildOptions]) -> Pending[T]: ...
+    @overload
+    def call(self, agent: Agent[A, T], input: A, **options: Unpack[ChildOptions]) -> Pending[T]: ...
+    @overload
+    def call(self, agent: Trigger[T], input: None = None, **options: Unpack[ChildOptions]) -> Pending[T]: ...
+    @overload
+    def call(
+        self, agent: Agent[A, Any], input: A, *, returns: Any, **options: Unpack[ChildOptions]
+    ) -> Pending[Any]: ...
+    @overload
+    def call(
+        self, agent: Trigger[Any], input: None = None, *, returns: Any, **options: Unpack[ChildOptions]
+    ) -> Pending[Any]: ...
     def call(
         self,
         agent: Target,
@@ -166,10 +269,17 @@ class Context:
         budget: Budget | None = None,
         returns: Any = None,
     ) -> Pending[Any]:
-        """Runs an agent as a child, on any worker, and returns its output: JSON data, or the type `returns`."""
-        key, fields = self._child(agent, input, session, context, timeout, budget)
+        """Runs an agent as a child, on any worker, and returns its output: JSON data, or the type `returns`.
+
+        With `AgentMesh(keep_types=True)`, `returns` is by default the return annotation of a function given as `agent`.
+        """
+        key, fields, loss = self._child(agent, input, session, context, timeout, budget)
+        if returns is None and self._execution.handler.keep_types:
+            returns = getattr(agent, "agent_output", None)
+        elif returns is None and callable(agent):
+            self._execution.has_plain_results = True
         adapter, what = _json.adapter_for(returns or Any), f"the output of '{fields['agent']}'"
-        result = self._wait("call", key, fields, lambda output: _json.convert(output, adapter, what, InvalidOutput))
+        result = self._call(key, fields, loss, lambda output: _json.convert(output, adapter, what, InvalidOutput))
         return self._watch("call", result)
 
     def stream(
@@ -183,8 +293,8 @@ class Context:
         budget: Budget | None = None,
     ) -> AsyncGenerator[Any]:
         """Runs an agent as a child, and yields its chunks. In a replay, text arrives in fewer and longer chunks."""
-        key, fields = self._child(agent, input, session, context, timeout, budget)
-        return self._stream(key, {**fields, "stream": True})
+        key, fields, loss = self._child(agent, input, session, context, timeout, budget)
+        return Stream(self._stream(key, {**fields, "stream": True}, loss), self._execution.awaits)
 
     def sequence(self, branches: Iterable[Branch]) -> Pending[list[Any]]:
         """Runs the branches concurrently, and returns their results in order. The first failure cancels the rest."""
@@ -228,7 +338,7 @@ class Context:
     async def progress(self, data: Any) -> None:
         """Sends a `progress` event to those who watch the run now. It is not recorded."""
         step = self._step()
-        encoded = _json.encode_result(data, None, "the progress")
+        encoded = _json.encode_lossy(data, "the progress", InvalidOutput)
         self._execution.send("progress", step.key if step else "body", {}, "data", encoded)
         await self._execution.connection.pace()
 
@@ -280,7 +390,7 @@ class Context:
         if not isinstance(schema, dict):
             schema = adapter.json_schema() if adapter else {}
         fields = {"prompt": prompt, "schema": schema, **_timeout(timeout)}
-        _json.encode_input(fields, "the question")
+        _json.encode_lossy(fields, "the question", InvalidInput)
 
         def answer(given: dict[str, Any]) -> T:
             value = _json.convert(given.get("input"), adapter, "the answer", InvalidInput)
@@ -296,12 +406,18 @@ class Context:
         context: dict[str, Any] | None,
         timeout: Seconds | None,
         budget: Budget | None,
-    ) -> tuple[str, dict[str, Any]]:
+    ) -> tuple[str, dict[str, Any], Loss | None]:
         name = agent_name(agent)
         fields = {"agent": name, "input": input, **run_options(session, context, budget), **_timeout(timeout)}
-        encoded = _json.encode_input(fields, f"the input for '{name}'", lossless=True)
+        encoded = _json.encode_lossy(fields, f"the input for '{name}'", InvalidInput)
         # A copy, since the caller may change the input before it awaits the call.
-        return self._scope().key(name), _json.decode(encoded)
+        return self._scope().key(name), _json.decode(encoded), _json.loss_in(fields, encoded)
+
+    async def _call(self, key: str, fields: dict[str, Any], loss: Loss | None, convert: Callable[[Any], T]) -> T:
+        # An earlier SDK started children with such an input, and their parents must be able to continue.
+        if loss is not None and not await self._execution.has_begun(key):
+            _json.refuse(loss, f"the input for '{fields['agent']}'", InvalidInput)
+        return await self._wait("call", key, fields, convert)
 
     async def _wait(self, kind: str, key: str, fields: dict[str, Any], convert: Callable[[Any], T]) -> T:
         answer = await self._execution.request(kind, key, fields)
@@ -309,10 +425,10 @@ class Context:
             raise from_wire(answer["error"], fields.get("agent", ""))
         return convert(answer.get("value"))
 
-    async def _stream(self, key: str, fields: dict[str, Any]) -> AsyncGenerator[Any]:
+    async def _stream(self, key: str, fields: dict[str, Any], loss: Loss | None) -> AsyncGenerator[Any]:
         frames: asyncio.Queue[dict[str, Any] | None] = asyncio.Queue()
         self._execution.listeners[key] = frames.put_nowait
-        result = asyncio.create_task(self._wait("call", key, fields, lambda output: output))
+        result = asyncio.create_task(self._call(key, fields, loss, lambda output: output))
         result.add_done_callback(lambda _: frames.put_nowait(None))
         chunks, has_streamed = ChunkFilter(fields["agent"]), False
         try:

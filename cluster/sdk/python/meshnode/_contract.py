@@ -8,6 +8,7 @@ from typing import Any, Literal
 
 from pydantic import BaseModel, ConfigDict, Field, field_validator
 
+from ._coercions import DECLARED
 from ._errors import InvocationMismatch
 
 
@@ -69,6 +70,11 @@ class AgentContract(CatalogEntry):
     mcp: bool = True
     workers: int = 0
     """How many workers were attached when the contract was read."""
+
+    @field_validator("input_schema")
+    @classmethod
+    def _as_declared(cls, schema: dict[str, Any] | None) -> Any:
+        return schema and schema.get(DECLARED, schema)
 
     @property
     def subject(self) -> str:

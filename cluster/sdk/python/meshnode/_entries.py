@@ -10,7 +10,8 @@ from typing import TYPE_CHECKING, Any, Generic, Literal, TypeVar
 
 from pydantic import BaseModel
 
-from ._errors import NotFound, TooLarge
+from . import _json
+from ._errors import InvalidInput, NotFound, TooLarge
 from ._http import segment
 
 if TYPE_CHECKING:
@@ -97,7 +98,9 @@ def content_of(row: Mapping[str, Any]) -> bytes | None:
 
 def to_bytes(value: BaseModel | bytes | str) -> bytes:
     if isinstance(value, BaseModel):
-        return value.model_dump_json(by_alias=True).encode()
+        data = value.model_dump_json(by_alias=True).encode()
+        _json.refuse(_json.loss_in(value, data, all_fields=False), f"the {type(value).__name__}", InvalidInput)
+        return data
     if isinstance(value, str):
         return value.encode()
     if isinstance(value, bytes | bytearray | memoryview):

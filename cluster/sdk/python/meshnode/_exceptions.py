@@ -13,9 +13,12 @@ from typing import Any
 from pydantic import ValidationError
 from pydantic_core import InitErrorDetails, PydanticCustomError
 
+from ._attributes import AttributePacker, AttributeUnpacker, is_left_out
 from ._errors import MeshError, from_wire
+from ._typed import attributes_of
 
 _TEXT_MAX = 16_000
+_DEPTH_MAX = 3
 
 
 def describe(error: BaseException) -> dict[str, Any]:
@@ -34,9 +37,13 @@ def describe(error: BaseException) -> dict[str, Any]:
     return {**described, "hint": _clean(error.hint)} if error.hint else described
 
 
-def record(error: Exception) -> dict[str, Any]:
-    """Like `describe`, with what `rebuild` needs."""
+def record(error: Exception, depth: int = 0) -> dict[str, Any]:
+    """Like `describe`, with what `rebuild` needs. `depth` counts the exceptions that hold this one."""
+    if depth > _DEPTH_MAX:
+        raise ValueError("the exceptions are nested too deeply")
     described = describe(error)
+    if depth:
+        del described["details"]["traceback"]
     attributes = _plain_items(vars(error))
     arguments = list(error.args) if _is_plain(error.args) else [_text(error)]
     if isinstance(error, OSError) and isinstance(error.filename, str):
@@ -45,24 +52,55 @@ def record(error: Exception) -> dict[str, Any]:
         arguments = [error.title, [[each["type"], each["loc"], _clean(each["msg"])] for each in error.errors()[:50]]]
     classes = [_name(base) for base in type(error).__mro__ if issubclass(base, Exception)]
     described["details"]["exception"] = json.dumps([classes, arguments, attributes])
+    if typed := _typed_parts(error, attributes, depth):
+        described["details"]["exception_parts"] = json.dumps(typed)
     return described
 
 
 def rebuild(error: Mapping[str, Any]) -> Exception:
     """The recorded exception, or an instance of its nearest base class that still exists."""
-    recorded = (error.get("details") or {}).get("exception")
-    if recorded is None:
+    details = error.get("details") or {}
+    if (recorded := details.get("exception")) is None:
         return from_wire(error)
     classes, arguments, attributes = json.loads(recorded)
+    attributes.update(AttributeUnpacker(rebuild).parts(json.loads(details.get("exception_parts", "{}"))))
+    arguments = attributes.pop("args", arguments)
     for kind in filter(None, map(_find, classes)):
         with contextlib.suppress(Exception):
-            rebuilt = _instantiate(kind, arguments)
+            rebuilt = _instantiate(kind, list(arguments))
             if isinstance(rebuilt, MeshError):
                 vars(rebuilt).update(vars(from_wire(error)))
             for name, value in attributes.items():
-                setattr(rebuilt, name, value)
+                with contextlib.suppress(AttributeError, TypeError):  # The constructor has set a read-only one.
+                    object.__setattr__(rebuilt, name, value)
             return rebuilt
     return from_wire(error)
+
+
+def _typed_parts(error: Exception, plain: Mapping[str, Any], depth: int) -> dict[str, Any]:
+    """The attributes, arguments and cause that are more than JSON data."""
+    packer = AttributePacker(lambda inner: record(inner, depth + 1))
+    own = vars(error)
+    # Setting an OSError's field to None changes its text. `obj` is whatever lacked an attribute.
+    parts = {
+        name: value
+        for name, value in attributes_of(error).items()
+        if name in own or value is not None or not hasattr(OSError, name)
+        if name != "obj" or not isinstance(error, AttributeError)
+    }
+    if isinstance(error.__cause__, Exception):
+        parts["__cause__"] = error.__cause__
+    packed = {name: packer.attribute(name, value) for name, value in parts.items()}
+    typed = {
+        name: each
+        for name, each in packed.items()
+        if name not in plain or not (is_left_out(each) or each == plain[name])
+    }
+    arguments = packer.attribute("args", list(error.args))
+    is_whole = isinstance(arguments, list) and not any(map(is_left_out, arguments))
+    if is_whole and not (_is_plain(error.args) and arguments == list(error.args)):
+        typed["args"] = arguments
+    return typed
 
 
 def _user_frames(error: BaseException) -> TracebackType | None:

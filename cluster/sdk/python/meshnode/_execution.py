@@ -8,12 +8,13 @@ import logging
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
 
-from . import _exceptions, _intercept, _json, _tracing
+from . import _exceptions, _intercept, _json, _results, _tracing
 from ._awaits import Awaits
 from ._connection import Connection, Frame
 from ._context import Context, current_context
-from ._errors import MeshError, from_wire
+from ._errors import ConnectionDenied, MeshError, NotFound, from_wire
 from ._files import Files, View, current_view
+from ._http import segment
 from ._scope import Scope, current_scope
 from ._usage import Usage
 
@@ -39,6 +40,8 @@ class Execution:
         self.loop = asyncio.get_running_loop()
         self.usage = Usage()
         self.awaits = Awaits()
+        self.has_plain_results = False
+        """A step or a child has been called whose result is JSON data for lack of `keep_types`."""
         self.is_stopped = False
         """Nothing more may be sent about its steps, not even that they were canceled."""
         self.busy_tasks: list[asyncio.Task[Any]] = []
@@ -86,6 +89,18 @@ class Execution:
             if kind in ("step", "call", "sleep", "ask") and not is_over:
                 self.cancel(key)
             raise
+
+    async def has_begun(self, key: str) -> bool:
+        """Whether an earlier execution has begun the step or the child."""
+        if self.frame.get("attempt", 1) == 1:
+            return False
+        if (await self.request("peek", key, {}))["type"] == "result":
+            return True
+        try:
+            run = await self.files.transport.get(f"/v1/runs/{segment(self.frame['run'])}")
+        except (NotFound, ConnectionDenied):  # The role `worker` reads only the runs that its key has started.
+            return False
+        return any(step["key"] == key for step in run["steps"])
 
     def cancel(self, key: str) -> None:
         if not self.is_stopped:
@@ -135,6 +150,8 @@ class Execution:
 
     def _fail(self, error: BaseException) -> None:
         described = _exceptions.describe(error)
+        if self.has_plain_results and (hint := _results.hint_for(error)):
+            described["hint"] = hint
         self._finish({"error": described})
         run, is_expected = self.frame.get("run", ""), isinstance(error, MeshError)
         log.warning(

@@ -59,7 +59,7 @@ class Files:
     def __init__(self, transport: Transport, run: Mapping[str, Any]) -> None:
         self.lock = threading.RLock()
         self.is_closed = False
-        self._transport, self._run = transport, run
+        self.transport, self._run = transport, run
         self._table: dict[str, File] | None = None
         self._changed: set[str] = set()
         self._emptied: set[str] = set()
@@ -69,7 +69,7 @@ class Files:
     def table(self) -> dict[str, File]:
         if self.is_closed:
             raise failure(errno.ESTALE, "", "the run that this thread belongs to has ended")
-        if self._table is None and (stored := in_process.get(self._transport.nodes[0].socket or "")):
+        if self._table is None and (stored := in_process.get(self.transport.nodes[0].socket or "")):
             files = stored(self._run["agent"], self._run.get("session"))
             self._table = {path: File(len(data), 0, bytearray(data)) for path, data in files.items()}
         if self._table is None:
@@ -185,7 +185,7 @@ class Files:
         # An empty owner is the admin token. An older node names no owner.
         owner = self._run["owner"] or "" if "owner" in self._run else None
         query = {"session": self._run.get("session"), "owner": owner}
-        transport = self._transport.fork()
+        transport = self.transport.fork()
 
         async def get() -> Response:
             try:

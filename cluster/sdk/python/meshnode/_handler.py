@@ -12,6 +12,7 @@ from pydantic import PydanticUserError, TypeAdapter
 
 from . import _json, _threads
 from ._blocking import BlockingContext
+from ._coercions import input_schema
 from ._context import Context
 from ._contract import AgentSpec
 from ._errors import InvalidInput
@@ -49,9 +50,11 @@ class Handler:
         sources: Sequence[Source] = (),
         active_when: Condition | None = None,
         names: Mapping[str, Any] | None = None,
+        keep_types: bool = False,
     ) -> None:
         """`names` are the local variables at the declaration, which string annotations may refer to."""
         self.function, self.spec, self.name = function, spec, spec.name
+        self.keep_types = keep_types
         self.sources, self.active_when = tuple(sources), active_when
         self.package = (getattr(function, "__module__", None) or "").partition(".")[0]
         self.is_async = _threads.is_async(function)
@@ -158,16 +161,16 @@ class Handler:
         if self._input is not None:
             is_optional = self._input.default is not _EMPTY and self._input_adapter is not None
             adapter = _json.adapter_for(self.input_type | None) if is_optional else self._input_adapter
-            contract["input_schema"] = _schema(adapter, "validation")
+            contract["input_schema"] = input_schema(adapter)
         if self.streaming:
-            contract["chunk_schema"] = _schema(self.output_adapter, "serialization")
+            contract["chunk_schema"] = _output_schema(self.output_adapter)
         elif self.output_adapter is not None and self.invocable:
-            contract["output_schema"] = _schema(self.output_adapter, "serialization")
+            contract["output_schema"] = _output_schema(self.output_adapter)
         return contract
 
 
-def _schema(adapter: TypeAdapter[Any] | None, mode: Literal["validation", "serialization"]) -> dict[str, Any]:
-    return {} if adapter is None else adapter.json_schema(mode=mode)
+def _output_schema(adapter: TypeAdapter[Any] | None) -> dict[str, Any]:
+    return {} if adapter is None else adapter.json_schema(mode="serialization")
 
 
 def _element_type(annotation: Any) -> Any:

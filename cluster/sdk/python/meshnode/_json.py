@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import contextlib
 import functools
 import hashlib
 import json
@@ -14,9 +13,10 @@ from pydantic import TypeAdapter, ValidationError
 from pydantic_core import from_json, to_json
 
 from ._errors import InvalidInput, InvalidOutput, TooLarge
-from ._losses import find_loss
+from ._losses import Loss, find_dropped_field, find_loss
 
 VALUE_BYTES_MAX = 16 << 20
+Failure = type[InvalidInput | InvalidOutput]
 
 
 def encode(value: Any) -> bytes:
@@ -27,41 +27,75 @@ def decode(data: bytes | str) -> Any:
     return from_json(data)
 
 
-def encode_input(value: Any, what: str, *, lossless: bool = False) -> bytes:
-    """JSON for something that a caller sends, or a typed error. `lossless` refuses what JSON would lose."""
-    try:
-        data = _limited(encode(value), what)
-        return _complete(data, value, _ANY, what, InvalidInput) if lossless else data
-    except ValueError as error:
-        raise InvalidInput(f"{what} cannot be serialised: {error}", hint=_SERIALISABLE) from None
+def encode_input(value: Any, what: str) -> bytes:
+    """JSON for something that a caller sends, or a typed error."""
+    data = encode_lossy(value, what, InvalidInput)
+    refuse(loss_in(value, data), what, InvalidInput)
+    return data
 
 
-def encode_result(value: Any, adapter: TypeAdapter[Any] | None, what: str, *, lossless: bool = False) -> bytes:
+def encode_result(value: Any, adapter: TypeAdapter[Any] | None, what: str, *, all_fields: bool = False) -> bytes:
     """JSON for something that a function produced, checked against its annotation.
 
-    `lossless` is for a value that the code gets back. In other results, a masked secret is what its author wants.
+    `all_fields` is for a value that the code gets back. In an output, the contract says which fields callers see.
     """
+    value = validate(value, adapter, what)
+    data = encode_lossy(value, what, InvalidOutput, adapter)
+    refuse(loss_in(value, data, adapter, all_fields=all_fields), what, InvalidOutput)
+    return data
+
+
+def encode_lossy(value: Any, what: str, failure: Failure, adapter: TypeAdapter[Any] | None = None) -> bytes:
+    """JSON with asterisks for a secret, and null for NaN."""
     try:
-        if adapter is not None:
-            value = adapter.validate_python(value)
-        data = _limited(encode(value) if adapter is None else adapter.dump_json(value, by_alias=True), what)
-        return _complete(data, value, adapter or _ANY, what, InvalidOutput) if lossless else data
+        return _limited(encode(value) if adapter is None else adapter.dump_json(value, by_alias=True), what)
+    except ValueError as error:
+        hint = "encode binary data as base64, or store it as an artifact" if "utf-8" in str(error) else _SERIALISABLE
+        raise failure(f"{what} cannot be serialised: {error}", hint=hint) from None
+
+
+def validate(value: Any, adapter: TypeAdapter[Any] | None, what: str) -> Any:
+    try:
+        return value if adapter is None else adapter.validate_python(value)
     except ValidationError as error:
         raise InvalidOutput(f"{what} does not match its annotation: {_summary(error)}") from None
-    except ValueError as error:
-        raise InvalidOutput(f"{what} cannot be serialised: {error}", hint=_SERIALISABLE) from None
 
 
-def convert(
-    value: Any, adapter: TypeAdapter[Any] | None, what: str, failure: type[InvalidInput | InvalidOutput]
-) -> Any:
+def loss_in(
+    value: Any, data: bytes, adapter: TypeAdapter[Any] | None = None, *, all_fields: bool = True
+) -> Loss | None:
+    """The first part of `value` that its JSON has lost."""
+    if value is None or type(value) in (str, int, bool):
+        return None
+    stored = decode(data)
+    if is_equal(value, stored):
+        return None
+    try:
+        dumped = (adapter or _ANY).dump_python(value, by_alias=True, warnings=False)
+    except (TypeError, ValueError):  # A set of models has no such form.
+        dumped = value
+    loss = None if is_equal(dumped, stored) else find_loss(dumped, stored)
+    return loss or (find_dropped_field(value, stored) if all_fields else None)
+
+
+def refuse(loss: Loss | None, what: str, failure: Failure) -> None:
+    if loss is not None:
+        raise failure(f"{what} cannot be stored as JSON: {loss.pointer or '(root)'}: {loss.cause}", hint=loss.fix)
+
+
+def is_equal(first: Any, second: Any) -> bool:
+    try:
+        return bool(first == second)
+    except Exception:  # An array with a serializer of its own may refuse the comparison.
+        return False
+
+
+def convert(value: Any, adapter: TypeAdapter[Any] | None, what: str, failure: Failure) -> Any:
     """A JSON value as an instance of the adapter's type."""
     return value if adapter is None else parse(encode(value), adapter, what, failure)
 
 
-def parse(
-    data: bytes | str, adapter: TypeAdapter[Any] | None, what: str, failure: type[InvalidInput | InvalidOutput]
-) -> Any:
+def parse(data: bytes | str, adapter: TypeAdapter[Any] | None, what: str, failure: Failure) -> Any:
     try:
         return from_json(data) if adapter is None else adapter.validate_json(data)
     except ValidationError as error:
@@ -111,23 +145,6 @@ def digest(arguments: tuple[Any, ...], keywords: Mapping[str, Any]) -> str:
 _canonical = json.JSONEncoder(sort_keys=True, separators=(",", ":")).encode
 _SERIALISABLE = "use JSON data, a dataclass or a pydantic model"
 _ANY: TypeAdapter[Any] = TypeAdapter(Any)
-
-
-def _complete(
-    data: bytes, value: Any, adapter: TypeAdapter[Any], what: str, failure: type[InvalidInput | InvalidOutput]
-) -> bytes:
-    """`data`, unless it has lost a part of `value`."""
-    try:
-        dumped = adapter.dump_python(value, by_alias=True, warnings=False)
-    except (TypeError, ValueError):  # A set of models has no such form.
-        dumped = value
-    stored = decode(data)
-    with contextlib.suppress(Exception):  # An array with a serializer of its own may refuse the comparison.
-        if dumped == stored:
-            return data
-    if loss := find_loss(dumped, stored):
-        raise failure(f"{what} cannot be stored as JSON: {loss.pointer or '(root)'}: {loss.cause}", hint=loss.fix)
-    return data
 
 
 def _limited(data: bytes, what: str) -> bytes:

@@ -49,7 +49,8 @@ class AgentMesh(SharedState):
 
     `url` names one or more nodes, as `http://HOST:PORT`, `https://HOST:PORT` or `unix:PATH`. Without it and `data`, the
     node is found as the command line finds it. `token` is an API key, a JWT or the admin token, and `ca_file` has the
-    certificates to trust. `slots` is how many runs this process executes at once.
+    certificates to trust. `slots` is how many runs this process executes at once. With `keep_types`, a step returns
+    the type that its function returned, and `ctx.call(function)` the type of the function's annotation.
     """
 
     local = LocalNode()
@@ -63,11 +64,13 @@ class AgentMesh(SharedState):
         ca_file: str | os.PathLike[str] | None = None,
         slots: int = 64,
         drain_timeout: float = 30,
+        keep_types: bool = False,
     ) -> None:
         super().__init__(url, data=data, token=token, ca_file=ca_file)
         if slots < 1:
             raise ValueError(f"slots must be at least 1, not {slots}")
         self.slots, self.drain_timeout = slots, drain_timeout
+        self.keep_types = keep_types
         self.instance_id, self._process = _new_instance_id(), os.getpid()
         self._agents: dict[str, Handler] = {}
         self._actors: dict[str, ActorDefinition] = {}
@@ -109,10 +112,11 @@ class AgentMesh(SharedState):
             else:
                 name = spec if isinstance(spec, str) else getattr(function, "__name__", type(function).__name__)
                 given = {"name": name, "description": inspect.getdoc(function) or ""}
-            handler = Handler(function, AgentSpec(**{**given, **fields}), sources, active_when, names)
+            handler = Handler(function, AgentSpec(**{**given, **fields}), sources, active_when, names, self.keep_types)
             self._register(self._agents, handler.name, handler)
             with contextlib.suppress(AttributeError):  # A bound method takes no attributes.
                 function.agent_name = handler.name  # type: ignore[attr-defined]
+                function.agent_output = Any if handler.streaming else handler.output_type  # type: ignore[attr-defined]
             return function
 
         return register(spec) if callable(spec) else register

@@ -14,8 +14,7 @@ from typing import TYPE_CHECKING, Any
 
 from pydantic import PydanticUserError, TypeAdapter
 
-from . import _exceptions, _json, _tracing
-from ._errors import InvalidOutput
+from . import _exceptions, _json, _results, _tracing
 from ._files import View, current_view
 from ._scope import Scope, current_scope
 from ._usage import Usage
@@ -67,6 +66,7 @@ async def run_step(
     body: Callable[[], Awaitable[Any]],
     adapter: TypeAdapter[Any] | None = None,
     retry: Retry | None = None,
+    keep_types: bool = False,
 ) -> Any:
     """The step's value as a replay sees it. `fields` are those of the `step` frame."""
     what = f"the result of the step '{key}'"
@@ -76,21 +76,19 @@ async def run_step(
             execution.files.replay(answer["files"], current_view.get(None) or View(execution.files))
         if answer.get("error"):
             raise _exceptions.rebuild(answer["error"])
-        return _json.parse(answer["value"], adapter, what, InvalidOutput)
+        return _results.restore(answer["value"], adapter, what)
     step = ActiveStep(key, answer["idempotency_key"], answer.get("traceparent"))
     try:
         with _tracing.continuing(step.traceparent):
             result = await _execute(execution, scope.below(key), step, body, retry)
-        data = _json.encode_result(result, adapter, what, lossless=True)
-        value = _json.parse(data, adapter, what, InvalidOutput)
+        recorded, value = _results.record(result, adapter, what, keep_types)
     except asyncio.CancelledError:
         execution.cancel(key)
         raise
     except Exception as error:
         await _record(execution, step, {"error": _exceptions.record(error)})
         raise
-    # As a string, because the node would sort the keys of an object.
-    await _record(execution, step, {"value": data.decode()})
+    await _record(execution, step, {"value": recorded})
     return value
 
 

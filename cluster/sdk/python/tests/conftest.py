@@ -1,16 +1,21 @@
-"""Runs `async def` tests, and checks every frame of every fake node against the protocol's schema."""
+"""Runs `async def` tests, and checks every frame of every fake node against the protocol's schema.
+
+With `--real-node`, each `FakeNode` of a test is a real node instead, which shows where the two disagree.
+"""
 
 import asyncio
+import contextlib
 import inspect
 import json
 from collections.abc import Iterator
 from pathlib import Path
-from typing import Any
+from typing import Any, NoReturn
 
 import jsonschema
 import pytest
 
 from meshnode import AgentMesh
+from meshnode._local import _temporary_node, serving_through
 from meshnode.testing import FakeNode
 
 SCHEMA = json.loads((Path(__file__).parents[4] / "docs/reference/worker-protocol.schema.json").read_text())
@@ -18,6 +23,44 @@ FRAMES = {
     sender: jsonschema.Draft202012Validator({"$defs": SCHEMA["$defs"], "$ref": f"#/$defs/from_{sender}"})
     for sender in ("worker", "node")
 }
+
+
+class RealNode:
+    """Skips a test at the point where it needs something that only the fake has, such as its clock."""
+
+    def __init__(self, mesh: AgentMesh | None = None, **options: Any) -> None:
+        if options:
+            pytest.skip(f"only FakeNode has {', '.join(options)}")
+        self._mesh, self._exits = mesh, contextlib.AsyncExitStack()
+
+    async def __aenter__(self) -> "RealNode":
+        async with contextlib.AsyncExitStack() as exits:
+            self.socket = await exits.enter_async_context(_temporary_node())
+            if self._mesh is not None:
+                self._mesh.drain_timeout = 1
+                await exits.enter_async_context(serving_through(self._mesh, self.socket))
+            self._exits = exits.pop_all()
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        await self._exits.aclose()
+
+    def __getattr__(self, name: str) -> NoReturn:
+        pytest.skip(f"only FakeNode has {name}")
+
+
+def pytest_addoption(parser: pytest.Parser) -> None:
+    parser.addoption("--real-node", action="store_true", help="run the tests against the program in $MESHNODE")
+
+
+@pytest.fixture(autouse=True)
+def node_kind(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> None:
+    if request.config.getoption("--real-node"):
+        if marker := request.node.get_closest_marker("fake_only"):
+            pytest.skip(marker.args[0])
+        if not hasattr(request.module, "FakeNode"):
+            pytest.skip("it uses no node")
+        monkeypatch.setattr(request.module, "FakeNode", RealNode)
 
 
 @pytest.hookimpl(tryfirst=True)

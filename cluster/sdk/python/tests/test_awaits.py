@@ -10,7 +10,7 @@ from typing import Any
 import anyio
 import pytest
 
-from meshnode import AgentMesh, Context, HandlerError
+from meshnode import AgentMesh, BlockingContext, Context, HandlerError
 from meshnode.testing import FakeNode
 
 MISTAKES: dict[str, Callable[[Context], Any]] = {
@@ -42,6 +42,27 @@ async def test_a_forgotten_await_fails_the_run_before_its_next_step(mesh: AgentM
         with pytest.raises(HandlerError, match=rf"ctx.{method}\(\) at .*test_awaits.py:\d+ was not awaited"):
             await mesh.call("pay")
     assert payments == []
+
+
+async def test_a_stream_must_be_iterated_or_closed(mesh: AgentMesh) -> None:
+    @mesh.agent
+    async def dropped(ctx: Context) -> None:
+        ctx.stream("other")
+
+    @mesh.agent
+    def in_thread(ctx: BlockingContext) -> None:
+        ctx.stream("other")
+
+    @mesh.agent
+    async def closed(ctx: Context) -> bool:
+        async with contextlib.aclosing(ctx.stream("other")) as chunks:
+            return inspect.isasyncgen(chunks)
+
+    async with FakeNode(mesh):
+        for name in ("dropped", "in_thread"):
+            with pytest.raises(HandlerError, match=r"ctx.stream\(\) at .*test_awaits.py:\d+ was not iterated"):
+                await mesh.call(name)
+        assert await mesh.call(closed) is True
 
 
 async def test_a_stored_call_is_no_approval_and_must_be_awaited_by_the_end(mesh: AgentMesh) -> None:

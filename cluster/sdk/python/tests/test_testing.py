@@ -33,6 +33,19 @@ async def test_only_an_unrecorded_step_and_effects_outside_steps_repeat(mesh: Ag
         assert ("charge" in trial.repeated_effects) == (trial.repeated_steps == ["charge#0"]), trial
 
 
+async def test_an_effect_with_a_value_of_its_own_run_is_no_repeat(mesh: AgentMesh) -> None:
+    effects: list[object] = []
+
+    @mesh.agent
+    async def checkout(ctx: Context) -> None:
+        await ctx.step("charge", lambda: effects.append(ctx.idempotency_key))
+        await ctx.step("mail", effects.append, await ctx.uuid())
+
+    for trial in await crash_at_every_step(mesh, checkout, effects=effects):
+        positions = {"charge#0": [0], "mail#0": [1]}.get("".join(trial.repeated_steps), [])
+        assert trial.repeated_effects == [trial.effects[position] for position in positions], trial
+
+
 async def test_a_run_that_is_not_deterministic_is_reported(mesh: AgentMesh) -> None:
     @mesh.agent
     async def unstable(ctx: Context) -> None:
@@ -62,9 +75,9 @@ async def test_a_canceled_child_raises_the_error_of_a_real_node(mesh: AgentMesh)
     children: asyncio.Queue[str] = asyncio.Queue()
 
     @mesh.agent
-    async def child(ctx: Context) -> None:
+    async def child(ctx: Context) -> bool:
         children.put_nowait(ctx.run_id)
-        await asyncio.Event().wait()
+        return await asyncio.Event().wait()
 
     @mesh.agent
     async def parent(ctx: Context) -> object:

@@ -67,10 +67,7 @@ async def crash_at_every_step(
             error = failure
         except asyncio.TimeoutError:
             raise AssertionError(f"the run did not end within {timeout:g} s; the crash was {crash}") from None
-        repeated = list(observed) if trials else []
-        for effect in trials[0].effects if trials else ():
-            if effect in repeated:
-                repeated.remove(effect)
+        repeated = _repeated(observed, trials[0].effects) if trials else []
         steps = [key for (_, key), count in Counter(node.executed).items() if count > 1]
         trials.append(Trial(crash, output, error, steps, list(observed), repeated))
 
@@ -79,3 +76,21 @@ async def crash_at_every_step(
         for boundary in list(node.boundaries):
             await trial(boundary)
     return trials
+
+
+def _repeated(effects: list[Any], expected: list[Any]) -> list[Any]:
+    """An effect may hold something of its own run, such as an idempotency key. It then stands for a missing one."""
+    surplus, missing = list(effects), 0
+    for effect in expected:
+        if effect in surplus:
+            surplus.remove(effect)
+        else:
+            missing += 1
+    known, repeated = list(expected), []
+    for effect in surplus:
+        if missing and effect not in known:
+            missing -= 1
+            known.append(effect)
+        else:
+            repeated.append(effect)
+    return repeated
