@@ -8,13 +8,15 @@ import types
 from collections.abc import Callable, Mapping
 from typing import Any, NoReturn
 
+from multidict import CIMultiDict, CIMultiDictProxy
+
 from . import _json
 from ._errors import InvalidOutput
 from ._typed import Packer, Unpackable, Unpacker, attributes_of
 
 _BYTES_MAX = 256 << 10
 _PARTS_MAX = 10_000
-_DEPTH_MAX = 4
+_DEPTH_MAX = 6
 _CREDENTIAL = re.compile(r"authoriz|(^|_)auth$|api.?key|token$|secret|passw|credential|cookie|userinfo|dsn", re.I)
 
 
@@ -67,31 +69,40 @@ class AttributePacker(Packer):
     def name(self, kind: type) -> Any:
         """None for a class that is local to a function. Its instances come back as namespaces."""
         with contextlib.suppress(Unpackable):
-            return super().name(kind)
+            return super().name(CIMultiDict if kind is CIMultiDictProxy else kind)  # The headers of aiohttp.
         return None
 
     def form(self, value: Any) -> tuple[str, Any]:
         if isinstance(value, Exception):
             return "exception", self._record(value)
-        if all(hasattr(value, name) for name in ("method", "url", "headers")) and not hasattr(value, "status"):
-            # The headers and the body of an HTTP request hold credentials under any name.
-            kept = {"method": self.part("method", value.method), "url": self.part("url", value.url)}
-            return "object", {**{name: _left_out(name) for name in (*attributes_of(value), "headers")}, **kept}
-        return super().form(value)
+        if type(value).__module__ in ("builtins", "collections"):
+            return super().form(value)
+        if self._depth >= _DEPTH_MAX:
+            return super().other(value)
+        self._depth += 1
+        try:
+            return self._request(value) if _is_request(value) else super().form(value)
+        finally:
+            self._depth -= 1
 
     def other(self, value: Any) -> tuple[str, Any]:
         kind = type(value)
         # The copy of an object with a finalizer would release something that it does not own.
-        if self._depth >= _DEPTH_MAX or hasattr(kind, "__del__"):
+        if hasattr(kind, "__del__"):
             return super().other(value)
-        self._depth += 1
-        try:
-            if isinstance(value, Mapping):
-                return "mapping", [[[self.pack(key), self.part(key, item)] for key, item in value.items()], None]
-            object.__new__(kind)  # Fails for a class whose state is not in its attributes.
-            return "object", self.parts(attributes_of(value))
-        finally:
-            self._depth -= 1
+        if isinstance(value, Mapping):
+            pairs = ((str(key) if isinstance(key, str) else key, item) for key, item in value.items())
+            return "mapping", [[[self.pack(key), self.part(key, item)] for key, item in pairs], None]
+        object.__new__(kind)  # Fails for a class whose state is not in its attributes.
+        return "object", self.parts(attributes_of(value))
+
+    def _request(self, request: Any) -> tuple[str, Any]:
+        """Its headers and its body may hold credentials under any name."""
+        kept = {name: getattr(request, name) for name in ("method", "url", "real_url") if hasattr(request, name)}
+        return "object", {
+            **{name: _left_out(name) for name in (*attributes_of(request), "headers")},
+            **self.parts(kept),
+        }
 
 
 class AttributeUnpacker(Unpacker):
@@ -116,6 +127,11 @@ class AttributeUnpacker(Unpacker):
 
 def is_left_out(packed: Any) -> bool:
     return isinstance(packed, dict) and packed.get("$") == "unrecorded"
+
+
+def _is_request(value: Any) -> bool:
+    is_response = hasattr(value, "status") or hasattr(value, "status_code")
+    return not is_response and all(hasattr(value, name) for name in ("method", "url", "headers"))
 
 
 def _left_out(name: object) -> dict[str, Any]:

@@ -65,6 +65,9 @@ def rebuild(error: Mapping[str, Any]) -> Exception:
     classes, arguments, attributes = json.loads(recorded)
     attributes.update(AttributeUnpacker(rebuild).parts(json.loads(details.get("exception_parts", "{}"))))
     arguments = attributes.pop("args", arguments)
+    if classes[0] == _name(ValidationError):
+        with contextlib.suppress(Exception):  # A custom error is rebuilt from its message, below.
+            return ValidationError.from_exception_data(arguments[0], attributes.pop("errors"))
     for kind in filter(None, map(_find, classes)):
         with contextlib.suppress(Exception):
             rebuilt = _instantiate(kind, list(arguments))
@@ -96,6 +99,10 @@ def _typed_parts(error: Exception, plain: Mapping[str, Any], depth: int) -> dict
         for name, each in packed.items()
         if name not in plain or not (is_left_out(each) or each == plain[name])
     }
+    if isinstance(error, ValidationError):
+        if "input_value=" in _text(error):  # Otherwise the model hides its input.
+            typed["errors"] = packer.attribute("errors", error.errors(include_url=False)[:50])
+        return typed
     arguments = packer.attribute("args", list(error.args))
     is_whole = isinstance(arguments, list) and not any(map(is_left_out, arguments))
     if is_whole and not (_is_plain(error.args) and arguments == list(error.args)):

@@ -58,6 +58,9 @@ def node_kind(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -
     if request.config.getoption("--real-node"):
         if marker := request.node.get_closest_marker("fake_only"):
             pytest.skip(marker.args[0])
+        source = inspect.getsource(request.function)
+        if "crash_at_every_step" in source and "FakeNode" not in source:
+            pytest.skip("only FakeNode crashes at a step")
         if not hasattr(request.module, "FakeNode"):
             pytest.skip("it uses no node")
         monkeypatch.setattr(request.module, "FakeNode", RealNode)

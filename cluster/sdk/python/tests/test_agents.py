@@ -157,9 +157,11 @@ async def test_failures_are_typed_and_leave_the_worker_running(mesh: AgentMesh) 
         return object() if how == "object" else {}["\ud800"]  # type: ignore[index]
 
     async with FakeNode(mesh):
-        with pytest.raises(InvalidInput, match="/lines/0/size") as invalid:
+        with pytest.raises(InvalidInput, match="/lines/0/size"):
             await mesh.call(total, {"lines": [{"size": "huge", "price": 1}]})
-        assert invalid.value.details["errors"][0]["pointer"] == "/lines/0/size"
+        with pytest.raises(InvalidInput, match="/dueOn") as invalid:
+            await mesh.call(total, {"lines": [], "dueOn": "soon"})
+        assert invalid.value.details["errors"][0]["pointer"] == "/dueOn"
         with pytest.raises(InvalidInput, match="cannot be serialised"):
             await mesh.call(total, object())
         with pytest.raises(HandlerError) as failed:
@@ -336,7 +338,12 @@ async def test_the_synchronous_client(mesh: AgentMesh) -> None:
             assert next(client.stream("spell", "xyz")) == "x"
             run = client.start("spell", "cd")
             assert run.result() == "cd"
-            assert [event.name for event in run.events()] == ["started", "chunk", "chunk", "completed"]
+            assert [each.name for each in run.events() if each.name != "chunk"] == [
+                "started",
+                "step",
+                "step",
+                "completed",
+            ]
             with pytest.raises(NotFound):
                 client.call("nobody")
 

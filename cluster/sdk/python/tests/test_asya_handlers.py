@@ -279,6 +279,7 @@ def fallback(payload: Payload) -> Commands:
     yield {**payload, "why": [status["reason"], status["error"]["type"], status["attempt"]]}
 
 
+@pytest.mark.fake_only("it sleeps for minutes")
 async def test_errors_are_retried_and_then_fail_or_take_the_fallback_route(mesh: AgentMesh, tmp_path: Path) -> None:
     serve_all(mesh, flaky, fallback, double, manifests=manifest(tmp_path, RESILIENCY))
     async with FakeNode(mesh):

@@ -217,6 +217,7 @@ REQUEST = httpx.Request("POST", "http://127.0.0.1/a", headers={"X-Own": "abc123"
         (KeyError((1, 2)), lambda error: (error.args, str(error))),
         (subprocess.CalledProcessError(1, ["ls"], b"\xff"), lambda error: (error.stdout, str(error))),
         (caught(b"\xff".decode), lambda error: (error.object, error.start, str(error))),
+        (caught(lambda: Numbers.model_validate(["x"])), lambda error: (error.errors(), str(error))),
         (ImportError("gone", name="numpy"), lambda error: error.name),
         (caught(caused), lambda error: (type(error.__cause__), error.__cause__.detail)),
         (

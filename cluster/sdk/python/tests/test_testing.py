@@ -90,3 +90,30 @@ async def test_a_canceled_child_raises_the_error_of_a_real_node(mesh: AgentMesh)
         run = await mesh.start(parent)
         await mesh.get_run(await children.get()).cancel()
         assert await run.result() == ["MeshError", "child_canceled", "the run of child was canceled"]
+
+
+async def test_steps_have_the_events_and_kinds_of_a_real_node(mesh: AgentMesh) -> None:
+    @mesh.agent
+    async def child(number: int) -> int:
+        return number
+
+    @mesh.agent
+    async def parent(ctx: Context) -> None:
+        await ctx.call(child, await ctx.step("count", int))
+        await ctx.sleep(0.01)
+        await ctx.ask_human("Go?")
+
+    async with FakeNode(mesh):
+        run = await mesh.start(parent)
+        await run.wait()
+        await run.resume("yes")
+        await run.result()
+        events = [each.data["kind"] if each.name == "step" else each.name async for each in run.events()]
+        steps = (await run.get()).steps
+    assert " ".join(events) == (
+        "started step step agent started completed agent sleep sleep question input_required question completed"
+    )
+    assert [(step["name"], bool(step["child"]), bool(step["ended"])) for step in steps[:2]] == [
+        ("count", False, True),
+        ("child", True, True),
+    ]

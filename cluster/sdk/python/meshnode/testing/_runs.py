@@ -7,6 +7,7 @@ import base64
 import time
 import uuid
 from dataclasses import dataclass, field
+from datetime import datetime, timezone
 from typing import TYPE_CHECKING, Any, Literal
 
 from .._connection import Frame
@@ -16,6 +17,7 @@ if TYPE_CHECKING:
 
 Moment = Literal["before", "unrecorded", "after"]
 _ANSWERED = ("step", "call", "sleep", "ask")
+_KINDS = {"call": "agent", "ask": "question"}
 
 
 @dataclass(frozen=True)
@@ -31,6 +33,8 @@ class Boundary:
 @dataclass
 class _Step:
     frame: Frame
+    started: str
+    ended: str | None = None
     result: Frame | None = None
     is_canceled: bool = False
     due: float | None = None
@@ -40,6 +44,14 @@ class _Step:
     @property
     def is_open(self) -> bool:
         return self.result is None and not self.is_canceled
+
+    def view(self) -> Frame:
+        frame = self.frame
+        return {
+            **{"key": frame["key"], "kind": frame.get("kind", _KINDS.get(frame["type"], frame["type"]))},
+            **{"name": frame.get("name", frame.get("agent")), "node": "fake", "child": self.child and self.child.id},
+            **{"started": self.started, "ended": self.ended, "error": (self.result or {}).get("error")},
+        }
 
 
 def failure(code: str, message: str) -> Frame:
@@ -69,6 +81,9 @@ class FakeRun:
         limit = request.get("timeout_ms") or node.contracts[agent].get("timeout_ms")
         self.due = limit and node.now() + limit / 1000
         node.runs[self.id] = self
+        if parent is not None:
+            parent.steps[key].child = self
+            parent._announce(key)
         self._emit("started", None, self.view())
 
     def family(self) -> list[FakeRun]:
@@ -91,10 +106,7 @@ class FakeRun:
             **{"session": self.request.get("session"), "input": self.request.get("input"), "usage": dict(self.usage)},
             **{"attempts": self.attempts, "parent": self.parent and self.parent.id, "questions": questions},
             "question": next(iter(questions), None),
-            "steps": [
-                {"key": key, "kind": step.frame.get("kind", step.frame["type"]), "name": step.frame.get("name")}
-                for key, step in self.steps.items()
-            ],
+            "steps": [step.view() for step in self.steps.values()],
             **(self.outcome or {}),
         }
 
@@ -141,6 +153,7 @@ class FakeRun:
         if not self.steps[key].is_open or self.outcome is not None:
             return
         self.steps[key].result, self.is_parked = result, False
+        self._announce(key, has_ended=True)
         if key in self.awaited and not self._crashes(key, "after"):
             self.awaited.discard(key)
             self.active_at = time.monotonic()
@@ -168,7 +181,11 @@ class FakeRun:
             self.executing.discard(key)
             if step.child is not None:
                 step.child.end({}, "canceled")
+            self._announce(key, has_ended=True)
         elif kind in ("chunk", "progress"):
+            if key == "body" and key not in self.steps:
+                self.steps[key] = _Step({"type": "body", "key": key}, self._time())
+                self._announce(key)
             if kind == "chunk":
                 self._chunks(key).append(frame["data"])
             self._emit(kind, key, frame["data"])
@@ -187,7 +204,7 @@ class FakeRun:
         elif known and known.is_canceled:
             self.awaited.add(key)
         elif not self._crashes(key, "before"):
-            step = self.steps.setdefault(key, _Step(frame))
+            step = self.steps.setdefault(key, _Step(frame, self._time()))
             if frame["type"] == "step" and not (known and frame.get("once")):
                 if self.peer is not None and self.peer.is_draining:
                     if not known:
@@ -195,6 +212,8 @@ class FakeRun:
                     self.awaited.add(key)
                     return
                 self.executing.add(key)
+                if not known:
+                    self._announce(key)
                 self.node.executed.append((self.label, key))
                 self._send("execute", key=key, idempotency_key=f"{self.id}:{key}")
                 return
@@ -209,11 +228,12 @@ class FakeRun:
 
     def _start_wait(self, key: str, step: _Step) -> None:
         frame = step.frame
+        if frame["type"] == "call" and frame["agent"] in self.node.contracts:
+            FakeRun(self.node, frame["agent"], frame, self, key)
+            return
+        self._announce(key)
         if frame["type"] == "call":
-            if frame["agent"] in self.node.contracts:
-                step.child = FakeRun(self.node, frame["agent"], frame, self, key)
-            else:
-                self.resolve(key, failure("not_found", f"there is no agent '{frame['agent']}'"))
+            self.resolve(key, failure("not_found", f"there is no agent '{frame['agent']}'"))
             return
         if (delay := frame.get("ms", frame.get("timeout_ms"))) is not None:
             step.due = self.node.now() + delay / 1000
@@ -224,6 +244,7 @@ class FakeRun:
         if self._crashes(key, "unrecorded"):
             return
         self.steps[key].result = {name: frame[name] for name in ("value", "error", "files") if name in frame}
+        self._announce(key, has_ended=True)
         self.executing.discard(key)
         if self._charge(frame) and not self._crashes(key, "after"):
             self._send("recorded", key=key)
@@ -232,6 +253,8 @@ class FakeRun:
         assert self.peer is not None
         del self.peer.work[self.execution]
         self.peer, contract = None, self.node.contracts[self.agent]
+        if "body" in self.steps:
+            self._announce("body", has_ended=True)
         if self._charge(frame):
             stored = self.node.files[self.agent, self.request.get("session")]
             for path, write in frame.get("files", {}).items():
@@ -271,6 +294,15 @@ class FakeRun:
         if self._chunks(key):
             self._chunks(key).clear()
             self._emit("reset", key, None)
+
+    def _announce(self, key: str, has_ended: bool = False) -> None:
+        if has_ended:
+            self.steps[key].ended = self._time()
+        self._emit("step", key, self.steps[key].view())
+
+    def _time(self) -> str:
+        now = datetime.fromtimestamp(self.node.now(), timezone.utc)
+        return now.isoformat(timespec="milliseconds").replace("+00:00", "Z")
 
     def _emit(self, name: str, step: str | None, data: Any) -> None:
         event = {"run": self.id, "agent": self.agent, "attempt": self.attempts, "step": step, "data": data}
