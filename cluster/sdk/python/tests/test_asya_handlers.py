@@ -221,7 +221,8 @@ async def test_a_fan_in_merges_its_slices_once_whatever_crashes(mesh: AgentMesh)
 
 async def test_a_wide_fan_out_stays_within_the_limit_of_open_steps(mesh: AgentMesh) -> None:
     serve_all(mesh, scatter, double, concurrency=64)
-    async with FakeNode(mesh) as node:
+    # A replay would send its calls again, and they would be counted twice.
+    async with FakeNode(mesh, park_after=600) as node:
         output = await mesh.call("scatter", {"items": list(range(260))})
     assert output["out"]["all"] == [{"n": 2 * n} for n in range(260)]
     changes = [{"call": 1, "result": -1}.get(frame["type"], 0) for _, frame in node.frames]
