@@ -142,6 +142,15 @@ paths:
       summary: Stream the events of a run until it ends.
       parameters: [{$ref: '#/components/parameters/LastEventID'}]
       responses: {'200': {description: OK, content: {text/event-stream: {}}}, default: *error}
+  /v1/runs/{id}/files/{index}:
+    parameters:
+      - {$ref: '#/components/parameters/Id'}
+      - {name: index, in: path, required: true, schema: {type: integer, minimum: 0}, description: A position in the run's `files`.}
+    get:
+      operationId: getRunFile
+      tags: [Runs]
+      summary: Read a file of a run's input or of a tool's result.
+      responses: {'200': {description: OK, content: {application/octet-stream: {}}}, default: *error}
   /v1/runs/{id}/cancel:
     parameters: [{$ref: '#/components/parameters/Id'}]
     post:
@@ -562,14 +571,7 @@ paths:
               properties:
                 {pipeline: {type: string}, document: {type: string}, source: {type: [string, 'null']}, metadata: {type: [object, 'null']}}
       responses:
-        '200':
-          description: OK
-          content:
-            application/json:
-              schema:
-                type: object
-                required: [pipeline, source, chunks, changed]
-                properties: {pipeline: {type: string}, source: {type: string}, chunks: {type: integer}, changed: {type: boolean}}
+        '200': {description: OK, content: {application/json: {schema: {$ref: '#/components/schemas/Ingested'}}}}
         default: *error
   /v1/rag/query:
     post:
@@ -644,6 +646,41 @@ paths:
       responses: {'200': {description: OK, content: {application/json: {schema: {type: object}}}}, default: *error}
   /v1/rag/pipelines/{name}/documents:
     parameters: [{$ref: '#/components/parameters/Name'}]
+    get:
+      operationId: listDocuments
+      tags: [Memory]
+      summary: List the documents by their sources.
+      parameters:
+        - {name: after, in: query, schema: {type: string}}
+        - {name: limit, in: query, schema: {type: integer, minimum: 1, maximum: 10000, default: 1000}}
+      responses:
+        '200':
+          description: OK
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [documents, next]
+                properties:
+                  next: {type: [string, 'null']}
+                  documents:
+                    type: array
+                    items:
+                      type: object
+                      required: [source, path, chunks]
+                      properties: {source: {type: string}, path: {type: [string, 'null']}, chunks: {type: [integer, 'null']}}
+        default: *error
+    put:
+      operationId: putDocument
+      tags: [Memory]
+      summary: Add or replace a document from a file of up to 50 MiB.
+      parameters:
+        - {name: source, in: query, required: true, schema: {type: string}, description: Its ending gives the format.}
+        - {name: path, in: query, schema: {type: string}, description: The file's absolute path on the client.}
+      requestBody: {required: true, content: {application/octet-stream: {}}}
+      responses:
+        '200': {description: OK, content: {application/json: {schema: {$ref: '#/components/schemas/Ingested'}}}}
+        default: *error
     delete:
       operationId: deleteDocuments
       tags: [Memory]
@@ -1974,7 +2011,31 @@ components:
          questions: {type: array, items: {$ref: '#/components/schemas/Question'}},
          steps: {type: array, items: {$ref: '#/components/schemas/Step'}}, created: {type: string, format: date-time},
          ended: {type: [string, 'null'], format: date-time}, waiting_for: {type: [string, 'null']},
-         owner: {type: [string, 'null'], description: The API key or token subject that started it.}, trace_id: {type: string}}
+         owner: {type: [string, 'null'], description: The API key or token subject that started it.}, trace_id: {type: string},
+         sources: {type: array, items: {$ref: '#/components/schemas/RunSource'}},
+         files: {type: array, items: {$ref: '#/components/schemas/RunFile'}}}
+    RunSource:
+      type: object
+      required: [source]
+      properties: {source: {type: string}, pipeline: {type: string}, chunks: {type: array, items: {type: integer}}, score: {type: number}}
+    RunFile:
+      type: object
+      required: [name, media_type, size]
+      properties: {name: {type: string}, media_type: {type: string}, size: {type: integer}, step: {type: [string, 'null']}}
+    InputFiles:
+      type: [array, 'null']
+      maxItems: 20
+      description: 'Images and documents for the model of a kind Agent, with 20 MiB in all.'
+      items:
+        type: object
+        required: [data]
+        additionalProperties: false
+        properties:
+          {data: {type: string, description: 'Base64, or a data URL.'}, name: {type: [string, 'null']}, media_type: {type: [string, 'null']}}
+    Ingested:
+      type: object
+      required: [pipeline, source, chunks, changed]
+      properties: {pipeline: {type: string}, source: {type: string}, chunks: {type: integer}, changed: {type: boolean}}
     Role: {enum: [observer, invoker, worker, admin]}
     APIKey:
       type: object
@@ -1999,12 +2060,13 @@ components:
       additionalProperties: false
       properties:
         {input: {description: Must match the agent's `input_schema`.}, session: {type: [string, 'null']}, context: {type: [object, 'null']},
-         budget: {$ref: '#/components/schemas/Budget'}}
+         budget: {$ref: '#/components/schemas/Budget'}, files: {$ref: '#/components/schemas/InputFiles'}}
     AstromeshRequest:
       type: object
       required: [query]
       properties:
-        {query: {}, session_id: {type: [string, 'null']}, context: {type: [object, 'null']}, budget: {$ref: '#/components/schemas/Budget'}}
+        {query: {}, session_id: {type: [string, 'null']}, context: {type: [object, 'null']}, budget: {$ref: '#/components/schemas/Budget'},
+         files: {$ref: '#/components/schemas/InputFiles'}}
     AstromeshAnswer:
       type: object
       required: [run, answer, data, steps, usage, chain]
@@ -2043,6 +2105,7 @@ components:
             properties:
               role: {enum: [system, user, assistant, tool]}
               content: {type: string}
+              files: {type: array, items: {$ref: '#/components/schemas/RunFile'}}
               tool_calls:
                 type: array
                 items:

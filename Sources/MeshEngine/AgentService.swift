@@ -80,6 +80,9 @@ public struct AgentService: Sendable {
             // A repeated request still finds its run.
             guard mayRepeat, try await self.record(of: id) != nil else { throw error }
         }
+        if !start.files.isEmpty || !start.earlierFiles.isEmpty {
+            try await request.attach(filesOf: start, using: self.actors)
+        }
         let free = self.engine.commands.take()
         var permit = free
         if permit == nil { permit = await self.engine.commands.wait(in: start.agent, timeout: Self.startWaitMax) }
@@ -142,6 +145,7 @@ public struct AgentService: Sendable {
         } catch {
             throw MeshError(.tooLarge, error.message, hint: error.hint)
         }
+        try start.checkFiles(for: agent.contract)
         if let violations = agent.inputSchema?.violations(in: input), !violations.isEmpty {
             throw MeshError(
                 .invalidArgument,
@@ -251,6 +255,9 @@ public struct RunStart: Sendable {
     /// For the models of this run, but not of its children. Only this node's memory has it.
     public var providerKey: ProviderKey?
     public var budget: Budget?
+    /// With their bytes. The earlier ones belong to messages that the caller supplies.
+    public var files: [ChatFile] = []
+    package var earlierFiles: [ChatFile] = []
 
     public init(
         agent: String, input: JSONValue, variables: [String: JSONValue] = [:], session: String? = nil,

@@ -72,6 +72,9 @@ class MemoryCase(AgentCase):
         self.assertAlmostEqual(best.pop("score"), 1, places=3)
         expected = {"content": "blue whales swim deep", "source": "a.md", "chunk": 1, "metadata": {"year": 2020}}
         self.assertEqual(best, expected)
+        self.assertFalse(self.ingest(name, "a.md", text, metadata={"year": 2020})["changed"])
+        listed = self.get(f"/v1/rag/pipelines/{name}/documents")["documents"]
+        self.assertEqual([each["source"] for each in listed], ["a.md", "b.md"])
         self.ingest(name, "a.md", "red pears")
         self.assertEqual([each["content"] for each in self.search(name, "red")], ["red pears", "green frogs jump"])
         self.request("DELETE", f"/v1/rag/pipelines/{name}/documents?source=a.md", status=204)

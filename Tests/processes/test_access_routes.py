@@ -37,6 +37,7 @@ TABLE = {
         GET /v1/runs
         GET /v1/runs/{id}
         GET /v1/runs/{id}/events
+        GET /v1/runs/{id}/files/{index}
         GET /v1/memory/{name}/history/{session}
         GET /v1/memory/{name}/semantic
         GET /v1/memory/{name}/episodic
@@ -117,7 +118,7 @@ TABLE = {
         GET /v1/rag/pipelines/{name}
         PUT /v1/rag/pipelines/{name}
         DELETE /v1/rag/pipelines/{name}
-        DELETE /v1/rag/pipelines/{name}/documents
+        GET,PUT,DELETE /v1/rag/pipelines/{name}/documents
         DELETE /v1/memory/{name}/semantic
         DELETE /v1/agents/{name}/files
         GET /v1/actors

@@ -27,6 +27,8 @@ class QdrantHandler(Handler):
         elif route == ("POST", "/points/delete?wait=true"):
             for point in self.matching(body["filter"]):
                 del points[point["id"]]
+        elif route == ("POST", "/points/scroll"):
+            result = {"points": self.matching(body["filter"]), "next_page_offset": None}
         elif route == ("POST", "/points/query"):
             found = [
                 {**point, "score": math.fsum(a * b for a, b in zip(point["vector"], body["query"], strict=True))}

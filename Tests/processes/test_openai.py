@@ -160,7 +160,7 @@ class OfficialClient(AgentCase):
         image = [{"role": "user", "content": [{"type": "image_url", "image_url": {"url": "data:,"}}]}]
         for message, options in [
             ("role user", {"messages": []}),
-            ("no images", {"messages": image}),
+            ("it is empty", {"messages": image}),
             ("'n' must be 1", {"n": 2}),
             ("go together", {"extra_headers": {"Meshnode-Provider-Key": CALLERS_KEY}}),
         ]:

@@ -41,9 +41,10 @@ public final class NodeClient: Sendable {
     }
 
     /// Starts a run, and waits for its output. The run continues if the waiting task is canceled.
-    public func ask<Root: Agent>(_ agent: Root, _ input: Root.Input, session: String? = nil) async throws -> Root.Output
+    public func ask<Root: Agent>(_ agent: Root, _ input: Root.Input, session: String? = nil, files: [InputFile] = [])
+        async throws -> Root.Output
     {
-        try await self.run(agent, input, session: session).output
+        try await self.run(agent, input, session: session, files: files).output
     }
 
     /// Starts a run of the mesh's agent with this agent's name, and returns once the run is durable.
@@ -54,13 +55,16 @@ public final class NodeClient: Sendable {
     ///   - session: the runs of a session share a conversation, and execute one at a time.
     ///   - key: a repeat with the same key attaches to the same run. With another input it throws `conflict`.
     ///   - budget: what the run and its descendants may use together.
+    ///   - files: images and documents for the agent's model.
     public func run<Root: Agent>(
-        _ agent: Root, _ input: Root.Input, session: String? = nil, key: String? = nil, budget: Budget? = nil
+        _ agent: Root, _ input: Root.Input, session: String? = nil, key: String? = nil, budget: Budget? = nil,
+        files: [InputFile] = []
     ) async throws -> Run<Root.Output> {
         try requireName(of: agent)
         var body = ["input": try ExactJSON(input, as: "the input of \(agent.name)")]
         body["session"] = session.map(ExactJSON.string)
         body["budget"] = budget.map { ExactJSON(encoding: $0) }
+        if !files.isEmpty { body["files"] = ExactJSON(encoding: files.map(\.fields)) }
         return self.attach(to: try await self.start(agent.name, body: body, key: key))
     }
 

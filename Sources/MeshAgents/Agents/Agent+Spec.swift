@@ -14,7 +14,8 @@ extension Agent {
             try await spec.channels.replying(to: original, using: tools.http) {
                 let run = try await spec.guardrails.input(of: original)
                 let output = try await memory.around(run) {
-                    try await Pattern(spec: spec, model: model, toolbox: toolbox.listed(in: run)).run(run)
+                    let model = FileLoader(model: model, run: run, guardian: tools.guardian)
+                    return try await Pattern(spec: spec, model: model, toolbox: toolbox.listed(in: run)).run(run)
                 }
                 try await spec.chain?.run(after: output, in: run)
                 return output

@@ -1,12 +1,13 @@
 internal import MeshAPI
 public import MeshCore
 internal import MeshDocuments
+internal import MeshModels
 
 extension AgentDefinitions {
     /// The kinds that share the names of agents.
     public static let kinds = [kind, FlowSpec.kind, FlowSpec.workflowKind, WorkerRegistry.kind]
 
-    /// For each of `definitions`, in order: what it asks for and we lack, and the agents that it calls and that do not exist.
+    /// For each of `definitions`, in order: what it asks for and we lack, and what it refers to and does not exist.
     public static func warnings(for definitions: [ActorDefinition], beside applied: [ActorDefinition]) -> [[String]] {
         let known = Dictionary((applied + definitions).map { ($0.name, $0) }) { $1 }
         return definitions.map { definition in
@@ -19,6 +20,10 @@ extension AgentDefinitions {
             if flow != nil { warnings = Document(json).warnings(decoding: FlowSpec.self) }
             if let chain = spec?.chain, self.isDeeper(chain, than: chain.depthMax, among: known) {
                 warnings.append("its chain is deeper than spec.chain.max_depth, and runs to its end all the same")
+            }
+            warnings += spec?.referenceWarnings(among: known) ?? flow?.toolWarnings ?? []
+            if let pipeline = try? RAGSpec.read(definition) {
+                warnings += pipeline.embeddings.references.warnings(among: known)
             }
             let callees = spec?.callees ?? flow?.callees ?? []
             return warnings

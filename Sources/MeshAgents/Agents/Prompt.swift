@@ -7,7 +7,7 @@ struct Prompt {
     let spec: AgentSpec
 
     func messages(in run: RunContext) async throws -> [ChatMessage] {
-        let (recall, supplied) = (Recall.current, SuppliedConversation(in: run.variables))
+        let (recall, supplied) = (Recall.current, SuppliedConversation(of: run))
         // An exchange is two turns: the user's, and the agent's with its tool calls.
         let exchanges = (self.spec.memory.turnsMax + 1) / 2
         let stored = try await run.conversation(lastExchanges: recall.history == nil ? exchanges : 0)

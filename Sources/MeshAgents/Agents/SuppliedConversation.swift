@@ -6,12 +6,26 @@ public import MeshModels
 public struct SuppliedConversation: Sendable {
     private static let variable = "_conversation"
 
-    let messages: [ChatMessage]
+    private static let filesMax = 100
 
-    /// Keeps only text: tool calls in such a conversation belong to the caller, and not to the agent.
+    private(set) var messages: [ChatMessage]
+
+    /// Keeps only text and the user's files: tool calls in such a conversation belong to the caller, and not to the agent.
     public init(_ messages: [ChatMessage]) {
-        self.messages = messages.filter { $0.role != .tool && !$0.content.isEmpty }.map {
-            ChatMessage($0.role, $0.content)
+        self.messages = messages.filter { $0.role != .tool }.map {
+            ChatMessage($0.role, $0.content, files: $0.role == .user ? $0.files : nil)
+        }.filter { !$0.content.isEmpty || $0.files != nil }
+    }
+
+    /// With the files that the run has stored. A caller can write any context, so no reference in it is followed.
+    init(of run: RunContext) {
+        self.init(in: run.variables)
+        var stored = run.earlierFiles
+        for index in self.messages.indices.reversed() {
+            guard let files = self.messages[index].files else { continue }
+            self.messages[index].files = files.reversed().map {
+                stored.popLast() ?? ChatFile(name: $0.name, mediaType: $0.mediaType, size: 0, blob: nil)
+            }.reversed()
         }
     }
 
@@ -19,6 +33,9 @@ public struct SuppliedConversation: Sendable {
         self.init(
             variables[Self.variable].flatMap { try? JSON.decode([ChatMessage].self, from: JSON.encode($0)) } ?? [])
     }
+
+    /// For `RunStart`: the last files, in order.
+    package var files: [ChatFile] { self.messages.flatMap { $0.files ?? [] }.suffix(Self.filesMax) }
 
     /// For `RunStart`.
     public var variables: [String: JSONValue] {

@@ -59,7 +59,9 @@ struct Toolbox: Sendable {
         func step(_ body: (RunStep) async throws -> String) async throws -> String {
             try await run.step("tool", name: tool.name, key: key, input: arguments, once: tool.once) { step in
                 StepActivity.current?.note(toolCall: call.id, arguments: arguments)
-                let result = try await self.redactingKeys { try await body(step) }
+                let result = try await self.redactingKeys {
+                    try await StepFindings.recording(step, in: run) { try await body(step) }
+                }
                 return self.agent?.spec.model.redactingKeys(in: result) ?? result
             }.value
         }

@@ -32,6 +32,13 @@ public struct FlowSpec: Sendable, Decodable {
         }
     }
 
+    var toolWarnings: [String] {
+        switch self.body {
+        case .flow(let flow): flow.toolWarnings
+        case .workflow(let workflow): workflow.toolWarnings
+        }
+    }
+
     public init(from decoder: any Decoder) throws {
         let top = try FieldReader(decoder)
         _ = try top.requiredChoice("apiVersion", among: ["meshnode/v1", "astromesh/v1"])

@@ -24,7 +24,8 @@ struct Guardrails: Sendable {
         // A client sends a message that was blocked again, as part of the conversation.
         let hidden: [Detector] = detectors + self.inputRules.filter { $0.action == .block }.flatMap(\.detectors)
         let earlier = try SuppliedConversation(in: run.variables).messages.map { message in
-            message.role == .user ? ChatMessage(.user, try Self.redact(message.content, hidden)) : message
+            message.role == .user
+                ? ChatMessage(.user, try Self.redact(message.content, hidden), files: message.files) : message
         }
         let variables = run.variables.merging(SuppliedConversation(earlier).variables) { $1 }
         return RunContext(run.host, input: input, variables: variables)

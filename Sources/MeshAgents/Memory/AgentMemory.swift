@@ -63,9 +63,11 @@ struct AgentMemory: Sendable {
             }
         }
         if let knowledge = self.spec.knowledge {
-            recall.knowledge = try await Self.step("knowledge", in: run) { _ in
-                try await self.environment.memory().pipeline(knowledge.pipeline).query(
-                    query, limit: knowledge.resultsMax)
+            recall.knowledge = try await Self.step("knowledge", in: run) { step in
+                try await StepFindings.recording(step, in: run) {
+                    try await self.environment.memory().pipeline(knowledge.pipeline).query(
+                        query, limit: knowledge.resultsMax)
+                }
             }
         }
         return recall

@@ -14,9 +14,11 @@ struct Pattern: Sendable {
     struct Dialog: Sendable {
         var messages: [ChatMessage]
         let earlier: Int
+        /// Those of the run's input, until the next message takes them.
+        var files: [ChatFile] = []
 
         func adding(_ text: String, as role: ChatMessage.Role = .user) -> Dialog {
-            Dialog(messages: self.messages + [ChatMessage(role, text)], earlier: self.earlier)
+            Dialog(messages: self.messages + [ChatMessage(role, text, files: self.files)], earlier: self.earlier)
         }
     }
 
@@ -36,9 +38,9 @@ struct Pattern: Sendable {
 
     func run(_ run: RunContext) async throws -> JSONValue {
         let task = run.input.text
-        run.remember(ChatMessage(.user, task))
+        run.remember(ChatMessage(.user, task, files: run.files))
         let messages = try await Prompt(spec: self.spec).messages(in: run)
-        let prompt = Dialog(messages: messages, earlier: messages.count)
+        let prompt = Dialog(messages: messages, earlier: messages.count, files: run.files)
         var draft =
             switch self.spec.pattern {
             case .react: try await self.react("reasoner", prompt.adding(task), isFinal: true, remembers: true, in: run)

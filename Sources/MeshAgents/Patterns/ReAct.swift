@@ -26,8 +26,10 @@ extension Pattern {
             dialog.messages.append(ChatMessage(.assistant, reply.modelText, toolCalls: calls))
             dialog.messages += try await run.all(Array(calls.enumerated())) { entry, branch in
                 let (index, call) = entry
-                let text = try await self.toolbox.result(of: call, key: "\(reply.key)/\(index)", in: branch)
-                let result = ChatMessage(.tool, text, toolCallID: call.id, toolName: call.name)
+                let key = "\(reply.key)/\(index)"
+                let text = try await self.toolbox.result(of: call, key: key, in: branch)
+                let result = ChatMessage(
+                    .tool, text, toolCallID: call.id, toolName: call.name, files: branch.files(ofStep: key))
                 if remembers { branch.remember(result) }
                 return result
             }

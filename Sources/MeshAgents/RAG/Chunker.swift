@@ -33,12 +33,12 @@ struct Chunker: Sendable {
         while start < scalars.count {
             let limit = start + self.size
             // Ending after the overlap guarantees progress.
-            let ends = (start + min(self.size, max(self.size / 2, 2 * self.overlap))...limit).reversed()
+            let ends = start + min(self.size, max(self.size / 2, 2 * self.overlap))...limit
             let end =
                 limit >= scalars.count
                 ? scalars.count
                 : levels.lazy.compactMap { level in
-                    ends.first { end in level.contains { scalars[..<end].suffix($0.count).elementsEqual($0) } }
+                    level.compactMap { Self.lastEnd(of: $0, in: scalars, among: ends) }.max()
                 }.first ?? limit
             var chunk = scalars[start..<end].drop(while: \.properties.isWhitespace)
             while chunk.last?.properties.isWhitespace == true { chunk.removeLast() }
@@ -50,5 +50,19 @@ struct Chunker: Sendable {
                 levels.isEmpty ? repeated.lowerBound : repeated.first { scalars[$0 - 1].properties.isWhitespace } ?? end
         }
         return chunks
+    }
+
+    private static func lastEnd(
+        of separator: [Unicode.Scalar], in scalars: [Unicode.Scalar], among ends: ClosedRange<Int>
+    ) -> Int? {
+        let last = separator[separator.count - 1].value
+        var end = ends.upperBound
+        while end >= ends.lowerBound {
+            if scalars[end - 1].value == last, scalars[..<end].suffix(separator.count).elementsEqual(separator) {
+                return end
+            }
+            end -= 1
+        }
+        return nil
     }
 }

@@ -20,9 +20,6 @@ public struct RAGPipeline: Sendable {
 
     /// Replaces the document with this source. Without a source, the text's digest stands for it.
     public func ingest(_ text: String, source: String?, metadata: [String: JSONValue]) async throws -> Ingested {
-        guard Self.isText(text) else {
-            throw MeshError(.invalidArgument, "the document is not text", hint: "extract its text first")
-        }
         let source = source ?? metadata["source"]?.string ?? "doc-" + digest(text).prefix(16)
         guard (1...Self.sourceBytesMax).contains(source.utf8.count),
             JSON.encode(metadata).count <= Self.metadataBytesMax,
@@ -33,16 +30,57 @@ public struct RAGPipeline: Sendable {
                 "a source has 1 to \(Self.sourceBytesMax) bytes, and metadata at most \(Self.metadataBytesMax >> 10) KiB in 16 levels"
             )
         }
-        let chunks = self.spec.chunker.chunks(of: text)
+        let chunks = try await BlockingWork.run { [chunker = self.spec.chunker] _ in
+            guard Self.isText(text) else {
+                throw MeshError(.invalidArgument, "the document is not text", hint: "extract its text first")
+            }
+            let text = PlainText.withLineFeeds(text)
+            return DocumentFormat(name: source) == .table ? CSVTable(text).passages(chunker) : chunker.chunks(of: text)
+        }
         let changed = try await self.collection.store(chunks, source: source, scope: nil, metadata: metadata)
         return Ingested(pipeline: self.spec.name, source: source, chunks: chunks.count, changed: changed)
     }
 
+    /// Replaces the document with this source by the text of a file. The source's ending and the content give its format.
+    public func ingest(file bytes: [UInt8], source: String, path: String?, using environment: ToolEnvironment)
+        async throws -> Ingested
+    {
+        let text: String
+        do {
+            guard bytes.count <= DocumentFormat.bytesMax else { throw AgentError.documentTooLarge }
+            guard let format = DocumentFormat(name: source, bytes: bytes) else { throw AgentError.notADocument }
+            text = try await format.text(of: bytes, guardian: environment.guardian)
+        } catch let error as AgentError {
+            let code: MeshError.Code =
+                error.has(.tooLarge) ? .tooLarge : error.has(.overloaded) ? .overloaded : .invalidArgument
+            throw MeshError(code, error.message, hint: error.hint)
+        }
+        return try await self.ingest(
+            text, source: source, metadata: path.map { [RAGDocument.pathKey: .string($0)] } ?? [:])
+    }
+
+    /// By their sources. In an external store, those that others have written are left out.
+    public func documents(after: String?, limit: Int) async throws -> RAGDocument.Page {
+        let all = try await self.collection.documents().filter { $0.source > after ?? "" }.sorted {
+            $0.source < $1.source
+        }
+        return RAGDocument.Page(
+            documents: Array(all.prefix(limit)), next: all.count > limit ? all[limit - 1].source : nil)
+    }
+
     /// The best first. `limit` replaces `retrieval.top_k`.
     public func query(_ text: String, limit: Int?) async throws -> [Passage] {
-        try await self.collection.search(text, scope: nil, limit: limit ?? self.spec.results).filter {
+        var passages = try await self.collection.search(text, scope: nil, limit: limit ?? self.spec.results).filter {
             $0.score >= self.spec.threshold
         }
+        for index in passages.indices { passages[index].metadata[RAGDocument.pathKey] = nil }
+        StepFindings.current?.add(
+            passages.map {
+                RunSource(
+                    $0.source.clipped(to: Self.sourceBytesMax), pipeline: self.spec.name, chunks: [$0.chunk],
+                    score: $0.score)
+            })
+        return passages
     }
 
     /// Removes one document, or all.

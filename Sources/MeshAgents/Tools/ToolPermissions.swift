@@ -20,6 +20,15 @@ struct ToolPermissions: Sendable {
 
     func denies(_ names: [String]) -> Bool { Self.match(self.denied, names) }
 
+    /// About a name that may be misspelled, so that the model never sees the tool.
+    func warnings(tools: [String]) -> [String] {
+        let unknown = (self.allowed ?? []).filter { !$0.hasSuffix("*") && !tools.contains($0) }
+        guard !unknown.isEmpty, let barred = tools.first(where: { !self.permits($0) }) else { return [] }
+        return [
+            "spec.permissions allows '\(unknown[0].prefix(64))', which is none of its tools, and not the tool '\(barred)'"
+        ]
+    }
+
     private static func match(_ patterns: [String], _ names: [String]) -> Bool {
         patterns.contains { pattern in
             names.contains { pattern.hasSuffix("*") ? $0.hasPrefix(String(pattern.dropLast())) : $0 == pattern }

@@ -31,7 +31,8 @@ struct MeshDefinitions: Sendable {
 
     private func withWarnings(_ views: [DefinitionView], for definitions: [ActorDefinition]) async -> [DefinitionView] {
         let unplaceable = await self.serving.warnings(for: definitions)
-        let ofAgents = AgentDefinitions.warnings(for: definitions, beside: self.agents)
+        let others = ([RAGSpec.kind] + ServingDefinitions.readers.keys).flatMap { self.runtime.definitions(ofKind: $0) }
+        let ofAgents = AgentDefinitions.warnings(for: definitions, beside: self.agents + others)
         let ofActors = definitions.map { $0.pathWarnings + $0.commandWarnings }
         let all = definitions.indices.map { ofAgents[$0] + unplaceable[$0] + ofActors[$0] }
         return zip(views, all).map { view, warnings in

@@ -13,7 +13,7 @@ struct MachineChecks {
 
     func findings() -> [Finding] {
         let disk = DiskChecks(folder: self.existingFolder)
-        return self.folderFindings() + disk.findings() + self.limits() + self.clock()
+        return self.folderFindings() + disk.findings() + self.limits() + self.clock() + ExtractorChecks.findings()
     }
 
     /// Before the first start: where the folder will be made.

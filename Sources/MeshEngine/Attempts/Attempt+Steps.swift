@@ -226,6 +226,7 @@ extension Attempt {
             let result = try await body(step)
             try result.checkSize(as: "the result of step \(step.key)")
             end.result = result == .null ? nil : RawJSON(result)
+            end.findings = self.state.withLock { $0.findings[step.key] }
         } catch {
             self.abandon(ifMeshFailed: error)
             end.error = Task.isCancelled ? .canceled : AgentError(wrapping: error)

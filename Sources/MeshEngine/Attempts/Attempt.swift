@@ -68,6 +68,8 @@ final class Attempt: Sendable {
         var outcome: Result<JSONValue, AgentError>?
         var exchange = Exchange()
         var files: [FileChange] = []
+        /// Of the steps that this attempt has executed, by their keys.
+        var findings: [String: Findings] = [:]
         /// The latest step that had text, and the latest one that was canceled with text.
         var lastText: StepEnd?
         var partialText: StepEnd?
@@ -147,7 +149,8 @@ final class Attempt: Sendable {
                 guard try await self.send(command) == .declined else { return nil }
                 self.change { $0.changed = .now }
                 self.inbox.invalidate()
-            case .finish(let end, let exchange):
+            case .finish(var end, let original):
+                let exchange = try await self.copyingFiles(of: original, at: &end)
                 _ = try await self.send(.finish(attempt: self.number, end: end), entries: exchange.map { [$0] } ?? [])
                 return nil
             }

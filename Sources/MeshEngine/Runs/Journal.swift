@@ -70,10 +70,11 @@ struct StepEnd: Codable, Sendable {
     var files: [String: FileWrite]?
     /// Holds the result, the text and the files if they are large.
     var blob: Blob?
+    var findings: Findings?
     var at: UInt64 = 0
 
     private enum CodingKeys: String, CodingKey {
-        case key, result, error, text, firstItem, usage, model, token, files, blob, at
+        case key, result, error, text, firstItem, usage, model, token, files, blob, findings, at
     }
 }
 
@@ -88,7 +89,11 @@ struct RunEnd: Codable, Sendable {
     /// For the run actor to hand on, and not stored: the parent's copy of a large output, and the changes to `/state`.
     var parentBlob: Blob?
     var files: [FileChange]?
+    /// Likewise, the session's copy of the files in the exchange.
+    var sessionBlob: Blob?
     var at: UInt64 = 0
 
-    private enum CodingKeys: String, CodingKey { case status, output, outputStep, error, blob, parentBlob, files, at }
+    private enum CodingKeys: String, CodingKey {
+        case status, output, outputStep, error, blob, parentBlob, files, sessionBlob, at
+    }
 }

@@ -31,6 +31,9 @@ extension JournalEntry {
         default: nil
         }
     }
+
+    /// The files of a step, which that actor owns too.
+    var attached: Blob? { if case .ended(let end) = self { end.findings?.attachments?.blob } else { nil } }
 }
 
 // Values move into blobs just before a command is sent to a run actor, and back as its journal is read.

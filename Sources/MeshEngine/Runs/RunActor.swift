@@ -127,9 +127,13 @@ extension ActorTurn {
     /// The last segment of a run actor's path.
     var runID: String { String(self.path.segments.last ?? "") }
 
-    mutating func leave(_ gate: Gate, exchange: [[UInt8]] = [], files: [FileChange]? = nil, usage: Usage? = nil) {
+    mutating func leave(
+        _ gate: Gate, exchange: [[UInt8]] = [], files: [FileChange]? = nil, usage: Usage? = nil, attached: Blob? = nil
+    ) {
         if let path = gate.actor {
-            self.tell(path, GateActor.Command.leave(run: self.runID, files: files, usage: usage), entries: exchange)
+            self.tell(
+                path, GateActor.Command.leave(run: self.runID, files: files, usage: usage, attached: attached),
+                entries: exchange)
         }
     }
 }

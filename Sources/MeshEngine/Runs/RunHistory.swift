@@ -85,7 +85,7 @@ public struct RunHistory: Sendable {
 
     public var view: RunView {
         let steps = self.steps.values.sorted { $0.index < $1.index }.map(self.view)
-        return RunView(
+        var view = RunView(
             id: self.id, agent: self.record.agent, session: self.record.session, owner: self.record.owner,
             status: self.status, input: self.input, output: self.output,
             error: self.end?.error, usage: steps.reduce(Usage()) { $0 + $1.usage }, attempts: self.attempt?.number ?? 0,
@@ -93,6 +93,8 @@ public struct RunHistory: Sendable {
             created: wallTime(self.record.created),
             ended: self.end.map { wallTime($0.at) }, waitingFor: self.end == nil ? self.waitingFor : nil,
             traceID: self.record.trace?.id)
+        self.addFindings(to: &view)
+        return view
     }
 
     func view(of step: Step) -> StepView {

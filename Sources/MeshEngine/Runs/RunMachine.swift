@@ -48,6 +48,7 @@ struct RunMachine {
             agent: request.agent, session: request.session, parent: request.parent, fingerprint: request.fingerprint,
             created: turn.now, retention: request.retention, open: open)
         record.keyMarker = request.keyMarker
+        record.attachments = request.attachments
         record.trace = RunTrace(
             run: turn.runID, created: turn.now, continuing: request.traceparent,
             sampler: engine.settings.telemetry?.sampler)
@@ -55,6 +56,7 @@ struct RunMachine {
         if isScheduled, !engine.settings.isEphemeral { record.order = RunIndex.order(at: turn.now) }
         var run = RunMachine(record, turn, engine, isNew: true)
         run.turn.store(request.definition, as: RunActor.definitionKey)
+        run.turn.own(request.attachments?.blob)
         run.append(.accepted(input: request.input, variables: request.variables, blob: request.large?.blob))
         if !isScheduled { run.turn.tell(IndexActor.path, IndexActor.Command.add(run: turn.runID)) }
         // The parent is waiting, so a child's time counts while it is queued.
@@ -160,7 +162,7 @@ struct RunMachine {
     }
 
     mutating func append(_ entry: JournalEntry) {
-        self.record.journal.append(JSON.encode(entry), blob: entry.blob, in: &self.turn)
+        self.record.journal.append(JSON.encode(entry), blob: entry.blob, attached: entry.attached, in: &self.turn)
     }
 
     private mutating func watch(from node: String) {
@@ -205,7 +207,9 @@ struct RunMachine {
         for (index, gate) in open.gates.prefix(open.admitted + 1).enumerated()
         where gate.isSession || open.place != .released {
             let keeps = index == 0 && self.record.session != nil && end.status != .failed
-            self.turn.leave(gate, exchange: keeps ? exchange : [], files: keeps ? files : nil, usage: open.usage)
+            self.turn.leave(
+                gate, exchange: keeps ? exchange : [], files: keeps ? files : nil, usage: open.usage,
+                attached: keeps ? end.sessionBlob : nil)
         }
         if let questions = open.questions { self.tellParent(.settled(questions: questions)) }
         self.tellParent(of: end, usage: open.usage)
@@ -216,7 +220,7 @@ struct RunMachine {
         self.turn.setTimer("expiry", after: self.record.retention, RunActor.Command.expired)
         self.turn.state[RunActor.definitionKey] = nil
         if end.outputStep != nil { end.output = nil }
-        (end.parentBlob, end.files) = (nil, nil)
+        (end.parentBlob, end.files, end.sessionBlob) = (nil, nil, nil)
         self.append(.finished(end))
         self.record.status = end.status
         self.record.open = nil

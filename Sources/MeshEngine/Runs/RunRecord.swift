@@ -136,10 +136,11 @@ struct RunRecord: Codable, Sendable {
     var owner: String?
     var tokensPerDay: Int?
     var keyMarker: KeyMarker?
+    var attachments: Attachments?
 
     private enum CodingKeys: String, CodingKey {
         case agent, session, parent, fingerprint, created, retention, status, attempts, journal, order, slot, trace
-        case open, owner, tokensPerDay, keyMarker
+        case open, owner, tokensPerDay, keyMarker, attachments
     }
 
     /// The id of the child that a step of this run starts, unless the attempt chooses one in the run's partition.

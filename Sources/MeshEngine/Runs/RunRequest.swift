@@ -37,12 +37,13 @@ struct RunRequest: Codable, Sendable {
     var claim: RunRecord.Claim?
     /// Another run has started it without becoming its parent.
     var isDetached: Bool?
+    var attachments: Attachments?
     /// The sender computes the fingerprint, so that the run actor need not parse the input.
-    private var inputDigest: String?
+    var inputDigest: String?
 
     private enum CodingKeys: String, CodingKey {
         case agent, session, input, variables, definition, gates, timeout, retention, parent, budget, owner
-        case tokensPerDay, watchers, large, traceparent, keyMarker, claim, isDetached, inputDigest
+        case tokensPerDay, watchers, large, traceparent, keyMarker, claim, isDetached, inputDigest, attachments
     }
 
     init(

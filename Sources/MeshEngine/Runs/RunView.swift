@@ -28,10 +28,13 @@ public struct RunView: Codable, Sendable {
     @Nullable public var waitingFor: String?
     /// Only of a run that belongs to a trace.
     public var traceID: String?
+    /// Only of a run that has any.
+    public var sources: [RunSource]?
+    public var files: [RunFile]?
 
     private enum CodingKeys: String, CodingKey {
         case id, agent, session, status, input, output, error, usage, attempts, parent, question, steps, created, ended
-        case questions, owner
+        case questions, owner, sources, files
         case waitingFor = "waiting_for"
         case traceID = "trace_id"
     }

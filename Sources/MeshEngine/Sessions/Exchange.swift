@@ -40,7 +40,8 @@ struct Exchange: Sendable {
                 messages.map { message in
                     guard message.content.utf8.count > length else { return message }
                     return ChatMessage(
-                        message.role, String(decoding: message.content.utf8.prefix(length), as: UTF8.self) + " [cut]")
+                        message.role, String(decoding: message.content.utf8.prefix(length), as: UTF8.self) + " [cut]",
+                        files: message.files)
                 })
             length /= 2
         } while bytes.count > Self.bytesMax && length > 0

@@ -9,8 +9,8 @@ struct GateActor: CommandActor {
     enum Command: Codable, Sendable {
         /// A run that `returns` has had a place before, and goes ahead of new ones.
         case enter(run: String, capacity: Int, returns: Bool? = nil)
-        /// The run's exchange follows as an entry, if it adds one to the conversation.
-        case leave(run: String, files: [FileChange]? = nil, usage: Usage? = nil)
+        /// The run's exchange follows as an entry, if it adds one to the conversation. `attached` has its files.
+        case leave(run: String, files: [FileChange]? = nil, usage: Usage? = nil, attached: Blob? = nil)
         /// Answers the `Record` and the conversation from an index.
         case read(from: Int?)
         /// Answers the runs that wait, in order.
@@ -103,11 +103,11 @@ struct GateActor: CommandActor {
         case .listFiles: return turn.reply(try FileTable.load(turn))
         case .readFile(let path): return turn.reply(try FileTable.load(turn).content(of: path, in: turn))
         case .writeFiles(let changes): return try FileTable.apply(changes, in: &turn)
-        case .leave(let run, let files, let usage):
+        case .leave(let run, let files, let usage, let attached):
             if gate.running.contains(run), let usage { gate.usage = (gate.usage ?? Usage()) + usage }
             if gate.running.contains(run), let files { try FileTable.apply(files, in: &turn) }
             if gate.running.contains(run), let exchange = turn.entries.first {
-                gate.conversation.append(exchange, in: &turn)
+                gate.conversation.append(exchange, attached: attached, in: &turn)
             }
             if !gate.running.contains(run), !gate.waiting.contains(run) {
                 gate.pages = gate.pages?.removing(run, in: &turn)

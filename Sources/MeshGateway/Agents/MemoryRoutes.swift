@@ -21,7 +21,8 @@ public struct MemoryRoutes: RouteGroup {
         ) {
             let label = String(path.dropFirst(4).prefix { $0 != "/" })
             routes.add(
-                method, path, label: label, access: access, query: query, options: method == .post ? .body : [],
+                method, path, label: label, access: access, query: query,
+                options: method == .post ? .body : method == .put ? .upload : [],
                 on: self.engine
             ) {
                 let service = try $0.sessions(self.engine)
@@ -59,7 +60,10 @@ public struct MemoryRoutes: RouteGroup {
             _ = try $1.pipeline($0["name"])
             return .json($1.pipelines()[$0["name"]])
         }
-        add(.delete, "/v1/rag/pipelines/{name}/documents", .admin, query: ["source"]) {
+        let documents = "/v1/rag/pipelines/{name}/documents"
+        add(.get, documents, .admin, query: ["after", "limit"], Self.documents)
+        add(.put, documents, .admin, query: ["source", "path"]) { try await self.putDocument($0, $1) }
+        add(.delete, documents, .admin, query: ["source"]) {
             try await $1.pipeline($0["name"]).remove(source: $0.value("source"))
             return Response(status: .noContent)
         }
@@ -174,9 +178,9 @@ private struct Found: Encodable {
 }
 
 extension RoutedRequest {
-    fileprivate func value(_ name: String) -> String? { self.query[name].map(String.init) }
+    func value(_ name: String) -> String? { self.query[name].map(String.init) }
 
-    fileprivate func number(_ name: String, in range: ClosedRange<Int>) throws(MeshError) -> Int? {
+    func number(_ name: String, in range: ClosedRange<Int>) throws(MeshError) -> Int? {
         guard let text = self.query[name] else { return nil }
         guard let number = Int(text), range.contains(number) else {
             throw MeshError(.invalidArgument, "\(name) must be from \(range.lowerBound) to \(range.upperBound)")

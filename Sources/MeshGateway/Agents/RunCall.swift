@@ -3,6 +3,7 @@ internal import HummingbirdCore
 internal import MeshAPI
 internal import MeshAgents
 internal import MeshCore
+internal import MeshModels
 
 /// A checked `POST /v1/agents/{name}/run`.
 struct RunCall: Sendable {
@@ -18,7 +19,7 @@ struct RunCall: Sendable {
     private var isAstromesh: Bool
 
     init(_ request: RoutedRequest) throws(MeshError) {
-        do { try AgentLimits.checkUnparsed(request.body, as: "the input") } catch {
+        do { try AgentLimits.checkUnparsed(request.body, as: "the input", except: "files") } catch {
             throw MeshError(.tooLarge, error.message, hint: error.hint)
         }
         guard let body = (try? JSON.decode(JSONValue.self, from: request.body))?.object else {
@@ -26,7 +27,7 @@ struct RunCall: Sendable {
         }
         self.isAstromesh = body["query"] != nil && body["input"] == nil
         let (inputField, sessionField) = self.isAstromesh ? ("query", "session_id") : ("input", "session")
-        let known = [inputField, sessionField, "context", "budget"]
+        let known = [inputField, sessionField, "context", "budget", "files"]
         // Astromesh ignores fields that it does not know.
         if !self.isAstromesh, let field = body.keys.sorted().first(where: { !known.contains($0) }) {
             throw MeshError(
@@ -64,6 +65,7 @@ struct RunCall: Sendable {
             idempotencyKey: try request.idempotencyKey())
         self.start.providerKey = try request.providerKey()
         self.start.budget = try Self.budget(body["budget"] ?? .null)
+        self.start.files = try Self.files(body["files"] ?? .null)
         guard
             !self.isEphemeral
                 || self.start.session == nil && self.start.idempotencyKey == nil && self.answer != .accepted
@@ -73,6 +75,25 @@ struct RunCall: Sendable {
                 "an ephemeral run stores nothing, so it takes no session, Idempotency-Key or respond-async",
                 hint: "leave that out, or leave out Meshnode-Delivery")
         }
+    }
+
+    private static func files(_ json: JSONValue) throws(MeshError) -> [ChatFile] {
+        let example = #"write it as [{"name": "photo.png", "data": "BASE64"}], and optionally with "media_type""#
+        guard let list = json == .null ? [] : json.array else {
+            throw MeshError(.invalidArgument, "'files' must be a list", hint: example)
+        }
+        var files: [ChatFile] = []
+        for (index, file) in list.enumerated() {
+            guard let data = file["data"]?.string, let fields = file.object?.dictionary,
+                fields.allSatisfy({ ["name", "data", "media_type"].contains($0) && ($1.string != nil || $1 == .null) })
+            else { throw MeshError(.invalidArgument, "files[\(index)] is invalid", hint: example) }
+            let (name, type) = (file["name"]?.string, file["media_type"]?.string)
+            do { files.append(try ChatFile(data: data, name: name, mediaType: type, stem: "file-\(index + 1)")) } catch
+            {
+                throw MeshError(error.code, "files[\(index)]: \(error.message)", hint: error.hint)
+            }
+        }
+        return files
     }
 
     private static func budget(_ json: JSONValue) throws(MeshError) -> Budget? {

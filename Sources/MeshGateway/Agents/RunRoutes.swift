@@ -3,6 +3,7 @@ internal import HummingbirdCore
 internal import MeshAPI
 public import MeshAgents
 internal import MeshCore
+internal import NIOCore
 
 /// Runs: list, read, follow, answer, cancel and delete.
 public struct RunRoutes: RouteGroup {
@@ -25,6 +26,12 @@ public struct RunRoutes: RouteGroup {
         routes.add(.delete, "/v1/runs/{id}", label: "runs", access: .invoke, options: .uninterrupted, on: self.engine) {
             try await $0.agents(self.engine).delete($0["id"])
             return Response(status: .noContent)
+        }
+        routes.add(.get, "/v1/runs/{id}/files/{index}", label: "files", access: .read, on: self.engine) {
+            let bytes = try await $0.agents(self.engine).file(at: Int($0["index"]) ?? -1, ofRun: $0["id"])
+            return Response(
+                status: .ok, headers: [.contentType: "application/octet-stream"],
+                body: ResponseBody(byteBuffer: ByteBuffer(bytes: bytes)))
         }
         routes.add(.get, "/v1/runs/{id}/events", label: "run_events", access: .read, on: self.engine) {
             let events = try await $0.agents(self.engine).events(of: $0["id"], after: $0.lastEventID)

@@ -19,10 +19,8 @@ struct AgentCompletion: Sendable {
 
     init(_ request: RoutedRequest, model: String, agent: AgentContract, service: AgentService) throws {
         let body = (try? JSON.decode(JSONValue.self, from: request.body)) ?? .null
-        var messages = try (body["messages"]?.array ?? []).enumerated().map { try Self.message($1, at: $0) }
-        guard let question = messages.popLast(), question.role == .user else {
-            throw MeshError(.invalidArgument, "'messages' must be a list that ends with a message of the role user")
-        }
+        let conversation = try CompletionMessages(body["messages"]?.array ?? [])
+        let (messages, question) = (conversation.earlier, conversation.question)
         guard [nil, .some(.null), .some(.integer(1))].contains(body["n"]) else {
             throw MeshError(.invalidArgument, "an agent gives one answer, so 'n' must be 1")
         }
@@ -30,12 +28,13 @@ struct AgentCompletion: Sendable {
             throw MeshError(.invalidArgument, "'stream' must be true or false")
         }
         let session = try request.text(.session)
-        let earlier = session == nil ? messages : messages.filter { $0.role == .system }
+        let earlier = SuppliedConversation(session == nil ? messages : messages.filter { $0.role == .system })
         let parsed =
             Self.isText(agent.inputSchema) ? nil : try? JSON.decode(JSONValue.self, from: question.content.utf8)
         var start = RunStart(
             agent: agent.name, input: parsed ?? .string(question.content),
-            variables: SuppliedConversation(earlier).variables, session: session)
+            variables: earlier.variables, session: session)
+        (start.files, start.earlierFiles) = (question.files ?? [], earlier.files)
         start.providerKey = try request.providerKey()
         self.start = start
         self.service = service
@@ -47,23 +46,6 @@ struct AgentCompletion: Sendable {
 
     private static func isText(_ schema: JSONValue) -> Bool {
         schema.object?.isEmpty == true || schema["type"]?.string == "string"
-    }
-
-    private static func message(_ json: JSONValue, at index: Int) throws -> ChatMessage {
-        let name = json["role"]?.string ?? ""
-        guard let role = ChatMessage.Role(rawValue: ["developer": "system", "function": "tool"][name] ?? name) else {
-            throw MeshError(
-                .invalidArgument, "messages[\(index)].role must be system, developer, user, assistant or tool")
-        }
-        let content = json["content"] ?? .null
-        if content == .null, role != .user { return ChatMessage(role, "") }
-        let parts: [String?] = content.array?.map { ($0["text"] ?? $0["refusal"])?.string } ?? [content.string]
-        guard !parts.contains(nil) else {
-            throw MeshError(
-                .invalidArgument, "messages[\(index)].content must be a string or a list of text parts",
-                hint: "an agent takes no images, audio or files")
-        }
-        return ChatMessage(role, parts.compactMap(\.self).joined(separator: "\n"))
     }
 
     func response() async throws -> Response {

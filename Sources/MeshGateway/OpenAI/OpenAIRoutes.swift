@@ -19,6 +19,8 @@ public struct OpenAIRoutes: RouteGroup {
 
     /// Selects an agent even if a served model has its name.
     private static let agentPrefix = "agent/"
+    /// Such a request may travel to another node in one message.
+    private static let servedBytesMax = 1 << 20
 
     private let engine: Engine
     private let served: (any ServedModels)?
@@ -46,11 +48,15 @@ public struct OpenAIRoutes: RouteGroup {
             return .json(self.entry(request["name"]))
         }
         routes.add(
-            .post, "/v1/chat/completions", label: "openai_chat", access: .invoke, options: .body, on: self.engine
+            .post, "/v1/chat/completions", label: "openai_chat", access: .invoke, options: .largeBody, on: self.engine
         ) { request in
             let name = try Self.model(of: request)
             switch try self.target(named: name, request.agents(self.engine)) {
-            case .served(let call): return try await call.response(to: request.body, at: "/v1/chat/completions")
+            case .served(let call):
+                guard request.body.count <= Self.servedBytesMax else {
+                    throw MeshError(.tooLarge, "a request for a served model has at most \(Self.servedBytesMax) bytes")
+                }
+                return try await call.response(to: request.body, at: "/v1/chat/completions")
             case .agent(let agent):
                 return try await AgentCompletion(
                     request, model: name, agent: agent, service: request.agents(self.engine)

@@ -24,18 +24,20 @@ package struct SegmentedLog: Codable, Hashable {
 
     package init() {}
 
-    /// The actor that takes the entry owns `blob`.
-    package mutating func append(_ entry: [UInt8], blob: Blob? = nil, in turn: inout ActorTurn) {
+    /// The actor that takes the entry owns `blob` and `attached`.
+    package mutating func append(_ entry: [UInt8], blob: Blob? = nil, attached: Blob? = nil, in turn: inout ActorTurn) {
         if self.count - (self.segments.last ?? 0) >= Self.entriesMax || self.bytes + entry.count > Self.bytesMax {
             if self.name.isEmpty { self.name = digest(turn.path.description, String(turn.now)) }
             self.segments.append(self.count)
             self.bytes = 0
         }
         if let segment = self.segment(holding: self.count) {
-            turn.tell(segment, SegmentActor.Command.put(index: self.count, blob: blob), entries: [entry])
+            turn.tell(
+                segment, SegmentActor.Command.put(index: self.count, blob: blob, attached: attached), entries: [entry])
         } else {
             turn.state[Self.key(self.count)] = entry
             turn.own(blob)
+            turn.own(attached)
         }
         self.count += 1
         self.bytes += entry.count
@@ -71,7 +73,7 @@ package struct SegmentedLog: Codable, Hashable {
 /// Holds a range of a `SegmentedLog`.
 package struct SegmentActor: CommandActor {
     package enum Command: Codable {
-        case put(index: Int, blob: Blob?)
+        case put(index: Int, blob: Blob?, attached: Blob? = nil)
         case read(from: Int?)
         case remove
     }
@@ -80,9 +82,10 @@ package struct SegmentActor: CommandActor {
 
     package func handle(_ command: Command, in turn: inout ActorTurn) {
         switch command {
-        case .put(let index, let blob):
+        case .put(let index, let blob, let attached):
             turn.state[SegmentedLog.key(index)] = turn.entries.first
             turn.own(blob)
+            turn.own(attached)
         case .read(let index): turn.reply(true, entries: SegmentedLog.page(from: index, in: turn.state))
         case .remove: turn.removeState()
         }

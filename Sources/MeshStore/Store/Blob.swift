@@ -115,6 +115,16 @@ extension ActorClient {
         return bytes
     }
 
+    package func read(_ range: Range<Int>, ofBlob id: String) async throws -> [UInt8] {
+        let stored = StoredBytes(blob: Blob(id: id, size: range.upperBound))
+        var (bytes, index) = ([UInt8](), range.lowerBound / Blob.chunkBytes)
+        while let piece = try await self.piece(index, of: stored) {
+            bytes += piece
+            index += 1
+        }
+        return Array(bytes.dropFirst(range.lowerBound % Blob.chunkBytes).prefix(range.count))
+    }
+
     private func put(_ bytes: ArraySlice<UInt8>, at index: Int, of blob: Blob) async throws {
         var message = ChunkActor.Verb.put.message(count: blob.chunkCount)
         message += bytes

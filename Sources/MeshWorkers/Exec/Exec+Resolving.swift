@@ -5,6 +5,16 @@ extension ActorDefinition.Exec {
     /// Whether a word of the command is a relative path that exists in `directory`.
     package func namesFile(in directory: String) -> Bool { self.relativeWords.contains { Self.has($0, in: directory) } }
 
+    /// Whether this node has the program.
+    package var isInstalled: Bool {
+        let exec = self.resolved()
+        guard let program = exec.command.first else { return false }
+        guard !program.contains("/") else {
+            return FileManager.default.isExecutableFile(atPath: exec.absolute(program))
+        }
+        return self.searchPath.contains { self.isProgram(program, in: $0) }
+    }
+
     /// The command as this node runs it.
     ///
     /// It runs in the directory of its definition if the first file that it names is only there. A program without a slash
@@ -15,8 +25,7 @@ extension ActorDefinition.Exec {
         let origin = self.directory == nil ? self.origin : nil
         var words = self.relativeWords
         if !program.contains("/") {
-            let path = self.environment.first { $0.key == "PATH" }?.value ?? ProcessInfo.processInfo.environment["PATH"]
-            let entries = (path ?? "").split(separator: ":").map(String.init)
+            let entries = self.searchPath
             let needsLookUp = origin != nil || entries.contains { !$0.hasPrefix("/") }
             let found = needsLookUp ? entries.first { self.isProgram(program, in: $0) } : nil
             if let found, !found.hasPrefix("/") { exec.command[0] = self.absolute(found) + "/" + program }
@@ -32,6 +41,11 @@ extension ActorDefinition.Exec {
         else { return exec }
         exec.directory = origin
         return exec
+    }
+
+    private var searchPath: [String] {
+        let path = self.environment.first { $0.key == "PATH" }?.value ?? ProcessInfo.processInfo.environment["PATH"]
+        return (path ?? "").split(separator: ":").map(String.init)
     }
 
     private var relativeWords: [String] { self.command.filter { !$0.isEmpty && !$0.hasPrefix("/") } }

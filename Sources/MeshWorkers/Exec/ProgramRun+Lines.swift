@@ -39,7 +39,7 @@ extension ProgramRun {
         defer { guardian?.remove(group) }
         return await withTaskCancellationHandler {
             async let written: Void = self.write(input, to: execution)
-            async let errors = self.read(execution.standardError) { $0.suffix(1_024) }
+            async let errors = self.read(execution.standardError) { $0 = $0.suffix(1_024) }
             var lines = LineSplitter(lineBytesMax: lineBytesMax)
             var buffers = execution.standardOutput.makeAsyncIterator()
             while let buffer = try? await buffers.next() {

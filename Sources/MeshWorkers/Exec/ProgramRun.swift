@@ -71,8 +71,8 @@ public enum ProgramRun {
         }
         return await withTaskCancellationHandler {
             async let written: Void = self.write(input, to: execution)
-            async let output = self.read(execution.standardOutput) { Array($0.prefix(outputBytesMax)) }
-            async let errors = self.read(execution.standardError) { $0.suffix(self.errorBytesMax) }
+            async let output = self.read(execution.standardOutput) { $0.removeLast(max(0, $0.count - outputBytesMax)) }
+            async let errors = self.read(execution.standardError) { $0 = $0.suffix(self.errorBytesMax) }
             let (_, result) = await (written, (output, errors))
             // A program may close its output before it has finished.
             while await ExitStatus.awaited(of: group) == nil, !Task.isCancelled {}
@@ -88,11 +88,14 @@ public enum ProgramRun {
         try? await execution.standardInputWriter.finish()
     }
 
-    /// Reads to the end, so that the program never blocks, and keeps only what `keep` leaves.
-    static func read(_ stream: SubprocessOutputSequence, keep: @Sendable ([UInt8]) -> [UInt8]) async -> [UInt8] {
+    /// Reads to the end, so that the program never blocks, and keeps only what `trim` leaves.
+    static func read(_ stream: SubprocessOutputSequence, trim: @Sendable (inout [UInt8]) -> Void) async -> [UInt8] {
         var bytes: [UInt8] = []
         var buffers = stream.makeAsyncIterator()
-        while let buffer = try? await buffers.next() { bytes = keep(bytes + Data(buffer: buffer)) }
+        while let buffer = try? await buffers.next() {
+            bytes += Data(buffer: buffer)
+            trim(&bytes)
+        }
         return bytes
     }
 }

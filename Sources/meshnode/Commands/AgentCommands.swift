@@ -13,7 +13,7 @@ struct AgentOptions: ParsableArguments {
     @Option(help: ArgumentHelp("A variable for the agent's prompt; may be given several times.", valueName: "K=V"))
     var context: [String] = []
 
-    func body(_ input: JSONValue, session: String?) throws -> JSONValue {
+    func body(_ input: JSONValue, session: String?, files: [String] = []) throws -> JSONValue {
         var variables: [String: JSONValue] = [:]
         for pair in self.context {
             let parts = pair.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false).map(String.init)
@@ -23,7 +23,19 @@ struct AgentOptions: ParsableArguments {
             }
             variables[parts[0]] = .string(parts[1])
         }
-        return ["input": input, "session": session.map(JSONValue.string) ?? .null, "context": .object(variables)]
+        var body = ["input": input, "session": session.map(JSONValue.string) ?? .null, "context": .object(variables)]
+        if !files.isEmpty { body["files"] = .array(try Self.files(at: files)) }
+        return .object(body)
+    }
+
+    private static func files(at paths: [String]) throws -> [JSONValue] {
+        var room = RunFile.bytesMax
+        return try paths.map { path in
+            let bytes = try readInput(path, limit: room, mend: "a run takes at most \(RunFile.limits)")
+            room -= bytes.count
+            let name: JSONValue = path == "-" ? .null : .string(String(path.split(separator: "/").last ?? ""))
+            return ["name": name, "data": .string(Data(bytes).base64EncodedString())]
+        }
     }
 }
 
@@ -43,6 +55,11 @@ struct RunCommand: FolderCommand {
     @Option(help: ArgumentHelp("The input as JSON, instead of text.", valueName: "JSON")) var input: String?
     @Option(help: ArgumentHelp("The same key and input attach to the same run.", valueName: "KEY")) var idempotencyKey:
         String?
+    @Option(
+        name: .customLong("file"),
+        help: ArgumentHelp("An image or a document for the model; may be given several times.", valueName: "PATH"),
+        completion: .file())
+    var files: [String] = []
     @Flag(help: "Print the run's id as soon as the run is durable, and do not wait.") var detach = false
     @Flag(help: "The same as -o json: print the whole run when it has ended.") var json = false
 
@@ -53,7 +70,7 @@ struct RunCommand: FolderCommand {
         var input = try self.checkedInput()
         let contract = try await runs.contract(of: self.call.agent)
         if self.input == nil { input = try input?.string.map(contract.input) ?? self.missingInput(for: contract) }
-        let body = try self.call.body(input ?? .null, session: self.call.session)
+        let body = try self.call.body(input ?? .null, session: self.call.session, files: self.files)
         let (started, json) = try await runs.start(self.call.agent, body: body, key: self.idempotencyKey)
         guard !self.detach else { return try output.show(json) { printLine(printable(started.id)) } }
         if contract.workers == 0 { warn(raw: printable("[no worker serves \(contract.name); the run waits for one]")) }
@@ -61,7 +78,11 @@ struct RunCommand: FolderCommand {
         let ended = try await runs.converse(in: started.id, streams: contract.printsChunks, prints: output.isText) {
             isTyped ? readMessage(prompt: "? ") : nil
         }
-        try output.show(ended) {}
+        try output.show(ended) {
+            if let sources = ended.sources {
+                warn(raw: printable("[sources: \(sources.map(\.source).joined(separator: ", "))]"))
+            }
+        }
         if let failure = ended.failure { throw failure }
     }
 

@@ -2,27 +2,25 @@ internal import ArgumentParser
 internal import FoundationEssentials
 internal import MeshAPI
 internal import MeshAgents
-internal import MeshSupport
+internal import MeshClient
 
 struct RAGCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "rag", abstract: "Add documents to a RAG pipeline, and search them.",
-        subcommands: [RAGIngestCommand.self, RAGQueryCommand.self, RAGRemoveCommand.self])
-
-    /// Includes the cold start of an embedding model.
-    fileprivate static let timeout = Duration.seconds(1_800)
+        subcommands: [
+            RAGIngestCommand.self, RAGSyncCommand.self, RAGListCommand.self, RAGQueryCommand.self,
+            RAGRemoveCommand.self,
+        ])
 }
 
 struct RAGIngestCommand: FolderCommand {
     static let configuration = CommandConfiguration(
-        commandName: "ingest", abstract: "Add text files to a pipeline, or replace them.",
+        commandName: "ingest", abstract: "Add files to a pipeline, or replace them.",
         discussion: """
-            A file's path is its source. Directories are read recursively, without hidden files and symbolic links. \
-            Progress goes to standard error. A file that is not text or is too large is skipped; if you named it \
-            yourself, the command exits with 1.
+            It reads \(DocumentFormat.names), up to \(DocumentFormat.bytesMax >> 20) MiB each. Directories are read \
+            recursively, without hidden files and symbolic links. Progress goes to standard error. Files of other types \
+            are skipped. The command exits with 1 if it cannot read a file of a supported type, or one that you named.
             """)
-
-    private static let bodyBytesMax = 1 << 20
 
     @OptionGroup var client: ClientOptions
     @OptionGroup var folder: FolderOptions
@@ -30,54 +28,97 @@ struct RAGIngestCommand: FolderCommand {
     @Argument(help: "Files and directories.", completion: .file()) var paths: [String]
 
     func run() async throws {
-        let files = try self.paths.flatMap(Self.files)
-        var (ingested, skipped) = ([RAGPipeline.Ingested](), [String]())
+        let files = try DocumentLoader.files(at: self.paths)
         try await self.withNode { node in
-            _ = try await node.request("GET", "/v1/rag/pipelines/" + percentEncoded(self.pipeline))
-            for (index, path) in files.enumerated() {
-                let progress = "[\(index + 1)/\(files.count)] \(printable(path)): "
-                let body: [UInt8]
-                do { body = try self.body(of: path) } catch let failure as CommandFailure {
-                    warn(raw: progress + "skipped: " + printable(failure.message))
-                    skipped.append(path)
-                    continue
+            var loader = try await DocumentLoader(pipeline: self.pipeline, node: node)
+            try await loader.ingest(files, named: self.paths)
+            try self.output.show(loader.report) {
+                let (count, chunks) = (
+                    loader.report.documents.count, loader.report.documents.reduce(0) { $0 + $1.chunks }
+                )
+                printLine("Ingested \(count) of \(files.count) files, with \(chunks) chunks.")
+            }
+            try loader.checkFailures()
+        }
+    }
+}
+
+struct RAGSyncCommand: FolderCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "sync", abstract: "Ingest a directory, and remove the documents of its deleted files.",
+        usage: "meshnode rag sync [<options>] [<pipeline>] <directory>",
+        discussion: "Only files that have changed are embedded again. Documents from elsewhere stay.")
+
+    @OptionGroup var client: ClientOptions
+    @OptionGroup var folder: FolderOptions
+    @Argument(help: "The pipeline, unless there is only one, and the directory.", completion: .directory)
+    var arguments: [String]
+
+    func run() async throws {
+        var isDirectory = false
+        guard self.arguments.count <= 2, let directory = self.arguments.last,
+            FileManager.default.fileExists(atPath: directory, isDirectory: &isDirectory), isDirectory
+        else {
+            throw CommandFailure(
+                "give a pipeline and one directory that exists", hint: "for example: meshnode rag sync docs ./handbook",
+                status: .usage)
+        }
+        let files = try DocumentLoader.files(at: [directory])
+        try await self.withNode { node in
+            let pipelines = self.arguments.count == 2 ? [self.arguments[0]] : try await node.pipelines()
+            guard pipelines.count == 1 else {
+                throw CommandFailure(
+                    "the mesh has \(pipelines.count) RAG pipelines", hint: "name one before the directory",
+                    status: .usage)
+            }
+            var loader = try await DocumentLoader(pipeline: pipelines[0], node: node)
+            try await loader.ingest(files, named: [])
+            for document in loader.paths.documents(below: directory)
+            where DocumentPaths.isGone(DocumentPaths.path(of: document)) {
+                try await loader.remove(document.source)
+                warn(raw: printable("\(document.source): removed"))
+            }
+            let report = loader.report
+            try self.output.show(report) {
+                let changed = report.documents.count(where: \.changed)
+                printLine(
+                    "\(changed) ingested, \(report.documents.count - changed) unchanged, \(report.removed.count) removed, "
+                        + "\(report.skipped.count) skipped, \(report.failed.count) failed.")
+            }
+            try loader.checkFailures()
+        }
+    }
+}
+
+struct RAGListCommand: FolderCommand {
+    static let configuration = CommandConfiguration(commandName: "list", abstract: "List the documents of pipelines.")
+
+    private struct Row: Encodable {
+        var pipeline: String
+        var source: String
+        @Nullable var path: String?
+        @Nullable var chunks: Int?
+    }
+
+    @OptionGroup var client: ClientOptions
+    @OptionGroup var folder: FolderOptions
+    @Argument(help: "The name of a pipeline; default all.") var pipeline: String?
+
+    func run() async throws {
+        var rows: [Row] = []
+        try await self.withNode { node in
+            let pipelines = if let pipeline = self.pipeline { [pipeline] } else { try await node.pipelines() }
+            for name in pipelines {
+                rows += try await node.documents(of: name).map {
+                    Row(pipeline: name, source: $0.source, path: $0.path, chunks: $0.chunks)
                 }
-                let result = try await node.decoded(
-                    RAGPipeline.Ingested.self, "/v1/rag/ingest", method: "POST", body: body, timeout: RAGCommand.timeout
-                ).value
-                warn(raw: progress + (result.changed ? "\(result.chunks) chunks" : "unchanged"))
-                ingested.append(result)
             }
         }
-        try self.output.show(["documents": ingested]) {
-            let chunks = ingested.reduce(0) { $0 + $1.chunks }
-            printLine("Ingested \(ingested.count) of \(files.count) files, with \(chunks) chunks.")
-        }
-        if let path = skipped.first(where: self.paths.contains) {
-            throw CommandFailure("\(printable(path)) was skipped")
-        }
-    }
-
-    private func body(of path: String) throws -> [UInt8] {
-        let bytes = try readInput(path, limit: Self.bodyBytesMax)
-        guard let text = String(validating: bytes, as: UTF8.self), RAGPipeline.isText(text) else {
-            throw CommandFailure("it is not text in UTF-8")
-        }
-        let body = JSON.encode(["pipeline": self.pipeline, "document": text, "source": path])
-        guard body.count <= Self.bodyBytesMax else { throw CommandFailure("it has more than 1 MiB as JSON; split it") }
-        return body
-    }
-
-    private static func files(at path: String) throws -> [String] {
-        let manager = FileManager.default
-        guard manager.fileExists(atPath: path) else {
-            throw CommandFailure("there is no file \(printable(path))", hint: "check the path", status: .usage)
-        }
-        guard let names = try? manager.contentsOfDirectory(atPath: path) else { return [path] }
-        return try names.filter { !$0.hasPrefix(".") }.sorted().flatMap { name -> [String] in
-            let child = path + (path.hasSuffix("/") ? "" : "/") + name
-            let type = try manager.attributesOfItem(atPath: child)[.type] as? FileAttributeType
-            return type == .typeRegular ? [child] : type == .typeDirectory ? try self.files(at: child) : []
+        try self.output.show(["documents": rows]) {
+            guard !rows.isEmpty else { return printLine("No documents.") }
+            var table = Table([.left("PIPELINE"), .left("SOURCE"), .right("CHUNKS")])
+            for row in rows { table.add([row.pipeline, row.source, Human.count(row.chunks)]) }
+            printLine(table.text(width: Terminal.width, color: Terminal.hasColor))
         }
     }
 }
@@ -100,7 +141,7 @@ struct RAGQueryCommand: FolderCommand {
         ]
         let (answer, json) = try await self.withNode {
             try await $0.decoded(
-                Answer.self, "/v1/rag/query", method: "POST", body: JSON.encode(body), timeout: RAGCommand.timeout)
+                Answer.self, "/v1/rag/query", method: "POST", body: JSON.encode(body), timeout: DocumentLoader.timeout)
         }
         try self.output.show(json) {
             if answer.results.isEmpty { printLine("No passages.") }
@@ -118,19 +159,50 @@ struct RAGQueryCommand: FolderCommand {
 
 struct RAGRemoveCommand: FolderCommand {
     static let configuration = CommandConfiguration(
-        commandName: "remove", abstract: "Remove one document from a pipeline, or all.")
+        commandName: "remove", abstract: "Remove documents from a pipeline.",
+        discussion: "The command fails if there is nothing to remove.")
 
     @OptionGroup var client: ClientOptions
     @OptionGroup var folder: FolderOptions
     @Argument(help: "The name of the pipeline.") var pipeline: String
-    @Argument(help: "The document's source, as 'rag query' prints it.") var source: String?
+    @Argument(help: "A file, a directory, or a source as 'rag list' prints it.") var source: String?
     @Flag(help: "Remove all documents.") var all = false
 
     func run() async throws {
-        guard self.all == (self.source == nil) else {
+        guard self.all == (self.source == nil), self.source != "" else {
             throw CommandFailure("give either a source or --all", status: .usage)
         }
-        let path = "/v1/rag/pipelines/\(percentEncoded(self.pipeline))/documents" + query(["source": self.source])
-        _ = try await self.withNode { try await $0.request("DELETE", path, timeout: .seconds(60)) }
+        try await self.withNode { node in
+            let removed =
+                if let source = self.source { try await self.remove(source, node) } else {
+                    try await self.removeAll(node)
+                }
+            guard !removed.isEmpty else {
+                throw CommandFailure(
+                    "the pipeline '\(self.pipeline)' has no " + (self.source.map { "document \($0)" } ?? "documents"),
+                    hint: "'meshnode rag list \(self.pipeline)' shows what it has", status: .notFound)
+            }
+            try self.output.show(["removed": removed]) { printLine("Removed \(counted(removed.count, "document")).") }
+        }
+    }
+
+    private func remove(_ source: String, _ node: NodeAPI) async throws -> [String] {
+        var loader = try await DocumentLoader(pipeline: self.pipeline, node: node)
+        let named = loader.paths.documents(named: source)
+        let files = Set(named.map(DocumentPaths.path)).sorted()
+        guard files.count <= 1 else {
+            throw CommandFailure(
+                "\(source) may mean \(files.joined(separator: " or "))", hint: "give the absolute path", status: .usage)
+        }
+        for document in named.isEmpty ? loader.paths.documents(below: source) : named {
+            try await loader.remove(document.source)
+        }
+        return loader.report.removed
+    }
+
+    private func removeAll(_ node: NodeAPI) async throws -> [String] {
+        let documents = try await node.documents(of: self.pipeline)
+        _ = try await node.request("DELETE", DocumentLoader.route(of: self.pipeline), timeout: .seconds(60))
+        return documents.map(\.source)
     }
 }

@@ -39,6 +39,12 @@ struct RunText {
             ("tokens", "\(run.usage.tokensIn) in, \(run.usage.tokensOut) out"), ("waits for", run.waitingFor),
             ("input", run.input.text), ("output", run.output?.text), ("error", run.error.map { "\($0) (\($0.code))" }),
         ]
+        fields.append(
+            (
+                "files",
+                run.files?.map { "\($0.name) (\($0.mediaType), \(Human.bytes($0.size)))" }.joined(separator: "\n")
+            ))
+        fields.append(("sources", run.sources?.map(\.source).joined(separator: "\n")))
         fields.append(("traceback", run.error?.details?["traceback"]?.string))
         fields += run.questions.map { ("question", "\($0.id): \($0.prompt)\nexpects \($0.schema.json)") }
         for step in run.steps {

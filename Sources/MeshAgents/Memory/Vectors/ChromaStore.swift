@@ -60,6 +60,21 @@ struct ChromaStore: ExternalVectorStore {
         return passages.sorted { $0.score > $1.score }
     }
 
+    func metadata(ofChunk chunk: Int, matching filter: [String: String], using http: HTTPClient) async throws
+        -> [JSONValue]
+    {
+        let clause: JSONValue = ["$and": [Self.clause(filter, except: nil), ["chunk": ["$eq": .integer(chunk)]]]]
+        var found: [JSONValue] = []
+        while true {
+            let body: JSONValue = [
+                "where": clause, "include": ["metadatas"], "limit": 256, "offset": .integer(found.count),
+            ]
+            let page = try await self.post("get", body, using: http)?["metadatas"]?.array ?? []
+            found += page
+            guard page.count == 256 else { return found }
+        }
+    }
+
     @discardableResult
     private func post(_ operation: String, _ body: JSONValue, using http: HTTPClient) async throws -> JSONValue? {
         let settings: JSONValue = [

@@ -12,6 +12,9 @@ protocol ExternalVectorStore: Sendable {
     func upsert(_ points: [VectorPoint], using http: HTTPClient) async throws
     /// Removes the points that match, except those of one version.
     func remove(matching filter: [String: String], keeping version: String?, using http: HTTPClient) async throws
+    /// Of the points that match and have this position in their document.
+    func metadata(ofChunk chunk: Int, matching filter: [String: String], using http: HTTPClient) async throws
+        -> [JSONValue]
     /// The best first.
     func search(_ vector: [Float], matching filter: [String: String], limit: Int, using http: HTTPClient) async throws
         -> [Passage]

@@ -62,6 +62,21 @@ struct PgvectorStore: ExternalVectorStore {
         }
     }
 
+    func metadata(ofChunk chunk: Int, matching filter: [String: String], using http: HTTPClient) async throws
+        -> [JSONValue]
+    {
+        let text = """
+            SELECT id, metadata FROM "\(self.table)" WHERE metadata @> $1::jsonb AND id::text > $2 ORDER BY id::text LIMIT 1000
+            """
+        let wanted = JSONValue.object(filter.mapValues(JSONValue.string).merging(["chunk": .integer(chunk)]) { $1 })
+        var (found, last) = ([JSONValue](), "")
+        while let page = try await self.run([SQLStatement(text, [wanted, .string(last)])]), let row = page.rows.last {
+            found += page.rows.map { $0[1] }
+            last = row[0].text
+        }
+        return found
+    }
+
     /// Nil if the table does not exist.
     private func run(_ statements: [SQLStatement]) async throws -> SQLResult? {
         do {

@@ -56,6 +56,24 @@ struct QdrantStore: ExternalVectorStore {
         }
     }
 
+    func metadata(ofChunk chunk: Int, matching filter: [String: String], using http: HTTPClient) async throws
+        -> [JSONValue]
+    {
+        let conditions =
+            (Self.conditions(filter).array ?? []) + [["key": "chunk", "match": ["value": .integer(chunk)]]]
+        var (found, offset) = ([JSONValue](), JSONValue.null)
+        repeat {
+            let body: JSONValue = [
+                "filter": ["must": .array(conditions)], "limit": 256, "offset": offset, "with_payload": true,
+            ]
+            let page = try await self.server.send(
+                .POST, self.path + "/points/scroll", body, mayBeMissing: true, using: http)?["result"]
+            found += (page?["points"]?.array ?? []).compactMap { $0["payload"] }
+            offset = page?["next_page_offset"] ?? .null
+        } while offset != .null
+        return found
+    }
+
     private static func conditions(_ filter: [String: String]) -> JSONValue {
         .array(filter.map { ["key": .string($0.key), "match": ["value": .string($0.value)]] })
     }

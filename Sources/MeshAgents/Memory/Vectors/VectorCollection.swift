@@ -17,7 +17,7 @@ struct VectorCollection: Sendable {
     private var log: MemoryLog { MemoryLog(actors: self.service.actors, path: SystemPath.memory(self.set, self.name)) }
     private var owner: String { "\(self.set)/\(self.name)" }
 
-    /// Replaces the passages of `source`. Returns false if the mesh already had exactly these.
+    /// Replaces the passages of `source`. Returns false if it already had exactly these.
     @discardableResult
     func store(_ texts: [String], source: String, scope: String?, metadata: [String: JSONValue]) async throws -> Bool {
         guard !texts.isEmpty else {
@@ -36,6 +36,9 @@ struct VectorCollection: Sendable {
                     hint: "delete documents, or use the backend pgvector, qdrant or chroma")
             }
             dimension = index.dimension
+        } else if self.set == "rag", try await self.externalStoreHas(source, version: version, count: texts.count) {
+            try await self.removeReplaced(source: source, keeping: version)
+            return false
         }
         // Everything is embedded first, so that a failure of the model leaves the old version whole.
         let vectors = try await self.service.models.embed(texts, with: self.embeddings)
@@ -65,6 +68,18 @@ struct VectorCollection: Sendable {
         try await self.removeReplaced(source: source, keeping: nil)
     }
 
+    func documents() async throws -> [RAGDocument] {
+        guard let external = self.external else {
+            return try await self.service.indexes.current(of: self.log).heads.map {
+                RAGDocument(source: $0.source, path: $0.metadata[RAGDocument.pathKey]?.string, chunks: $0.total)
+            }
+        }
+        let filter = [VectorPoint.ownerKey: self.owner]
+        return try await external.metadata(ofChunk: 0, matching: filter, using: self.service.models.http).map {
+            RAGDocument(source: $0["source"]?.text ?? "", path: $0[RAGDocument.pathKey]?.string, chunks: nil)
+        }
+    }
+
     func search(_ query: String, scope: String?, limit: Int) async throws -> [Passage] {
         guard !query.allSatisfy(\.isWhitespace) else { return [] }
         let vector = try await self.service.models.embed([query], with: self.embeddings)[0]
@@ -75,6 +90,17 @@ struct VectorCollection: Sendable {
         let index = try await self.service.indexes.current(of: self.log)
         try self.check(vector, fits: index.dimension)
         return index.nearest(to: vector, scope: scope, limit: limit)
+    }
+
+    /// Points are written in order, so a version is whole if it has the first and the last.
+    private func externalStoreHas(_ source: String, version: String, count: Int) async throws -> Bool {
+        let filter = [VectorPoint.ownerKey: self.owner, "source": source, VectorPoint.versionKey: version]
+        for chunk in Set([0, count - 1]) {
+            let found = try await self.external?.metadata(
+                ofChunk: chunk, matching: filter, using: self.service.models.http)
+            guard found?.isEmpty == false else { return false }
+        }
+        return true
     }
 
     private func removeReplaced(source: String?, keeping version: String?) async throws {

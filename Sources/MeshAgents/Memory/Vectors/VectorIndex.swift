@@ -82,6 +82,9 @@ struct VectorIndex: Sendable {
 
     var dimension: Int? { self.documents.first?.value.first?.dimension }
 
+    /// The first batch of each document.
+    var heads: [VectorBatch] { self.documents.values.compactMap(\.first?.batch) }
+
     /// Whether all passages of this version are there.
     func contains(_ source: String, version: String) -> Bool {
         guard let blocks = self.documents[source], let batch = blocks.first?.batch else { return false }

@@ -22,13 +22,17 @@ public struct Builtin: Sendable {
 
     /// What is known of a built-in before it has a `config`.
     struct Kind: Sendable {
+        /// What it takes from its agent or its `config`.
+        enum Need: Sendable { case pipeline, model }
+
+        let need: Need?
         let description: String
         let parameters: JSONValue
         let make: @Sendable (_ config: FieldReader?) throws -> Function
 
         /// A parameter is its type, or else its whole schema. A final `?` makes its name optional.
         init(
-            _ description: String, _ parameters: [String: JSONValue],
+            _ description: String, _ parameters: [String: JSONValue], needs need: Need? = nil,
             make: @escaping @Sendable (FieldReader?) throws -> Function
         ) {
             var properties: [String: JSONValue] = [:]
@@ -38,7 +42,7 @@ public struct Builtin: Sendable {
             let required = parameters.keys.filter { !$0.hasSuffix("?") }.sorted().map(JSONValue.string)
             self.description = description
             self.parameters = ["type": "object", "properties": .object(properties), "required": .array(required)]
-            self.make = make
+            (self.need, self.make) = (need, make)
         }
     }
 
@@ -52,9 +56,14 @@ public struct Builtin: Sendable {
     static let unsupported = ["send_email", "send_message", "send_slack", "web_search"]
 
     let kind: Kind
+    /// The RAG pipeline that its `config` names.
+    let pipeline: String?
     private let function: Function
 
-    init(_ kind: Kind, config: FieldReader?) throws { (self.kind, self.function) = (kind, try kind.make(config)) }
+    init(_ kind: Kind, config: FieldReader?) throws {
+        (self.kind, self.function) = (kind, try kind.make(config))
+        self.pipeline = kind.need == .pipeline ? try config?.optional("pipeline") : nil
+    }
 
     /// `builtin` names the built-in if the tool has another name.
     init(_ fields: FieldReader) throws {

@@ -57,7 +57,7 @@ extension Builtin.Kind {
 
     static let summarize = Self(
         "Summarizes a text.",
-        ["text": "string", "max_length?": ["type": "integer", "minimum": 1, "description": "In words."]]
+        ["text": "string", "max_length?": ["type": "integer", "minimum": 1, "description": "In words."]], needs: .model
     ) { _ in
         { arguments, context in
             guard let summarize = context.summarize else {
@@ -71,7 +71,8 @@ extension Builtin.Kind {
 
     static let ragQuery = Self(
         "Searches the knowledge base, and returns passages with their sources.",
-        ["query": "string", "top_k?": ["type": "integer", "minimum": 1, "maximum": .integer(RAGSpec.resultsMax)]]
+        ["query": "string", "top_k?": ["type": "integer", "minimum": 1, "maximum": .integer(RAGSpec.resultsMax)]],
+        needs: .pipeline
     ) { config in
         let name: String? = try config?.optional("pipeline")
         return { arguments, context in
@@ -82,7 +83,7 @@ extension Builtin.Kind {
     }
 
     static let ragIngest = Self(
-        "Adds a document to the knowledge base.", ["document": "string", "metadata?": "object"]
+        "Adds a document to the knowledge base.", ["document": "string", "metadata?": "object"], needs: .pipeline
     ) {
         config in
         let name: String? = try config?.optional("pipeline")

@@ -4,10 +4,29 @@ internal import MeshDocuments
 
 // The built-ins that read and write files of the node that executes the run.
 extension Builtin.Kind {
-    static let readFile = Self("Returns the text of a file.", ["path": "string"]) { config in
+    static let readFile = Self(
+        "Returns the text of a file, also of a PDF, a Word file or a web page, or shows an image.",
+        [
+            "path": "string",
+            "offset?": [
+                "type": "integer", "minimum": 0, "description": "Where to continue a result that was truncated.",
+            ],
+            "raw?": ["type": "boolean", "description": "Returns the markup of HTML instead of its text."],
+        ]
+    ) { config in
         let files = try FileAccess(config)
-        return { arguments, _ in
-            .string(try await BlockingWork.run { _ in try files.read(arguments.string(at: "path")) })
+        return { arguments, context in
+            let path = arguments.string(at: "path")
+            let file = ReadFile(path: path, bytes: try await BlockingWork.run { _ in try files.read(path) })
+            do {
+                let text = try await file.result(
+                    from: arguments["offset"]?.integer ?? 0, isRaw: arguments["raw"] == true, using: context.environment
+                )
+                StepFindings.current?.add([RunSource(path)])
+                return .string(text)
+            } catch let error as AgentError {
+                throw AgentError(.toolFailed, error.message, hint: error.hint).about(path)
+            }
         }
     }
 
@@ -35,15 +54,19 @@ private struct FileAccess: Sendable {
         }
     }
 
-    func read(_ path: String) throws -> String {
+    /// Stops soon after the limit of a document.
+    func read(_ path: String) throws -> [UInt8] {
         let file = try self.open(path, flags: O_RDONLY)
         defer { close(file) }
-        var bytes = [UInt8](repeating: 0, count: ToolLimits.resultBytesMax + 4)
-        // The call gets the buffer's size.
-        let count = unsafe Glibc.read(file, &bytes, bytes.count)
-        guard count >= 0 else { throw Self.failure(path) }
-        guard !bytes[..<count].contains(0) else { throw AgentError(.toolFailed, "\(path) is not text") }
-        return String(decoding: bytes[..<count], as: UTF8.self)
+        var (bytes, piece) = ([UInt8](), [UInt8](repeating: 0, count: 256 << 10))
+        while bytes.count <= DocumentFormat.bytesMax {
+            // The call gets the buffer's size.
+            let count = unsafe Glibc.read(file, &piece, piece.count)
+            guard count >= 0 else { throw Self.failure(path) }
+            guard count > 0 else { break }
+            bytes += piece[..<count]
+        }
+        return bytes
     }
 
     func write(_ bytes: [UInt8], to path: String) throws {

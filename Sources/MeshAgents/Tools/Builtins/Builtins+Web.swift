@@ -136,29 +136,3 @@ extension AddressGuard.Answer {
         return self
     }
 }
-
-/// The visible text of an HTML page, in one pass.
-enum HTMLText {
-    private static let entities = [
-        ("&lt;", "<"), ("&gt;", ">"), ("&quot;", "\""), ("&#39;", "'"), ("&nbsp;", " "), ("&amp;", "&"),
-    ]
-
-    static func of(_ html: [UInt8]) -> String {
-        var (text, rest) = ([UInt8](), html[...])
-        var hiddenUntil: String?
-        while let byte = rest.popFirst() {
-            let name = byte == UInt8(ascii: "<") ? String(decoding: rest.prefix(7), as: UTF8.self).lowercased() : nil
-            if let name, hiddenUntil.map({ name.hasPrefix($0) }) ?? true {
-                hiddenUntil = ["script", "style"].first { name.hasPrefix($0) }.map { "/" + $0 }
-                rest = rest.drop { $0 != UInt8(ascii: ">") }.dropFirst()
-                text.append(0x20)
-            } else if hiddenUntil == nil {
-                let entity =
-                    byte == UInt8(ascii: "&") ? self.entities.first { rest.starts(with: $0.0.utf8.dropFirst()) } : nil
-                text += entity.map { Array($0.1.utf8) } ?? [byte]
-                rest = rest.dropFirst((entity?.0.utf8.count ?? 1) - 1)
-            }
-        }
-        return String(decoding: Array(text.split { $0 <= 0x20 }.joined(separator: [0x20])), as: UTF8.self)
-    }
-}

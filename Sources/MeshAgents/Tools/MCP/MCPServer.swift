@@ -73,8 +73,9 @@ struct MCPTool: ExternalTool {
         meta["traceparent"] = StepActivity.current?.traceparent.map(JSONValue.string)
         let parameters: JSONValue = ["name": .string(self.name), "arguments": arguments, "_meta": .object(meta)]
         let result = try await environment.servers.request("tools/call", parameters, of: self.server, timeout: timeout)
-        let parts = (result["content"]?.array ?? []).map { part in
+        let parts = (result["content"]?.array ?? []).map { part -> String in
             (part["text"] ?? part["resource"]?["text"] ?? part["uri"])?.string
+                ?? StepFindings.current?.add(mcpContent: part)
                 ?? "[\(part["type"]?.text ?? "unknown") content is left out]"
         }
         let text = parts.isEmpty ? result["structuredContent"]?.json ?? "" : parts.joined(separator: "\n")

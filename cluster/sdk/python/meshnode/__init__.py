@@ -28,6 +28,7 @@ from ._errors import (
     TooLarge,
 )
 from ._handler import Condition, Handler, Source
+from ._input_files import InputFile
 from ._kv import CASEntry, KVKeyExists, KVStore
 from ._mesh import AgentMesh
 from ._runs import Question, Run, RunEvent, RunInfo
@@ -62,6 +63,7 @@ __all__ = [
     "Context",
     "Handler",
     "HandlerError",
+    "InputFile",
     "InputRequired",
     "InvalidInput",
     "InvalidOutput",

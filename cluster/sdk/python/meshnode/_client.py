@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import contextlib
 import os
 import time
@@ -15,6 +16,7 @@ from ._context import Seconds, Target, agent_name, milliseconds
 from ._contract import AgentContract, CatalogEntry
 from ._errors import InvalidOutput, InvocationMismatch, MeshError
 from ._http import GaveUp, Transport, segment
+from ._input_files import Files, with_files
 from ._runs import Run, RunInfo, chunks_of, outcome
 from ._usage import Budget, run_options
 
@@ -47,6 +49,7 @@ class Client:
         session: str | None = None,
         context: dict[str, Any] | None = None,
         budget: Budget | None = None,
+        files: Files = (),
         delivery: Delivery = "durable",
         idempotency_key: str | None = None,
         returns: Any = None,
@@ -57,7 +60,7 @@ class Client:
 
         A durable run continues if the caller times out or goes away. If it asks a person, this raises `InputRequired`.
         """
-        path, body = await self._prepare(name, "call", payload, run_options(session, context, budget))
+        path, body = await self._prepare(name, "call", payload, run_options(session, context, budget), files)
         headers = _headers(delivery, idempotency_key)
         try:
             response = await self._transport.request(
@@ -80,6 +83,7 @@ class Client:
         session: str | None = None,
         context: dict[str, Any] | None = None,
         budget: Budget | None = None,
+        files: Files = (),
         delivery: Delivery = "durable",
         idempotency_key: str | None = None,
     ) -> AsyncGenerator[Any]:
@@ -90,7 +94,7 @@ class Client:
 
         It raises `ChunkSequenceError` if the agent streams something else after a crash than before.
         """
-        path, body = await self._prepare(name, "stream", payload, run_options(session, context, budget))
+        path, body = await self._prepare(name, "stream", payload, run_options(session, context, budget), files)
         root: list[str] = []
         headers = _headers(delivery, idempotency_key)
         events = self._transport.events(
@@ -118,11 +122,12 @@ class Client:
         session: str | None = None,
         context: dict[str, Any] | None = None,
         budget: Budget | None = None,
+        files: Files = (),
         idempotency_key: str | None = None,
         timeout: float | None = 30,
     ) -> Run:
         """Starts a run, and returns as soon as it is durable."""
-        path, body = await self._prepare(name, "send", payload, run_options(session, context, budget))
+        path, body = await self._prepare(name, "send", payload, run_options(session, context, budget), files)
         headers = {**_headers("durable", idempotency_key), "Prefer": "respond-async"}
         response = await self._transport.request("POST", path, body, headers=headers, timeout=timeout)
         return self.get_run(response.json()["id"])
@@ -220,7 +225,12 @@ class Client:
         """Waits until the mesh knows what this process has registered."""
 
     async def _prepare(
-        self, agent: Target, verb: Literal["call", "stream", "send"], payload: Any, options: dict[str, Any]
+        self,
+        agent: Target,
+        verb: Literal["call", "stream", "send"],
+        payload: Any,
+        options: dict[str, Any],
+        files: Files,
     ) -> tuple[str, bytes]:
         await self._ready()
         name = agent_name(agent)
@@ -228,6 +238,8 @@ class Client:
         if payload is None and (contract.input_schema or {}).get("type") == "object":
             payload = {}
         body = _json.encode_input({"input": payload, **options}, f"the input for '{name}'", lossless=True)
+        if files:
+            body = await asyncio.to_thread(with_files, body, files)
         return f"/v1/agents/{segment(name)}/run", body
 
     async def _checked_contract(self, name: str, verb: Literal["call", "stream", "send", "subscribe"]) -> AgentContract:

@@ -50,6 +50,8 @@ class RunInfo(BaseModel):
     waiting_for: str | None = None
     questions: list[Question] = Field(default_factory=list)
     steps: list[dict[str, Any]] = Field(default_factory=list)
+    sources: list[dict[str, Any]] = Field(default_factory=list)
+    files: list[dict[str, Any]] = Field(default_factory=list)
 
 
 @dataclass(frozen=True)

@@ -1,0 +1,64 @@
+internal import MeshAPI
+internal import MeshCore
+internal import MeshModels
+internal import MeshWorkers
+
+/// Gives a model the bytes of the files that a request's messages refer to.
+///
+/// The files of the run's input reach the model, or the call fails. Those of earlier messages and of tools go with
+/// them as far as there is room, the newest first. Of the others the model gets the names.
+struct FileLoader: ChatModel {
+    /// With these, a model may still answer a request without files.
+    private static let refusals = ["model_unsupported_input", AgentError.Code.modelRequestRejected.rawValue]
+
+    let model: any ChatModel
+    let run: RunContext
+    let guardian: OrphanGuard?
+
+    func chat(_ request: ChatRequest, emit: @escaping @Sendable (ChatEvent) -> Void) async throws -> ChatReply {
+        guard request.messages.contains(where: { $0.files != nil }) else {
+            return try await self.model.chat(request, emit: emit)
+        }
+        let own = self.run.files
+        let required = try await self.loading(request) { own.contains($0) ? try await self.loaded($0) : $0 }
+        var room = RunFile.bytesMax - own.reduce(0) { $0 + $1.size }
+        let whole = try await self.loading(required) { file in
+            guard file.bytes == nil, file.blob != nil, file.size <= room else { return file }
+            room -= file.size
+            do { return try await self.loaded(file) } catch is AgentError { return file }
+        }
+        do { return try await self.model.chat(whole, emit: emit) } catch let error as AgentError
+            where Self.refusals.contains(error.code) && whole != required
+        {
+            let reason = "the model gets only the names of the files of tools and earlier messages: \(error.message)"
+            emit(.retry(reason: reason, after: .zero))
+            return try await self.model.chat(required, emit: emit)
+        }
+    }
+
+    private func loading(_ request: ChatRequest, _ load: (ChatFile) async throws -> ChatFile) async throws
+        -> ChatRequest
+    {
+        var request = request
+        for index in request.messages.indices.reversed() {
+            for (position, file) in (request.messages[index].files ?? []).enumerated() {
+                request.messages[index].files?[position] = try await load(file)
+            }
+        }
+        return request
+    }
+
+    /// Models take few formats, so a document other than a PDF becomes text in UTF-8.
+    private func loaded(_ file: ChatFile) async throws -> ChatFile {
+        do {
+            let bytes = try await self.run.bytes(of: file)
+            guard let format = DocumentFormat(mediaType: file.mediaType), format != .pdf else {
+                return ChatFile(name: file.name, mediaType: file.mediaType, bytes: bytes, blob: file.blob)
+            }
+            let text = try await format.text(of: bytes, guardian: self.guardian)
+            return ChatFile(name: file.name, mediaType: "text/plain", bytes: Array(text.utf8), blob: file.blob)
+        } catch let error as AgentError {
+            throw error.about(file.name)
+        }
+    }
+}
