@@ -17,7 +17,7 @@ import Testing
             let files = request.messages.flatMap { $0.files ?? [] }
             self.seen.add(files.map(\.bytes))
             if files.contains(where: { $0.name == self.refused && $0.bytes != nil }) {
-                throw AgentError("model_unsupported_input", "no images")
+                throw AgentError(.modelUnsupportedInput, "no images")
             }
             return ChatReply(text: "", toolCalls: [], usage: Usage(), provider: "test", model: "test")
         }
@@ -30,7 +30,7 @@ import Testing
 
     private static var settings: AgentSettings {
         var settings = TestMesh.settings
-        settings.chunks = ChunkActor(grace: .milliseconds(1))
+        settings.chunks = ChunkActor(grace: .zero)
         return settings
     }
 
@@ -68,7 +68,8 @@ import Testing
             try await service.delete(first.id)
             try await eventually { try await mesh.settledActors("blob").count == 2 }
             let second = try await service.finish("looker", session: "s")
-            #expect(model.seen.all == [[Self.photo, Self.icon, Self.shot], [Self.photo, Self.icon, Self.shot, Self.shot]])
+            #expect(
+                model.seen.all == [[Self.photo, Self.icon, Self.shot], [Self.photo, Self.icon, Self.shot, Self.shot]])
             try await service.delete(second.id)
             try await service.deleteSession("s", of: "looker")
             try await eventually { try await mesh.settledActors("blob").isEmpty }

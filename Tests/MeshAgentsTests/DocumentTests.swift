@@ -32,7 +32,7 @@ import Testing
 
     @Test("binary data and other encodings are refused")
     func refusals() {
-        #expect(throws: AgentError.notADocument) { try PlainText.decode([0x89, 0x50, 0x4E, 0x47, 0]) }
+        #expect(throws: AgentError.self) { try PlainText.decode([0x89, 0x50, 0x4E, 0x47, 0]) }
         #expect(throws: AgentError.self) { try PlainText.decode(Array(0xE0...0xFF)) }
         let page = Array(#"<meta charset="ISO-8859-2">"#.utf8) + [0xB3]
         #expect(throws: AgentError.self) { try PlainText.decode(page, declared: HTMLText.charset(of: page)) }

@@ -37,8 +37,8 @@ def docx(text: str) -> bytes:
         )
         archive.writestr(
             "word/document.xml",
-            f'<w:document xmlns:w="{schemas}/wordprocessingml/2006/main"><w:body><w:p><w:r><w:t>{text}</w:t></w:r></w:p>'
-            "</w:body></w:document>",
+            f'<w:document xmlns:w="{schemas}/wordprocessingml/2006/main">'
+            f"<w:body><w:p><w:r><w:t>{text}</w:t></w:r></w:p></w:body></w:document>",
         )
     return file.getvalue()
 

@@ -10,7 +10,7 @@ public struct DoctorView: Codable, Sendable {
 
     public struct Finding: Codable, Hashable, Sendable {
         public var severity: Severity
-        /// `clock`, `ports`, `udp`, `mtu`, `disk`, `limits`, `folder`, `versions`, `keys` or `members`.
+        /// `clock`, `ports`, `udp`, `mtu`, `disk`, `limits`, `folder`, `versions`, `keys`, `members` or `documents`.
         public var check: String
         /// A member, a file, an address.
         public var place: String

@@ -9,7 +9,7 @@ internal import MeshWorkers
 /// them as far as there is room, the newest first. Of the others the model gets the names.
 struct FileLoader: ChatModel {
     /// With these, a model may still answer a request without files.
-    private static let refusals = ["model_unsupported_input", AgentError.Code.modelRequestRejected.rawValue]
+    private static let refusals = [AgentError.Code.modelUnsupportedInput, .modelRequestRejected]
 
     let model: any ChatModel
     let run: RunContext
@@ -28,10 +28,11 @@ struct FileLoader: ChatModel {
             do { return try await self.loaded(file) } catch is AgentError { return file }
         }
         do { return try await self.model.chat(whole, emit: emit) } catch let error as AgentError
-            where Self.refusals.contains(error.code) && whole != required
+            where Self.refusals.contains(where: error.has) && whole != required
         {
             let reason = "the model gets only the names of the files of tools and earlier messages: \(error.message)"
             emit(.retry(reason: reason, after: .zero))
+            StepActivity.current?.warn(reason)
             return try await self.model.chat(required, emit: emit)
         }
     }

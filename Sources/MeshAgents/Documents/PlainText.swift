@@ -16,7 +16,9 @@ enum PlainText {
                 throw AgentError(.invalidInput, error.message, hint: error.hint)
             }
         }
-        guard !bytes.contains(0) else { throw .notADocument }
+        guard !bytes.contains(0) else {
+            throw AgentError(.invalidInput, "it is not text, since it has NUL bytes", hint: "save it as UTF-8")
+        }
         let body = bytes.dropFirst(bytes.starts(with: TextEncoding.byteOrderMark) ? 3 : 0)
         if let text = String(validating: body, as: UTF8.self) { return text }
         if let declared, !self.westernNames.contains(declared) {

@@ -86,9 +86,11 @@ public struct RAGPipeline: Sendable {
     /// Removes one document, or all.
     public func remove(source: String?) async throws { try await self.collection.remove(source: source) }
 
-    /// Binary data that was decoded as text has NUL, or many control and replacement characters.
+    /// Binary data that was decoded as text has NUL, or many control and replacement characters. Logs have escapes.
     public static func isText(_ text: String) -> Bool {
-        let odd = text.unicodeScalars.count { $0.value == 0xFFFD || $0.value < 0x20 && !$0.properties.isWhitespace }
+        let odd = text.unicodeScalars.count {
+            $0.value == 0xFFFD || $0.value < 0x20 && $0.value != 0x1B && !$0.properties.isWhitespace
+        }
         return !text.utf8.contains(0) && odd <= text.utf8.count / 50
     }
 }

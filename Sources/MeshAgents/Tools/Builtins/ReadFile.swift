@@ -33,7 +33,8 @@ struct ReadFile {
         let end = Self.end(ofPage: offset, in: text, size: Self.pageBytes - header.utf8.count)
         let page = header + String(decoding: text[offset..<end], as: UTF8.self)
         if end < text.count {
-            return page + "\n[truncated: \(text.count - end) more bytes; continue with offset \(end)]"
+            return page + (page.utf8.last == 0x0A ? "" : "\n")
+                + "[truncated: \(text.count - end) more bytes; continue with offset \(end)]"
         }
         return page + (isCut ? "\n[truncated: only the first \(DocumentFormat.bytesMax >> 20) MiB can be read]" : "")
     }
