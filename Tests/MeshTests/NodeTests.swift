@@ -102,6 +102,8 @@ struct NodeTests {
             try await client.attach(to: run.id, output: [Int].self, after: events.last?.cursor).output == [0, 1, 2])
         #expect(try await client.run(Counting(), 3, key: "once").id == run.id)
         #expect(await code { try await client.run(Counting(), 4, key: "once") } == "conflict")
+        let files = [InputFile(name: "a.txt", bytes: [0x61])]
+        #expect(await code { try await client.run(Counting(), 3, files: files) } == "invalid_argument")
         #expect(await code { try await client.ask(AgentReference<String, Int>("Doubler"), "x") } == "invalid_argument")
         #expect(try await client.agents["Doubler"]?.tags == ["math"])
     }
