@@ -136,11 +136,12 @@ struct RunRecord: Codable, Sendable {
     var owner: String?
     var tokensPerDay: Int?
     var keyMarker: KeyMarker?
+    var attachments: Attachments?
     var digitsDigest: String?
 
     private enum CodingKeys: String, CodingKey {
         case agent, session, parent, fingerprint, created, retention, status, attempts, journal, order, slot, trace
-        case open, owner, tokensPerDay, keyMarker, digitsDigest
+        case open, owner, tokensPerDay, keyMarker, attachments, digitsDigest
     }
 
     /// The id of the child that a step of this run starts, unless the attempt chooses one in the run's partition.

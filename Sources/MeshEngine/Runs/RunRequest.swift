@@ -39,15 +39,16 @@ struct RunRequest: Codable, Sendable {
     var created: UInt64?
     /// Another run has started it without becoming its parent.
     var isDetached: Bool?
+    var attachments: Attachments?
     /// The sender computes the fingerprint, so that the run actor need not parse the input.
-    private var inputDigest: String?
+    var inputDigest: String?
     /// Of the numbers that the fingerprint may have rounded. Nil if there are none.
     private(set) var digitsDigest: String?
 
     private enum CodingKeys: String, CodingKey {
         case agent, session, input, variables, definition, gates, timeout, retention, parent, budget, owner
         case tokensPerDay, watchers, large, traceparent, keyMarker, claim, created, isDetached, inputDigest
-        case digitsDigest
+        case attachments, digitsDigest
     }
 
     init(

@@ -30,10 +30,13 @@ public struct RunView: Codable, Sendable {
     public var traceID: String?
     /// Only of a completed run whose answer ended at the model's token limit.
     public var truncated: Bool?
+    /// Only of a run that has any.
+    public var sources: [RunSource]?
+    public var files: [RunFile]?
 
     private enum CodingKeys: String, CodingKey {
         case id, agent, session, status, input, output, error, usage, attempts, parent, question, steps, created, ended
-        case questions, owner, truncated
+        case questions, owner, truncated, sources, files
         case waitingFor = "waiting_for"
         case traceID = "trace_id"
     }

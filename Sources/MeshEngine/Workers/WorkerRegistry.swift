@@ -80,13 +80,15 @@ public struct WorkerRegistry: Sendable {
         var contract = AgentContract(name: spec.name)
         (contract.kind, contract.description, contract.version) = (self.kind, spec.description ?? "", spec.version)
         (contract.namespace, contract.labels, contract.tags) = (spec.namespace, spec.labels ?? [:], spec.tags ?? [])
-        (contract.inputSchema, contract.outputSchema) = (spec.inputSchema ?? [:], spec.outputSchema ?? [:])
+        // The SDK widens the schema by what it converts, and keeps the one to show.
+        contract.inputSchema = spec.inputSchema?["x-declared"] ?? spec.inputSchema ?? [:]
+        contract.outputSchema = spec.outputSchema ?? [:]
         (contract.streaming, contract.chunkSchema) = (spec.streaming ?? false, spec.chunkSchema)
         contract.invocable = spec.invocable ?? true
         contract.mcp = spec.mcp
         // A schema that this node cannot check is left to the worker.
         return Agent(
-            contract, inputSchema: try? JSONSchema(contract.inputSchema),
+            contract, inputSchema: try? JSONSchema(spec.inputSchema ?? [:]),
             timeout: spec.timeout.map { .milliseconds($0) }, concurrencyMax: spec.concurrencyMax.map { max(1, $0) },
             holdsSlot: spec.holdsSlot ?? false
         ) { _ in

@@ -76,7 +76,7 @@ struct NewCommand: ParsableCommand {
 
             from meshnode import AgentMesh
 
-            mesh = AgentMesh()
+            mesh = AgentMesh(keep_types=True)
 
 
             @mesh.agent("\(self.name)")

@@ -41,6 +41,9 @@ struct RunText {
         ]
         if run.truncated == true { fields.append(("warning", "the answer was cut at the model's token limit")) }
         fields += Set(run.steps.flatMap { $0.warnings ?? [] }).sorted().map { ("warning", $0) }
+        let files = run.files?.map { "\($0.name) (\($0.mediaType), \(Human.bytes($0.size)))" }
+        fields.append(("files", files?.joined(separator: "\n")))
+        fields.append(("sources", run.sources?.map(\.source).joined(separator: "\n")))
         fields.append(("traceback", run.error?.details?["traceback"]?.string))
         fields += run.questions.map { ("question", "\($0.id): \($0.prompt)\nexpects \($0.schema.json)") }
         for step in run.steps {

@@ -55,6 +55,24 @@ struct QdrantStore: ExternalVectorStore {
         }
     }
 
+    func metadata(ofChunk chunk: Int, matching filter: [String: String], using http: OutboundClient) async throws
+        -> [JSONValue]
+    {
+        let conditions =
+            (Self.conditions(filter).array ?? []) + [["key": "chunk", "match": ["value": .integer(chunk)]]]
+        var (found, offset) = ([JSONValue](), JSONValue.null)
+        repeat {
+            let body: JSONValue = [
+                "filter": ["must": .array(conditions)], "limit": 256, "offset": offset, "with_payload": true,
+            ]
+            let page = try await self.post("/points/scroll", body, filtering: filter.keys + ["chunk"], using: http)?[
+                "result"]
+            found += (page?["points"]?.array ?? []).compactMap { $0["payload"] }
+            offset = page?["next_page_offset"] ?? .null
+        } while offset != .null
+        return found
+    }
+
     /// In strict mode, as on Qdrant Cloud, a filter needs an index of each key. Nil if the collection is missing.
     @discardableResult
     private func post(_ operation: String, _ body: JSONValue, filtering keys: [String], using http: OutboundClient)
@@ -64,7 +82,9 @@ struct QdrantStore: ExternalVectorStore {
             return try await self.server.send(.POST, self.path + operation, body, mayBeMissing: true, using: http)
         } catch let error as AgentError where error.message.lowercased().contains("index required") {
             for key in keys.sorted() {
-                let index: JSONValue = ["field_name": .string(key), "field_schema": "keyword"]
+                let index: JSONValue = [
+                    "field_name": .string(key), "field_schema": key == "chunk" ? "integer" : "keyword",
+                ]
                 try await self.server.send(.PUT, self.path + "/index?wait=true", index, using: http)
             }
             return try await self.server.send(.POST, self.path + operation, body, mayBeMissing: true, using: http)
