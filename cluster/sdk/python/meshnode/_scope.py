@@ -44,7 +44,8 @@ class Scope:
     def for_task(self, coroutine: Any) -> Scope:
         frame = getattr(coroutine, "cr_frame", None)
         module = frame.f_globals.get("__name__", "") if frame else ""
-        if module in _KEYED_MODULES or _is_wait_for(sys._getframe(2)):
+        # `wait_for` creates a task before Python 3.12 and none since. A run must be able to move between the two.
+        if module in _KEYED_MODULES or _is_in(asyncio.wait_for, sys._getframe(2)):
             return self
         # A library may create tasks in one execution and not in the next, for example to fill a connection pool.
         # Counting them by function keeps them from shifting any other task's number.
@@ -68,7 +69,8 @@ class _TaskFactory:
         self._previous = previous
 
     def __call__(self, loop: asyncio.AbstractEventLoop, coroutine: Any, **options: Any) -> Any:
-        if isinstance(coroutine, Call):
+        # A call in a `gather` counts once it starts, so a `gather` that is never awaited fails the run.
+        if isinstance(coroutine, Call) and not _is_in(asyncio.gather, sys._getframe(1)):
             coroutine.claim()
         scope = current_scope.get()
         if scope is None:
@@ -94,10 +96,10 @@ def install_task_factory(loop: asyncio.AbstractEventLoop) -> None:
         loop.set_task_factory(_TaskFactory(previous))
 
 
-def _is_wait_for(frame: FrameType | None) -> bool:
-    """`wait_for` creates a task before Python 3.12 and none since. A run must be able to move between the two."""
+def _is_in(function: Any, frame: FrameType | None) -> bool:
+    """Whether this function of asyncio has led to the frame."""
     while frame is not None and frame.f_globals.get("__name__", "").startswith("asyncio."):
-        if frame.f_code is asyncio.wait_for.__code__:
+        if frame.f_code is function.__code__:
             return True
         frame = frame.f_back
     return False

@@ -133,3 +133,14 @@ async def test_a_replay_may_skip_a_branch_that_holds_a_call(mesh: AgentMesh) -> 
         node.crash()
         await run.resume(1)
         assert await run.result() == 3
+
+
+async def test_a_gather_that_is_not_awaited_fails_the_run(mesh: AgentMesh) -> None:
+    @mesh.agent
+    async def hasty(ctx: Context) -> str:
+        asyncio.gather(ctx.step("a", int), ctx.step("b", int), return_exceptions=True)
+        return "done"
+
+    async with FakeNode(mesh):
+        with pytest.raises(HandlerError, match=r"ctx.step\(\) at .* was not awaited"):
+            await mesh.call("hasty")
