@@ -33,7 +33,9 @@ extension Toolbox {
                     else { continue }
                     let (shown, originals) = ShownSchema.renaming(tool.shownParameters ?? [:])
                     if !originals.isEmpty {
-                        (tool.shownParameters, tool.parameters) = (shown, (try? JSONSchema(shown)) ?? entry.parameters)
+                        // The journal of an older release has calls with the original names.
+                        let either: JSONValue = ["type": "object", "anyOf": [shown, tool.parameters.json]]
+                        (tool.shownParameters, tool.parameters) = (shown, (try? JSONSchema(either)) ?? entry.parameters)
                     }
                     tool.name = free
                     tool.action = .external(MCPTool(server: server, name: found.name, originals: originals))

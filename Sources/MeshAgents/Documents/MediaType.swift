@@ -63,6 +63,10 @@ extension ChatFile {
         let bytes = Array(decoded)
         var type = (stated ?? "").prefix { $0 != ";" && $0 != " " }.lowercased()
         if ["", "application/octet-stream"].contains(type) { type = MediaType.of(name: name ?? "", bytes: bytes) }
+        // Clients often state one type for every image.
+        if type.hasPrefix("image/"), let found = MediaType.of(signature: bytes), found.hasPrefix("image/") {
+            type = found
+        }
         let parts = type.split(separator: "/", omittingEmptySubsequences: false).map(String.init)
         guard parts.count == 2, parts.allSatisfy({ $0.isIdentifier(bytesMax: 127, punctuation: ".+-_") }) else {
             throw MeshError(.invalidArgument, "'\(type.prefix(64))' is not a media type such as image/png")

@@ -54,7 +54,15 @@ struct ToolEndpoint: Sendable {
         }
         var request = HTTPClientRequest(posting: body, to: self.url, key: key, in: self.keyHeader)
         for (name, value) in self.headers {
-            request.headers.replaceOrAdd(name: name, value: try value.expandingVariables())
+            // The HTTP client's own error would quote the value, which may be a secret.
+            var expanded = try value.expandingVariables()
+            while expanded.last?.isWhitespace == true { expanded.removeLast() }
+            guard expanded.utf8.allSatisfy({ 0x20...0x7E ~= $0 || $0 == 0x09 }) else {
+                throw AgentError(
+                    .invalidArgument, "a variable in the header \(name) is not one line of ASCII",
+                    hint: "correct it in the node's environment")
+            }
+            request.headers.replaceOrAdd(name: name, value: expanded)
         }
         return (request, key)
     }

@@ -61,8 +61,8 @@ struct DocumentPaths {
         // Seen from inside the directory, a source such as "faq" would look like one of its files.
         let isInside = (Self.identity(of: ".") + "/").hasPrefix(prefix)
         return self.bySource.values.filter { document in
-            // The path is gone if the directory has moved, too.
-            if let path = document.path, path.hasPrefix(prefix) || !Self.isGone(path) { return path.hasPrefix(prefix) }
+            // A path that does not exist here may be one of another machine.
+            if let path = document.path { return path.hasPrefix(prefix) }
             return (document.source.hasPrefix("/") || !isInside) && Self.identity(of: document.source).hasPrefix(prefix)
         }.sorted { $0.source < $1.source }
     }
