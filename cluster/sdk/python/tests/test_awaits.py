@@ -124,8 +124,9 @@ async def test_a_replay_may_skip_a_branch_that_holds_a_call(mesh: AgentMesh) -> 
 
     @mesh.agent
     async def racing(ctx: Context) -> int:
-        winner = await ctx.race([never(ctx.step("slow", int, 1)), ctx.step("fast", int, 2)])
-        return winner + await ctx.ask_human("How many more?", int)
+        winner: int = await ctx.race([never(ctx.step("slow", int, 1)), ctx.step("fast", int, 2)])
+        more: int = await ctx.ask_human("How many more?", int)
+        return winner + more
 
     async with FakeNode(mesh) as node:
         run = await mesh.start(racing)
