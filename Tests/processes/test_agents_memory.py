@@ -26,7 +26,8 @@ class QdrantHandler(Handler):
         if missing := keys - self.server.indexed:
             error = f'Bad request: Index required but not found for "{min(missing)}"'
             return self.send_status(Status(400, {"status": {"error": error}}))
-        if route == ("PUT", "/index?wait=true") and body["field_schema"] == "keyword":
+        schema = "integer" if body.get("field_name") == "chunk" else "keyword"
+        if route == ("PUT", "/index?wait=true") and body["field_schema"] == schema:
             self.server.indexed.add(body["field_name"])
         elif route == ("PUT", "/points?wait=true"):
             points.update({point["id"]: point for point in body["points"]})
