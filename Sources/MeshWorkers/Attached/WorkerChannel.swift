@@ -88,6 +88,9 @@ final class WorkerSlot: Sendable {
         if !state.wasStopped { self.connection.post(["type": "stop", "id": .integer(self.id), "reason": "suspended"]) }
     }
 
+    /// The frame's reader may close the slot before `end`, and must not send a `stop` then.
+    func noteLastFrame() { self.state.withLock { $0.wasStopped = true } }
+
     /// The worker has ended the work, or has gone.
     func end() {
         self.incoming.finish()

@@ -189,8 +189,10 @@ final class WorkerConnection: Sendable {
             if self.isRestricted, case .actor = slot.target, let brace = frame.firstIndex(of: UInt8(ascii: "{")) {
                 frame.insert(contentsOf: #""restricted":true,"#.utf8, at: brace + 1)
             }
+            let isLast = type == "finish" || type == "stopped"
+            if isLast { slot.noteLastFrame() }
             try? await slot.incoming.send(frame)
-            if type == "finish" || type == "stopped" { slot.end() }
+            if isLast { slot.end() }
         default: throw Self.violation("the frame '\(type)' is unknown, or lacks a numeric 'id'")
         }
     }
