@@ -6,6 +6,8 @@ internal import Synchronization
 extension Attempt {
     /// Of the files that one run adds to its session. Of further ones, the session keeps the names.
     private static let exchangeFileBytesMax = 64 << 20
+    /// They travel in one message.
+    private static let inheritedSourcesMax = 100
 
     /// The session may outlive the run, so it gets its own copy of the exchange's files.
     func copyingFiles(of exchange: [UInt8]?, at end: inout RunEnd) async throws -> [UInt8]? {
@@ -27,6 +29,47 @@ extension Attempt {
         end.sessionBlob = copy.blob
         return JSON.encode(messages)
     }
+
+    /// Those of the run's input, without their bytes.
+    fileprivate var inputFiles: [ChatFile] { self.record.attachments?.own ?? [] }
+
+    /// A child that gets the run's input also gets its files. The run ends after the child, and keeps their blob.
+    func attachments(forChildWith input: JSONValue) -> Attachments? {
+        guard case let files = self.inputFiles, !files.isEmpty, input == self.input else { return nil }
+        return Attachments(blob: nil, files: files)
+    }
+
+    /// For a worker's `run` frame.
+    var frameFiles: [FrameFile]? {
+        let files = self.inputFiles.map { FrameFile(name: $0.name, mediaType: $0.mediaType, size: $0.size) }
+        return files.isEmpty ? nil : files
+    }
+
+    /// The answer to a worker's `file` frame. It is not a step, since the files of an input never change.
+    func base64(ofFileAt index: Int) async throws -> String {
+        guard case let files = self.inputFiles, files.indices.contains(index),
+            let bytes = try await self.actors.bytes(of: files[index])
+        else { throw AgentError(.notFound, "the run's input has no file at position \(index)") }
+        return Base64.encode(bytes)
+    }
+
+    /// The sources and the mark of a cut answer that a child hands to its parent's step.
+    func findingsForParent(at end: RunEnd) async throws -> Findings? {
+        guard end.status == .completed, self.record.parent != nil else { return nil }
+        let (known, children, hasFound) = self.state.withLock { state in
+            (
+                state.history.steps.values.compactMap(\.end) + [state.lastText].compactMap(\.self),
+                Array(state.children.keys) + state.history.openSteps, !state.findings.isEmpty
+            )
+        }
+        let ends = known + children.compactMap(self.inbox.end)
+        // Only the journal has the order of the steps. Most runs have found nothing, and save this read.
+        guard hasFound || ends.contains(where: { $0.isTruncated == true || $0.findings != nil }),
+            let history = try await self.actors.history(of: self.id, detail: .none)
+        else { return nil }
+        let sources = Array(history.sources.prefix(Self.inheritedSourcesMax))
+        return Findings(sources: sources.isEmpty ? nil : sources, isTruncated: history.endsTruncated ? true : nil)
+    }
 }
 
 // The files and sources of a run on a node.
@@ -34,7 +77,7 @@ extension RunContext {
     private var attempt: Attempt? { self.host as? Attempt }
 
     /// Those of the run's input, without their bytes.
-    package var files: [ChatFile] { self.attempt?.record.attachments?.own ?? [] }
+    package var files: [ChatFile] { self.attempt?.inputFiles ?? [] }
 
     /// Those of the earlier messages that the caller has supplied, in order.
     package var earlierFiles: [ChatFile] {

@@ -7,6 +7,7 @@ package import MeshModels
 /// They lie one after the other in one blob, so that their owner claims and releases them with one message. The
 /// `blob` of each file is that blob's id, `@` and the offset.
 struct Attachments: Codable, Sendable {
+    /// Nil if the files have no bytes, or belong to an ancestor of the run.
     var blob: Blob?
     var files: [ChatFile]
     /// How many of the first files belong to earlier messages that the caller has supplied.
@@ -84,10 +85,10 @@ extension RunRequest {
 extension RunStart {
     func checkFiles(for contract: AgentContract) throws(MeshError) {
         guard !self.files.isEmpty else { return }
-        guard contract.kind == "Agent" else {
+        guard contract.kind != "Workflow" else {
             throw MeshError(
-                .invalidArgument, "\(self.agent) is a \(contract.kind), and only a kind: Agent takes files",
-                hint: "store them as artifacts, and pass their keys in the input")
+                .invalidArgument, "\(self.agent) is a Workflow, which takes no files",
+                hint: "write it as a kind: Flow, or store the files as artifacts and pass their keys in the input")
         }
         guard RunFile.fit(self.files) else { throw MeshError(.tooLarge, "a run takes at most \(RunFile.limits)") }
     }

@@ -4,8 +4,19 @@ internal import MeshModels
 struct Findings: Codable, Sendable {
     var attachments: Attachments?
     var sources: [RunSource]?
+    /// Only on its way from a child to its parent's step.
+    var isTruncated: Bool?
 
-    private enum CodingKeys: String, CodingKey { case attachments, sources }
+    private enum CodingKeys: String, CodingKey { case attachments, sources, isTruncated }
+}
+
+extension StepEnd {
+    /// With what the child of this step has found.
+    func inheriting(_ findings: Findings?) -> StepEnd {
+        var end = self
+        (end.isTruncated, end.findings) = (findings?.isTruncated, findings?.sources.map { Findings(sources: $0) })
+        return end
+    }
 }
 
 /// A document that a run has retrieved from a RAG pipeline, or has read with `read_file`. A stored format.
@@ -49,8 +60,18 @@ extension RunHistory {
         }
     }
 
+    /// Those of its own steps and of its children.
+    var sources: [RunSource] { RunSource.merging(self.findings.flatMap { $0.findings.sources ?? [] }) }
+
+    /// Whether the last of its model calls and children reached a token limit.
+    var endsTruncated: Bool {
+        let answers = self.steps.values.filter { ["model", "agent"].contains($0.start.kind) && $0.end?.error == nil }
+        return answers.max { $0.index < $1.index }?.end?.isTruncated == true
+    }
+
     func addFindings(to view: inout RunView) {
-        let sources = RunSource.merging(self.findings.flatMap { $0.findings.sources ?? [] })
+        view.truncated = self.status == .completed && self.endsTruncated ? true : nil
+        let sources = self.sources
         let files = self.files.map { RunFile(name: $0.name, mediaType: $0.mediaType, size: $0.size, step: $1) }
         (view.sources, view.files) = (sources.isEmpty ? nil : sources, files.isEmpty ? nil : files)
     }
