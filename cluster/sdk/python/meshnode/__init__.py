@@ -3,7 +3,7 @@
 from ._actor import ActorContext, AfterIdle, AfterMessage, OneTime, RestartBudget
 from ._artifacts import ArtifactInfo, Artifacts
 from ._blocking import BlockingContext
-from ._context import Answer, Context
+from ._context import Answer, Context, RunFile
 from ._contract import AgentContract, AgentSpec, CatalogEntry
 from ._entries import KVEntry
 from ._errors import (
@@ -25,13 +25,18 @@ from ._errors import (
     OutcomeUnknown,
     QuestionExpired,
     RunCanceled,
+    SignalTimeout,
+    StepTimeout,
     TooLarge,
 )
 from ._handler import Condition, Handler, Source
 from ._input_files import InputFile
 from ._kv import CASEntry, KVKeyExists, KVStore
 from ._mesh import AgentMesh
-from ._runs import Question, Run, RunEvent, RunInfo
+from ._operations import AgentVersion, BulkResult
+from ._runs import Question, Run, RunEvent, RunInfo, Stall
+from ._schedules import ScheduleInfo
+from ._step_method import BlockingSteps, Steps
 from ._steps import Retry
 from ._subjects import MeshMessage
 from ._sync import SyncClient, SyncRun
@@ -47,12 +52,15 @@ __all__ = [
     "AgentDied",
     "AgentMesh",
     "AgentSpec",
+    "AgentVersion",
     "Answer",
     "ArtifactInfo",
     "Artifacts",
     "BlockingContext",
+    "BlockingSteps",
     "Budget",
     "BudgetExceeded",
+    "BulkResult",
     "CASEntry",
     "CatalogEntry",
     "ChunkSequenceError",
@@ -85,8 +93,14 @@ __all__ = [
     "Run",
     "RunCanceled",
     "RunEvent",
+    "RunFile",
     "RunInfo",
+    "ScheduleInfo",
+    "SignalTimeout",
     "Source",
+    "Stall",
+    "StepTimeout",
+    "Steps",
     "SyncClient",
     "SyncRun",
     "TooLarge",

@@ -6,13 +6,14 @@
 from __future__ import annotations
 
 import argparse
+import asyncio
 import os
 import signal
 import sys
 from pathlib import Path
 from typing import Any
 
-from . import asya
+from . import _check, asya
 from ._errors import MeshError
 from ._loading import UsageError, import_module, load_file, split_target
 from ._mesh import AgentMesh
@@ -30,6 +31,11 @@ def main(arguments: list[str] | None = None) -> int:
         help="FILE.py or MODULE[:ATTRIBUTE] that holds an AgentMesh, or MODULE:FUNCTION for an Asya handler",
     )
     worker.add_argument("--slots", type=int, help="how many runs to execute at once")
+    worker.add_argument(
+        "--check",
+        action="store_true",
+        help="replay the open runs against this code without executing a step; exit with 1 if some would stall",
+    )
     group = worker.add_argument_group("Asya handlers and flows")
     group.add_argument("--name", help="the agent's name; by default that of the manifest or the function")
     group.add_argument(
@@ -56,10 +62,12 @@ def main(arguments: list[str] | None = None) -> int:
             flow_only=options.flow_only,
         )
         mesh.slots = options.slots or mesh.slots
+        if options.check:
+            return 1 if asyncio.run(_check.report(mesh)) else 0
         mesh.run()
     except (UsageError, MeshError) as error:
         print(f"meshnode worker: {error}", file=sys.stderr)
-        return 2 if isinstance(error, UsageError) else 1
+        return 2 if isinstance(error, UsageError) or options.check else 1
     return 0
 
 

@@ -9,6 +9,7 @@ from collections.abc import AsyncGenerator, Callable, Coroutine, Generator
 from typing import Any, NoReturn, TypeVar
 
 T = TypeVar("T")
+_OWN_MODULES = (__name__, "meshnode._context", "meshnode._step_method", "meshnode._blocking")
 
 
 class Awaits:
@@ -178,7 +179,7 @@ class WatchedMethod(functools.partial[Any]):
 
 def _place_of(method: str) -> str:
     caller = sys._getframe(1)
-    while caller.f_back and caller.f_globals.get("__name__") in (__name__, "meshnode._context", "meshnode._blocking"):
+    while caller.f_back and caller.f_globals.get("__name__") in _OWN_MODULES:
         caller = caller.f_back
     return f"ctx.{method}() at {caller.f_code.co_filename}:{caller.f_lineno}"
 

@@ -7,15 +7,16 @@ import functools
 import uuid
 from collections.abc import Awaitable, Callable, Iterable, Iterator
 from datetime import datetime
-from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, TypeVar, overload
+from typing import TYPE_CHECKING, Any, NoReturn, TypeVar, overload
 
 from ._awaits import BlockingStream
+from ._step_method import BlockingSteps
 from ._threads import block, block_iterating, invoke
 
 if TYPE_CHECKING:
     from typing_extensions import Unpack
 
-    from ._context import Answer, Context, Seconds, Target
+    from ._context import Answer, Context, RunFile, Seconds, Target
     from ._signatures import Agent, ChildOptions, Chunks, Trigger
     from ._steps import Retry
 
@@ -23,10 +24,20 @@ if TYPE_CHECKING:
 
 A = TypeVar("A")
 T = TypeVar("T")
-P = ParamSpec("P")
 
 
-class BlockingContext:
+class BlockingFile:
+    """`RunFile` for a plain `def` function."""
+
+    def __init__(self, file: RunFile, loop: asyncio.AbstractEventLoop) -> None:
+        self._file, self._loop = file, loop
+        self.name, self.media_type, self.size = file.name, file.media_type, file.size
+
+    def read(self) -> bytes:
+        return block(self._loop, self._file.read)
+
+
+class BlockingContext(BlockingSteps):
     """The methods of `Context`, blocking the handler's thread instead of being awaited.
 
     @mesh.agent
@@ -35,10 +46,13 @@ class BlockingContext:
     """
 
     def __init__(self, context: Context, loop: asyncio.AbstractEventLoop) -> None:
-        self._context, self._loop = context, loop
+        super().__init__(context, loop)
+        self._context = context
         self.agent, self.run_id, self.attempt = context.agent, context.run_id, context.attempt
         self.session, self.parent = context.session, context.parent
         self.context, self.ephemeral = context.context, context.ephemeral
+        self.owner, self.user, self.labels = context.owner, context.user, context.labels
+        self.files = [BlockingFile(each, loop) for each in context.files]
         self.report_usage = context.report_usage
 
     @property
@@ -49,63 +63,27 @@ class BlockingContext:
     def traceparent(self) -> str | None:
         return self._context.traceparent
 
-    @overload
-    def step(self, name: str, function: Callable[..., Any], /, *args: Any, returns: type[T], **kwargs: Any) -> T: ...
-    @overload
-    def step(self, name: str, function: Callable[..., Any], /, *args: Any, returns: object, **kwargs: Any) -> Any: ...
-    @overload
-    def step(
-        self, name: str, function: Callable[..., Awaitable[T]], /, *, retry: Retry | int | None, **kwargs: Any
-    ) -> T: ...
-    @overload
-    def step(
+    def with_options(
         self,
-        name: str,
-        function: Callable[Concatenate[A, ...], Awaitable[T]],
-        first: A,
-        /,
-        *args: Any,
-        retry: Retry | int | None,
-        **kwargs: Any,
-    ) -> T: ...
+        *,
+        timeout: Seconds | None = None,
+        retry: Retry | int | None = None,
+        undo: Callable[[Any], object] | None = None,
+    ) -> BlockingSteps:
+        return BlockingSteps(self._context.with_options(timeout=timeout, retry=retry, undo=undo), self._loop)
+
+    def patched(self, name: str) -> bool:
+        return block(self._loop, lambda: self._context.patched(name))
+
     @overload
-    def step(self, name: str, function: Callable[..., T], /, *, retry: Retry | int | None, **kwargs: Any) -> T: ...
+    def receive(self, name: str, returns: type[T], *, timeout: Seconds | None = None) -> T: ...
     @overload
-    def step(
-        self,
-        name: str,
-        function: Callable[Concatenate[A, ...], T],
-        first: A,
-        /,
-        *args: Any,
-        retry: Retry | int | None,
-        **kwargs: Any,
-    ) -> T: ...
-    @overload
-    def step(self, name: str, function: Callable[..., Awaitable[T]], /, *, once: bool, **kwargs: Any) -> T: ...
-    @overload
-    def step(
-        self,
-        name: str,
-        function: Callable[Concatenate[A, ...], Awaitable[T]],
-        first: A,
-        /,
-        *args: Any,
-        once: bool,
-        **kwargs: Any,
-    ) -> T: ...
-    @overload
-    def step(self, name: str, function: Callable[..., T], /, *, once: bool, **kwargs: Any) -> T: ...
-    @overload
-    def step(
-        self, name: str, function: Callable[Concatenate[A, ...], T], first: A, /, *args: Any, once: bool, **kwargs: Any
-    ) -> T: ...
-    @overload
-    def step(self, name: str, function: Callable[P, Awaitable[T]], /, *args: P.args, **kwargs: P.kwargs) -> T: ...
-    @overload
-    def step(self, name: str, function: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> T: ...
-    def step(self, name: str, function: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:
-        return block(self._loop, lambda: self._context.step(name, function, *args, **kwargs))
+    def receive(self, name: str, returns: Any = Any, *, timeout: Seconds | None = None) -> Any: ...
+    def receive(self, name: str, returns: Any = Any, *, timeout: Seconds | None = None) -> Any:
+        return block(self._loop, lambda: self._context.receive(name, returns, timeout=timeout))
+
+    def continue_as_new(self, input: Any = None) -> NoReturn:
+        block(self._loop, lambda: self._context.continue_as_new(input))
 
     def now(self) -> datetime:
         return block(self._loop, self._context.now)

@@ -8,7 +8,8 @@ from collections.abc import Awaitable, Callable, Sequence
 from typing import TYPE_CHECKING, Any
 
 from . import _json
-from ._scope import Scope, current_scope
+from ._errors import ContinueAsNew
+from ._scope import Scope
 from ._steps import run_step
 
 if TYPE_CHECKING:
@@ -28,7 +29,7 @@ async def run_branches(execution: Execution, scope: Scope, key: str, starts: Seq
     room = asyncio.Semaphore(len(starts) if kind == "race" else _RUNNING_MAX)
 
     async def branch(number: int) -> Any:
-        current_scope.set(scope.below(f"{key}/{number}"))
+        execution.enter(scope.below(f"{key}/{number}"))
         start = starts[number]
         async with room:
             return await (start() if callable(start) else start)
@@ -39,9 +40,14 @@ async def run_branches(execution: Execution, scope: Scope, key: str, starts: Seq
         # If the code has changed, the digest stalls the run below.
         numbers = range(len(starts)) if decided is None else [decided] if decided < len(starts) else []
         tasks = {asyncio.create_task(branch(number)): number for number in numbers}
+        if execution.undo is not None and decided is not None:
+            # The branches that were canceled may have steps to undo.
+            for other in range(len(starts)):
+                if other != decided:
+                    execution.undo.keep(asyncio.create_task(branch(other)))
         decisive = await _first_decisive(list(tasks), kind == "race")
     finally:
-        for start in starts:
+        for start in starts if execution.undo is None else ():
             if inspect.iscoroutine(start) and inspect.getcoroutinestate(start) == inspect.CORO_CREATED:
                 # The calls that were prepared for this branch go with it.
                 execution.awaits.pending.clear()
@@ -68,7 +74,7 @@ async def _first_decisive(tasks: list[asyncio.Task[Any]], is_race: bool) -> asyn
         for _ in tasks:
             task = await ended.get()
             has_failed = task.cancelled() or task.exception() is not None
-            if has_failed != is_race:
+            if has_failed != is_race or (not task.cancelled() and isinstance(task.exception(), ContinueAsNew)):
                 return task
             if has_failed:
                 first_failure = first_failure or task

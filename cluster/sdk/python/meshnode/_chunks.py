@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+import re
 from collections import defaultdict, deque
 from typing import Any
 
 from ._errors import ChunkSequenceError
+
+_FURTHER_TRY = re.compile(r"(#\d+)~\d+$")
 
 
 class ChunkFilter:
@@ -17,10 +20,12 @@ class ChunkFilter:
         self._expected: dict[str | None, deque[Any]] = {}
 
     def reset(self, step: str | None) -> None:
+        step = _first_try(step)
         self._expected[step] = deque(chunk for chunk in self._delivered[step] if chunk != "")
 
     def accept(self, step: str | None, chunk: Any) -> tuple[Any, ...]:
         """The part of the chunk that is new, if any."""
+        step = _first_try(step)
         expected = self._expected.get(step)
         while expected:
             old = expected.popleft()
@@ -50,3 +55,8 @@ class ChunkFilter:
             details={"step": step},
             hint="read the run's events and obey `reset`, or wait for its result",
         )
+
+
+def _first_try(step: str | None) -> str | None:
+    """A further try of a step replaces the chunks of the one before."""
+    return _FURTHER_TRY.sub(r"\1", step) if step and "~" in step else step

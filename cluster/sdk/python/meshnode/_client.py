@@ -6,7 +6,7 @@ import asyncio
 import contextlib
 import os
 import time
-from collections.abc import AsyncGenerator, Sequence
+from collections.abc import AsyncGenerator, Mapping, Sequence
 from typing import Any, Literal
 from urllib.parse import quote
 
@@ -17,14 +17,15 @@ from ._contract import AgentContract, CatalogEntry
 from ._errors import InvalidOutput, InvocationMismatch, MeshError
 from ._http import GaveUp, Transport, segment
 from ._input_files import Files, with_files
-from ._runs import Run, RunInfo, chunks_of, outcome
-from ._usage import Budget, run_options
+from ._runs import Run, chunks_of, outcome
+from ._schedules import Schedules
+from ._usage import Budget, OnBusy, run_options, start_options
 
 Delivery = Literal["durable", "ephemeral"]
 _CONTRACT_SECONDS = 10
 
 
-class Client:
+class Client(Schedules):
     """The calling half of `AgentMesh`."""
 
     def __init__(
@@ -50,6 +51,10 @@ class Client:
         context: dict[str, Any] | None = None,
         budget: Budget | None = None,
         files: Files = (),
+        labels: Mapping[str, str] | None = None,
+        priority: int | None = None,
+        user: str | None = None,
+        on_busy: OnBusy | None = None,
         delivery: Delivery = "durable",
         idempotency_key: str | None = None,
         returns: Any = None,
@@ -60,7 +65,8 @@ class Client:
 
         A durable run continues if the caller times out or goes away. If it asks a person, this raises `InputRequired`.
         """
-        path, body = await self._prepare(name, "call", payload, run_options(session, context, budget), files)
+        options = run_options(session, context, budget) | start_options(labels, priority, user, on_busy)
+        path, body = await self._prepare(name, "call", payload, options, files)
         headers = _headers(delivery, idempotency_key)
         try:
             response = await self._transport.request(
@@ -84,6 +90,10 @@ class Client:
         context: dict[str, Any] | None = None,
         budget: Budget | None = None,
         files: Files = (),
+        labels: Mapping[str, str] | None = None,
+        priority: int | None = None,
+        user: str | None = None,
+        on_busy: OnBusy | None = None,
         delivery: Delivery = "durable",
         idempotency_key: str | None = None,
     ) -> AsyncGenerator[Any]:
@@ -94,7 +104,8 @@ class Client:
 
         It raises `ChunkSequenceError` if the agent streams something else after a crash than before.
         """
-        path, body = await self._prepare(name, "stream", payload, run_options(session, context, budget), files)
+        options = run_options(session, context, budget) | start_options(labels, priority, user, on_busy)
+        path, body = await self._prepare(name, "stream", payload, options, files)
         root: list[str] = []
         headers = _headers(delivery, idempotency_key)
         events = self._transport.events(
@@ -106,7 +117,7 @@ class Client:
             resume_at=lambda: f"/v1/runs/{root[0]}/events",
         )
         try:
-            async with contextlib.aclosing(chunks_of(events, root)) as chunks:
+            async with contextlib.aclosing(chunks_of(self._transport, events, root, timeout)) as chunks:
                 async for chunk in chunks:
                     yield chunk
         except MeshError as error:
@@ -123,11 +134,16 @@ class Client:
         context: dict[str, Any] | None = None,
         budget: Budget | None = None,
         files: Files = (),
+        labels: Mapping[str, str] | None = None,
+        priority: int | None = None,
+        user: str | None = None,
+        on_busy: OnBusy | None = None,
         idempotency_key: str | None = None,
         timeout: float | None = 30,
     ) -> Run:
         """Starts a run, and returns as soon as it is durable."""
-        path, body = await self._prepare(name, "send", payload, run_options(session, context, budget), files)
+        options = run_options(session, context, budget) | start_options(labels, priority, user, on_busy)
+        path, body = await self._prepare(name, "send", payload, options, files)
         headers = {**_headers("durable", idempotency_key), "Prefer": "respond-async"}
         try:
             response = await self._transport.request("POST", path, body, headers=headers, timeout=timeout)
@@ -138,18 +154,6 @@ class Client:
 
     def get_run(self, id: str) -> Run:
         return Run(self._transport, id)
-
-    async def runs(
-        self, *, agent: str | None = None, session: str | None = None, status: str | None = None
-    ) -> AsyncGenerator[RunInfo]:
-        """The runs that match, the newest first."""
-        after = None
-        while True:
-            page = await self._transport.get("/v1/runs", agent=agent, session=session, status=status, after=after)
-            for run in page["runs"]:
-                yield RunInfo.model_validate(run)
-            if (after := page.get("next")) is None:
-                return
 
     async def contract(self, name: Target) -> AgentContract:
         await self._ready()
@@ -224,9 +228,6 @@ class Client:
         if delay is not None:
             headers["Meshnode-Delay-Ms"] = str(milliseconds(delay))
         return str((await self._post_message("send", path, message, headers, 30))["id"])
-
-    async def _ready(self) -> None:
-        """Waits until the mesh knows what this process has registered."""
 
     async def _prepare(
         self,

@@ -23,6 +23,8 @@ _BACKLOG_BYTES = 1 << 20
 class Connection:
     def __init__(self, websocket: aiohttp.ClientWebSocketResponse) -> None:
         self._socket = websocket
+        self.features: list[str] = []
+        """What the node has announced in its `welcome`."""
         self._outbox: deque[bytes] = deque()
         self._backlog = 0
         self._yielded_at = 0.0

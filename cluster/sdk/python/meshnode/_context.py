@@ -3,24 +3,30 @@
 from __future__ import annotations
 
 import asyncio
+import base64
 import functools
 import math
 import random
 import uuid
 from collections.abc import AsyncGenerator, Awaitable, Callable, Coroutine, Iterable
 from contextvars import ContextVar
-from dataclasses import dataclass
-from datetime import datetime, timedelta, timezone
-from typing import TYPE_CHECKING, Any, Concatenate, Generic, ParamSpec, TypeVar, overload
+from dataclasses import dataclass, field
+from datetime import datetime, timezone
+from typing import TYPE_CHECKING, Any, Generic, NoReturn, TypeVar, overload
 
-from . import _json, _threads
+from . import _arguments, _json, _threads
 from ._awaits import Call, Stream, WatchedMethod
 from ._blocking import BlockingContext
 from ._branches import Start, run_branches
 from ._chunks import ChunkFilter
-from ._errors import InvalidInput, InvalidOutput, from_wire
+from ._durations import SLEEP_MS_MAX
+from ._durations import Seconds as Seconds
+from ._durations import milliseconds as milliseconds
+from ._errors import ContinueAsNew, InvalidInput, InvalidOutput, from_wire
 from ._losses import Loss
-from ._scope import Scope, current_scope
+from ._scope import Scope, current_scope, escaped
+from ._step_method import Steps
+from ._step_options import Options, run_tries
 from ._steps import ActiveStep, Retry, current_step, result_adapter, run_step
 from ._usage import Budget, run_options
 
@@ -32,13 +38,11 @@ if TYPE_CHECKING:
 
 A = TypeVar("A")
 T = TypeVar("T")
-P = ParamSpec("P")
 Pending = Coroutine[Any, Any, T]
 Target = str | Callable[..., Any]
 """An agent's name, or a function that was registered as one."""
 Branch = tuple[Target, Any] | Start
 """An agent and its input, something to await, or an async function without arguments."""
-Seconds = float | timedelta
 
 
 @dataclass(frozen=True)
@@ -50,7 +54,21 @@ class Answer(Generic[T]):
     comment: str | None = None
 
 
-class Context:
+@dataclass(frozen=True)
+class RunFile:
+    """A file that the caller sent with the input: `data = await ctx.files[0].read()`."""
+
+    name: str
+    media_type: str
+    size: int
+    _read: Callable[[], Pending[bytes]] = field(repr=False, compare=False)
+
+    def read(self) -> Pending[bytes]:
+        """The whole content. It is not recorded, and each execution may read it again."""
+        return self._read()
+
+
+class Context(Steps):
     """The current run. After a crash or a long wait the handler starts again from the top, and each of these methods
     returns its recorded result. So the handler must make the same calls again, and have its effects inside steps.
 
@@ -63,7 +81,9 @@ class Context:
     """
 
     def __init__(self, execution: Execution) -> None:
+        super().__init__(self, None)
         self._execution = execution
+        self._patches: dict[str, asyncio.Task[bool]] = {}
         frame = execution.frame
         self.agent: str = frame["agent"]
         self.run_id: str = frame.get("run") or ""
@@ -71,6 +91,13 @@ class Context:
         self.session: str | None = frame.get("session")
         self.owner: str | None = frame.get("owner")
         """The API key or JWT subject that started the run. Two owners may have sessions of the same name."""
+        self.user: str | None = frame.get("user")
+        """The end user for whom the caller started the run."""
+        self.labels: dict[str, str] = frame.get("labels") or {}
+        self.files: list[RunFile] = [
+            RunFile(each["name"], each["media_type"], each["size"], functools.partial(self._read_file, index))
+            for index, each in enumerate(frame.get("files") or ())
+        ]
         self.parent: str | None = frame.get("parent")
         """The id of the run that called this one."""
         self.context: dict[str, Any] = frame.get("context") or {}
@@ -102,93 +129,42 @@ class Context:
         step = self._step()
         return step.traceparent if step else self._execution.frame.get("traceparent")
 
-    # A ParamSpec allows no further keywords, so beside an option only the first argument is checked.
-    @overload
-    def step(
-        self, name: str, function: Callable[..., Any], /, *args: Any, returns: type[T], **kwargs: Any
-    ) -> Pending[T]: ...
-    @overload
-    def step(
-        self, name: str, function: Callable[..., Any], /, *args: Any, returns: object, **kwargs: Any
-    ) -> Pending[Any]: ...
-    @overload
-    def step(
-        self, name: str, function: Callable[..., Awaitable[T]], /, *, retry: Retry | int | None, **kwargs: Any
-    ) -> Pending[T]: ...
-    @overload
-    def step(
+    def with_options(
         self,
-        name: str,
-        function: Callable[Concatenate[A, ...], Awaitable[T]],
-        first: A,
-        /,
-        *args: Any,
-        retry: Retry | int | None,
-        **kwargs: Any,
-    ) -> Pending[T]: ...
-    @overload
-    def step(
-        self, name: str, function: Callable[..., T], /, *, retry: Retry | int | None, **kwargs: Any
-    ) -> Pending[T]: ...
-    @overload
-    def step(
-        self,
-        name: str,
-        function: Callable[Concatenate[A, ...], T],
-        first: A,
-        /,
-        *args: Any,
-        retry: Retry | int | None,
-        **kwargs: Any,
-    ) -> Pending[T]: ...
-    @overload
-    def step(self, name: str, function: Callable[..., Awaitable[T]], /, *, once: bool, **kwargs: Any) -> Pending[T]: ...
-    @overload
-    def step(
-        self,
-        name: str,
-        function: Callable[Concatenate[A, ...], Awaitable[T]],
-        first: A,
-        /,
-        *args: Any,
-        once: bool,
-        **kwargs: Any,
-    ) -> Pending[T]: ...
-    @overload
-    def step(self, name: str, function: Callable[..., T], /, *, once: bool, **kwargs: Any) -> Pending[T]: ...
-    @overload
-    def step(
-        self, name: str, function: Callable[Concatenate[A, ...], T], first: A, /, *args: Any, once: bool, **kwargs: Any
-    ) -> Pending[T]: ...
-    @overload
-    def step(
-        self, name: str, function: Callable[P, Awaitable[T]], /, *args: P.args, **kwargs: P.kwargs
-    ) -> Pending[T]: ...
-    @overload
-    def step(self, name: str, function: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> Pending[T]: ...
-    def step(  # type: ignore[misc]  # The function's own keywords cannot be named like an option.
+        *,
+        timeout: Seconds | None = None,
+        retry: Retry | int | None = None,
+        undo: Callable[[Any], object] | None = None,
+    ) -> Steps:
+        """Options for steps: `await ctx.with_options(timeout=30, retry=5, undo=refund).step("pay", pay, order)`.
+
+        A try that exceeds `timeout` raises `StepTimeout`. With `retry`, each try is recorded and each pause is a
+        durable sleep. `undo` is called with the step's result if the run is canceled or times out later.
+        """
+        options = Options.checked(timeout, retry, undo)
+        self._execution.require_deploys("ctx.with_options")
+        return Steps(self, options)
+
+    def _take_step(
         self,
         name: str,
         function: Callable[..., Any],
-        /,
-        *args: Any,
-        retry: Retry | int | None = None,
-        once: bool = False,
-        returns: Any = None,
-        **kwargs: Any,
+        args: tuple[Any, ...],
+        kwargs: dict[str, Any],
+        retry: Retry | int | None,
+        once: bool,
+        returns: Any,
+        options: Options | None,
     ) -> Pending[Any]:
-        """Calls `function(*args, **kwargs)`, and records its result or exception.
-
-        The result goes through JSON, and comes back as the type `returns`, by default the function's return annotation.
-        With `AgentMesh(keep_types=True)` it needs neither, and comes back as the type that it had.
-        `retry` is a `Retry` or a number of attempts. With `once`, an interrupted step raises `OutcomeUnknown` instead
-        of being executed again.
-        """
         if not isinstance(name, str) or not name or not callable(function):
             raise TypeError('a step takes a name, a function and its arguments: ctx.step("fetch", fetch, url)')
-        if once and retry is not None:
+        if once and (retry is not None or (options and options.retry)):
             raise ValueError(f"the step '{name}' cannot have both `once` and `retry`")
-        fields: dict[str, Any] = {"kind": "step", "name": name[:128], "digest": _json.digest(args, kwargs)}
+        if options and options.undo and (self._step() or self.ephemeral):
+            place = "in an ephemeral run" if self.ephemeral else "inside another step"
+            raise ValueError(f"the step '{name}' cannot have `undo` {place}, since no replay would reach it")
+        digest = _arguments.digest(args, kwargs, detailed=self._execution.has_deploys)
+        fields: dict[str, Any] = {"kind": "step", "name": name[:128], "digest": digest}
         if once:
             fields["once"] = True
         if not self._execution.handler.has_text_chunks:
@@ -201,7 +177,56 @@ class Context:
         if returns is None and adapter is None and not keeps:
             self._execution.has_plain_results = True
         key = scope.key(name)
-        return self._watch("step", run_step(self._execution, scope, key, fields, body, adapter, policy, keeps))
+        if options is None:
+            return self._watch("step", run_step(self._execution, scope, key, fields, body, adapter, policy, keeps))
+        tries = run_tries(
+            self._execution, scope, key, fields, body, options, adapter=adapter, retry=policy, keep_types=keeps
+        )
+        return self._watch("step", tries)
+
+    def patched(self, name: str) -> Pending[bool]:
+        """False in a run that passed this place before the code had the patch, and otherwise true.
+
+        if await ctx.patched("fraud-check"):
+            await ctx.step("check", check, cart)
+        """
+        if not isinstance(name, str) or not name:
+            raise TypeError('a patch has a name: await ctx.patched("fraud-check")')
+        self._execution.require_deploys("ctx.patched")
+        return self._watch("patched", self._patched(f"patch:{escaped(name)}"))
+
+    @overload
+    def receive(self, name: str, returns: type[T], *, timeout: Seconds | None = None) -> Pending[T]: ...
+    @overload
+    def receive(self, name: str, returns: Any = Any, *, timeout: Seconds | None = None) -> Pending[Any]: ...
+    def receive(self, name: str, returns: Any = Any, *, timeout: Seconds | None = None) -> Pending[Any]:
+        """The next signal of this name, also if it came earlier: `await ctx.receive("paid", Payment, timeout=3600)`.
+
+        It raises `SignalTimeout` at the timeout, and `InvalidInput` for a signal that does not fit `returns`.
+        """
+        if not isinstance(name, str) or not name:
+            raise TypeError('a signal has a name: await ctx.receive("paid", Payment)')
+        self._execution.require_deploys("ctx.receive")
+        adapter, fields = _json.adapter_for(returns), {"name": name, **_timeout(timeout)}
+        convert = functools.partial(_json.convert, adapter=adapter, what=f"the signal '{name}'", failure=InvalidInput)
+        return self._watch("receive", self._wait("receive", self._scope().key(f"receive:{name}"), fields, convert))
+
+    def continue_as_new(self, input: Any = None) -> Pending[NoReturn]:
+        """Ends this run, and starts the agent again with an empty journal: `await ctx.continue_as_new(state)`.
+
+        The new run takes over the session, the labels, the parent and the signals that wait.
+        """
+        if self._step() is not None:
+            raise RuntimeError("a step cannot continue its run; call ctx.continue_as_new in the handler")
+        self._execution.require_deploys("ctx.continue_as_new")
+        data = _json.decode(_json.encode_input(input, "the input of the new run"))
+        self._execution.handler.parse_input(data)
+
+        async def unwind() -> NoReturn:
+            self._execution.continuation = {"input": data}
+            raise ContinueAsNew
+
+        return self._watch("continue_as_new", unwind())
 
     def now(self) -> Pending[datetime]:
         """The time in UTC, recorded."""
@@ -217,7 +242,7 @@ class Context:
 
     def sleep(self, seconds: Seconds) -> Pending[None]:
         """Waits without holding a worker, for seconds or for up to a year."""
-        if milliseconds(seconds) > 365 * 86_400_000:
+        if milliseconds(seconds) > SLEEP_MS_MAX:
             raise ValueError(f"a sleep lasts at most 365 days, not {seconds!r}; sleep several times")
         key = self._scope().key("sleep")
         return self._watch("sleep", self._wait("sleep", key, {"ms": milliseconds(seconds)}, lambda _: None))
@@ -376,6 +401,16 @@ class Context:
             raise asyncio.CancelledError
         return step
 
+    async def _patched(self, key: str) -> bool:
+        if key not in self._patches:
+            self._patches[key] = asyncio.create_task(self._wait("patch", key, {}, bool))
+        return await asyncio.shield(self._patches[key])
+
+    def _read_file(self, index: int) -> Pending[bytes]:
+        # A read is not recorded, so it must not shift the key of a step.
+        key = f"file:{uuid.uuid4().hex}"
+        return self._watch("files[].read", self._wait("file", key, {"index": index}, base64.b64decode))
+
     def _recorded(self, kind: str, returns: type[T], produce: Callable[[], T]) -> Pending[T]:
         async def body() -> T:
             return produce()
@@ -423,7 +458,13 @@ class Context:
         answer = await self._execution.request(kind, key, fields)
         if answer.get("error"):
             raise from_wire(answer["error"], fields.get("agent", ""))
-        return convert(answer.get("value"))
+        try:
+            return convert(answer.get("value"))
+        except (InvalidInput, InvalidOutput) as error:
+            # The code that wrote the journal may have met this error too, and handled it.
+            if not (answer.get("replayed") and self._execution.has_changed):
+                raise
+            await self._execution.stall(key, error.message)
 
     async def _stream(self, key: str, fields: dict[str, Any], loss: Loss | None) -> AsyncGenerator[Any]:
         frames: asyncio.Queue[dict[str, Any] | None] = asyncio.Queue()
@@ -468,13 +509,6 @@ def agent_name(agent: Target) -> str:
     if not isinstance(name, str) or not name:
         raise TypeError(f"{agent!r} is neither the name of an agent nor a function with @mesh.agent")
     return name
-
-
-def milliseconds(duration: Seconds) -> int:
-    seconds = duration.total_seconds() if isinstance(duration, timedelta) else duration
-    if not seconds <= 100 * 365 * 86_400:
-        raise ValueError(f"{duration!r} is not a duration of at most 100 years")
-    return math.ceil(max(seconds, 0) * 1000)
 
 
 def _timeout(timeout: Seconds | None) -> dict[str, int]:

@@ -24,6 +24,9 @@ class AgentSpec(BaseModel):
     description: str = ""
     tags: list[str] = Field(default_factory=list)
     version: str = "0.1.0"
+    """Runs stay with the version that started them. Unless one is given, it is a digest of the agent's source."""
+    on_new_version: Literal["replay", "wait"] = "replay"
+    """What an open run does while no worker has its version: replay on other code, or wait."""
     namespace: str | None = None
     labels: dict[str, str] = Field(default_factory=dict)
     timeout: float | None = Field(default=None, gt=0)

@@ -145,12 +145,28 @@ class QuestionExpired(CodedError, code="question_expired"):
     """Nobody answered the question in time."""
 
 
+class SignalTimeout(CodedError, code="signal_timeout"):
+    """The signal did not arrive in time."""
+
+
+class StepTimeout(CodedError, code="step_timeout"):
+    """A step exceeded the timeout of `ctx.with_options`."""
+
+
 class OutcomeUnknown(CodedError, code="outcome_unknown"):
     """A step marked `once` was interrupted, and may or may not have had its effect."""
 
 
 class InputRequired(CodedError, code="input_required"):
     """The run waits for a person. Answer with `mesh.get_run(error.request_id).resume(...)`."""
+
+
+class ContinueAsNew(BaseException):
+    """Unwinds a handler after `ctx.continue_as_new`. It is no `Exception`, so that `except Exception` lets it pass."""
+
+
+def node_too_old(feature: str) -> MeshError:
+    return MeshError("unsupported", f"the node is too old for {feature}", hint="upgrade the mesh")
 
 
 _HTTP_CODES = {

@@ -5,23 +5,38 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import logging
+import time
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, NamedTuple, NoReturn
 
 from . import _exceptions, _intercept, _json, _results, _tracing
 from ._awaits import Awaits
 from ._connection import Connection, Frame
 from ._context import Context, current_context
-from ._errors import ConnectionDenied, MeshError, NotFound, from_wire
+from ._errors import ConnectionDenied, MeshError, NotFound, from_wire, node_too_old
 from ._files import Files, View, current_view
 from ._http import segment
 from ._scope import Scope, current_scope
+from ._timeouts import Timeouts
+from ._undo import Undo
 from ._usage import Usage
 
 if TYPE_CHECKING:
     from ._handler import Handler
 
 log = logging.getLogger("meshnode")
+
+
+class Request(NamedTuple):
+    """A frame that waits for its answer."""
+
+    kind: str
+    answer: asyncio.Future[Frame]
+    scope: Scope | None
+
+    @property
+    def scopes(self) -> list[Scope]:
+        return self.scope.chain() if self.scope else []
 
 
 class Execution:
@@ -31,7 +46,7 @@ class Execution:
         frame: Frame,
         handler: Handler,
         files: Files,
-        on_end: Callable[[int], None],
+        on_end: Callable[[int], object],
         on_error: Callable[[Handler, MeshError], None],
     ) -> None:
         self.connection, self.frame, self.handler = connection, frame, handler
@@ -48,7 +63,18 @@ class Execution:
         """The tasks that are inside a step's function."""
         self.listeners: dict[str, Callable[[Frame], None]] = {}
         """Receivers of a child's chunks, by key."""
-        self._waiting: dict[str, asyncio.Future[Frame]] = {}
+        self.has_deploys = "deploys" in connection.features
+        self.has_changed: bool = frame.get("changed", False)
+        """Other code than this has written the journal."""
+        self.continuation: Frame | None = None
+        """The `continue` of the `finish` frame."""
+        self.requests: dict[str, Request] = {}
+        self.active_at = 0.0
+        """When the last request was sent or answered."""
+        self.timeouts = Timeouts(self)
+        self.undo = None if frame.get("undo") is None else Undo(self, frame["undo"])
+        self._suspended: list[asyncio.Future[NoReturn]] = []
+        self._is_stalled = False
         self._has_finished = False
         self._on_end, self._on_error = on_end, on_error
         self._task = self.loop.create_task(self._run())
@@ -62,9 +88,13 @@ class Execution:
             if listener := self.listeners.get(frame["key"]):
                 listener(frame)
         elif kind in ("result", "execute", "recorded", "absent"):
-            waiting = self._waiting.pop(frame["key"], None)
-            if waiting is not None and not waiting.done():
-                waiting.set_result(frame)
+            self.active_at = time.monotonic()
+            request = self.requests.pop(frame["key"], None)
+            if request is not None and not request.answer.done():
+                request.answer.set_result(frame)
+        elif kind == "canceled":
+            self.active_at = time.monotonic()
+            self.timeouts.note_canceled(frame["key"])
 
     def stop(self) -> None:
         if not self.is_stopped:
@@ -74,21 +104,50 @@ class Execution:
     def send(self, kind: str, key: str, fields: Frame, field: str | None = None, value: bytes = b"") -> None:
         if self.is_stopped:
             raise asyncio.CancelledError
+        if self.undo is not None and key == "body":  # Readers have had the handler's chunks.
+            return
         self.connection.send({"type": kind, "id": self.id, "key": key, **fields}, field, value)
 
     async def request(self, kind: str, key: str, fields: Frame, field: str | None = None, value: bytes = b"") -> Frame:
         """Sends a frame, and waits for the node's answer."""
+        scope = current_scope.get()
+        if (self._is_stalled and kind != "end") or (self.undo is not None and self.undo.suspends(scope)):
+            await self.suspend()
         self.send(kind, key, fields, field, value)
         answer: asyncio.Future[Frame] = self.loop.create_future()
-        self._waiting[key] = answer
+        self.requests[key], self.active_at = Request(kind, answer, scope), time.monotonic()
         try:
             return await answer
         except asyncio.CancelledError:
-            self._waiting.pop(key, None)
+            self.requests.pop(key, None)
             is_over = not answer.cancelled() and answer.done() and answer.result()["type"] == "result"
-            if kind in ("step", "call", "sleep", "ask") and not is_over:
+            if kind in ("step", "call", "sleep", "ask", "receive") and not is_over:
                 self.cancel(key)
             raise
+
+    async def stall(self, key: str, reason: str) -> NoReturn:
+        """Reports that the journal does not fit this code. The node then stops the execution."""
+        if not self._is_stalled:
+            self.send("stall", key, {"reason": reason[:1000]})
+            self._is_stalled = True
+        await self.suspend()
+
+    async def suspend(self) -> NoReturn:
+        """Waits until the execution has stopped."""
+        if not self.is_stopped:
+            self._suspended.append(future := self.loop.create_future())
+            await future
+        raise asyncio.CancelledError
+
+    def enter(self, scope: Scope) -> None:
+        """Gives the current task a scope of its own."""
+        current_scope.set(scope)
+        if (task := asyncio.current_task()) is not None:
+            self.timeouts.tasks[task] = scope
+
+    def require_deploys(self, feature: str) -> None:
+        if not self.has_deploys:
+            raise node_too_old(feature)
 
     async def has_begun(self, key: str) -> bool:
         """Whether an earlier execution has begun the step or the child."""
@@ -105,6 +164,7 @@ class Execution:
     def cancel(self, key: str) -> None:
         if not self.is_stopped:
             self.send("cancel", key, {})
+            self.timeouts.note_cancel(key)
 
     async def emit(self, key: str, data: Any, adapter: Any = None) -> None:
         if self.handler.has_text_chunks and not isinstance(data, str) and adapter is None:
@@ -116,26 +176,36 @@ class Execution:
         await self.connection.pace()
 
     async def _run(self) -> None:
+        output, failure = None, None
         try:
             with _tracing.continuing(self.frame.get("traceparent")):
-                output = await self._execute()
+                _intercept.install()
+                current_view.set(View(self.files))
+                current_context.set(context := Context(self))
+                if self.undo is None:
+                    output = await self._execute(context)
+                else:
+                    await self.undo.run(self._execute(context))
         except KeyboardInterrupt:
             raise
         except BaseException as error:
-            if not self.is_stopped:
-                self._fail(error)
+            failure = error
+        if self._is_stalled:
+            await self.suspend()
+        if self.is_stopped:
+            return
+        if self.undo is not None:
+            self._finish({} if failure is None else {"error": _exceptions.describe(failure)})
+        elif self.continuation is not None and not isinstance(failure, Exception):
+            self._finish({**self.files.finish_fields(), "continue": self.continuation})
+        elif failure is not None:
+            self._fail(failure)
         else:
-            if not self.is_stopped:
-                self._finish(self.files.finish_fields(), None if output is None else "output", output or b"")
+            self._finish(self.files.finish_fields(), None if output is None else "output", output or b"")
 
-    async def _execute(self) -> bytes | None:
+    async def _execute(self, context: Context) -> bytes | None:
         handler = self.handler
-        scope = Scope(handler.package)
-        current_scope.set(scope)
-        _intercept.install()
-        current_view.set(View(self.files))
-        context = Context(self)
-        current_context.set(context)
+        current_scope.set(Scope(handler.package, self.timeouts))
         value = handler.parse_input(self.frame.get("input"))
         if not handler.streaming:
             output = await handler(value, context)
@@ -172,8 +242,10 @@ class Execution:
     def _abandon_steps(self) -> None:
         """Cancels what the handler started and did not wait for."""
         self.is_stopped = True
-        for waiting in self._waiting.values():
-            waiting.cancel()
+        for request in self.requests.values():
+            request.answer.cancel()
+        for future in self._suspended:
+            future.cancel()
         for task in set(self.busy_tasks) - {self._task}:
             task.cancel()
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import collections.abc
+import functools
 import inspect
 import typing
 from collections.abc import AsyncGenerator, AsyncIterator, Callable, Mapping, Sequence
@@ -10,7 +11,7 @@ from typing import TYPE_CHECKING, Any, Literal, Protocol
 
 from pydantic import PydanticUserError, TypeAdapter
 
-from . import _json, _threads
+from . import _code, _json, _threads
 from ._blocking import BlockingContext
 from ._coercions import input_schema
 from ._context import Context
@@ -51,10 +52,20 @@ class Handler:
         active_when: Condition | None = None,
         names: Mapping[str, Any] | None = None,
         keep_types: bool = False,
+        *,
+        origin: Callable[..., Any] | None = None,
+        declared_in: str | None = None,
     ) -> None:
-        """`names` are the local variables at the declaration, which string annotations may refer to."""
+        """`names` are the local variables at the declaration, which string annotations may refer to.
+
+        `origin` is the user's function if `function` only adapts it, and `declared_in` the file of the declaration.
+        """
         self.function, self.spec, self.name = function, spec, spec.name
         self.keep_types = keep_types
+        self._source = functools.cache(functools.partial(_code.source_digest, origin or function, declared_in))
+        # A file may change after it was imported. In a notebook, helpers may be defined after the agent.
+        if _code.has_file(origin or function):
+            self._source()
         self.sources, self.active_when = tuple(sources), active_when
         self.package = (getattr(function, "__module__", None) or "").partition(".")[0]
         self.is_async = _threads.is_async(function)
@@ -81,6 +92,11 @@ class Handler:
             reason = str(error).splitlines()[0]
             raise TypeError(f"the agent '{self.name}' has an annotation without a JSON Schema: {reason}") from error
         self.has_text_chunks = self.contract.get("chunk_schema", {"type": "string"}).get("type") == "string"
+
+    @property
+    def declaration(self) -> dict[str, Any]:
+        """The agent's element of `hello`."""
+        return {**self.contract, "source": self._source()}
 
     @property
     def invocable(self) -> bool:
@@ -149,9 +165,10 @@ class Handler:
         return "watcher" if returns_nothing and not self._context else "trigger"
 
     def _contract(self) -> dict[str, Any]:
-        """The agent's element of `hello`."""
         contract = self.spec.model_dump(exclude={"timeout", "mcp", "hold_slot"}, exclude_none=True)
         contract.update(streaming=self.streaming, invocable=self.invocable)
+        if "version" not in self.spec.model_fields_set:
+            del contract["version"]
         if self.spec.hold_slot:
             contract["hold_slot"] = True
         if not self.spec.mcp:

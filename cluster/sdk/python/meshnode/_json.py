@@ -130,14 +130,16 @@ def resolve(annotation: Any, function: Callable[..., Any], names: Mapping[str, A
     return typing.get_type_hints(holder, scope, dict(names or {}), include_extras=True)["value"]
 
 
-def digest(arguments: tuple[Any, ...], keywords: Mapping[str, Any]) -> str:
-    """A hash of the arguments that are plain data. Others, such as clients and models, count as present only."""
+def digest(arguments: tuple[Any, ...], keywords: Mapping[str, Any], others: dict[str, Any] | None = None) -> str:
+    """A hash of the arguments that are plain data. The rest count as present only, and are added to `others`."""
     hashed = hashlib.blake2b(digest_size=12)
     for name, value in (*enumerate(arguments), *sorted(keywords.items())):
         try:
             text = _canonical(value)
         except (TypeError, ValueError, RecursionError):
             text = "?"
+            if others is not None:
+                others[str(name)] = value
         hashed.update(f"{name}={text}\n".encode())
     return hashed.hexdigest()
 

@@ -104,15 +104,16 @@ class AgentMesh(SharedState):
         `spec` is an `AgentSpec` or a name, and `fields` are those of `AgentSpec`. By default the agent has the
         function's name, and its docstring as the description.
         """
-        names = dict(sys._getframe(1).f_locals)
+        names, file = dict(sys._getframe(1).f_locals), sys._getframe(1).f_globals.get("__file__")
 
         def register(function: F) -> F:
             if isinstance(spec, AgentSpec):
-                given = spec.model_dump()
+                given = spec.model_dump(exclude={"version"} - spec.model_fields_set)
             else:
                 name = spec if isinstance(spec, str) else getattr(function, "__name__", type(function).__name__)
                 given = {"name": name, "description": inspect.getdoc(function) or ""}
-            handler = Handler(function, AgentSpec(**{**given, **fields}), sources, active_when, names, self.keep_types)
+            whole = AgentSpec(**{**given, **fields})
+            handler = Handler(function, whole, sources, active_when, names, self.keep_types, declared_in=file)
             self._register(self._agents, handler.name, handler)
             with contextlib.suppress(AttributeError):  # A bound method takes no attributes.
                 function.agent_name = handler.name  # type: ignore[attr-defined]

@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import contextlib
+import dataclasses
 from typing import Any
 
-from pydantic import TypeAdapter
+from pydantic import TypeAdapter, ValidationError
 
 from . import _json
 from ._errors import InvalidOutput
@@ -38,15 +40,58 @@ def record(result: Any, adapter: TypeAdapter[Any] | None, what: str, keep_types:
         raise
 
 
-def restore(recorded: Record, adapter: TypeAdapter[Any] | None, what: str) -> Any:
-    """It follows the record and not the option, so a run that is open while the option changes keeps its values."""
+def restore(recorded: Record, adapter: TypeAdapter[Any] | None, what: str, *, has_changed: bool = False) -> Any:
+    """It follows the record and not the option, so a run that is open while the option changes keeps its values.
+
+    With `has_changed`, other code has made the record, so its types may differ from today's.
+    """
     if isinstance(recorded, str):
         return _json.parse(recorded, adapter, what, InvalidOutput)
     try:
-        return Unpacker().unpack(_json.decode(recorded["typed"]))
+        value = (_CheckingUnpacker() if has_changed else Unpacker()).unpack(_json.decode(recorded["typed"]))
     except (LookupError, TypeError, ValueError, AttributeError) as error:
         hint = "keep the class under its old name until its open runs have ended"
         raise InvalidOutput(f"{what} cannot be rebuilt: {error}", hint=hint) from None
+    if has_changed and adapter is not None and (problem := _type_error(value, adapter)):
+        raise InvalidOutput(f"{what} does not match its annotation: {problem}")
+    return value
+
+
+class _CheckingUnpacker(Unpacker):
+    """Refuses an instance whose class has since gained a required field, or changed the type of one."""
+
+    def build(self, form: str, name: Any, value: Any) -> Any:
+        built = super().build(form, name, value)
+        kind = type(built)
+        if form == "model":
+            fields = {name: field.annotation for name, field in kind.model_fields.items()}
+        elif dataclasses.is_dataclass(kind):
+            fields = {field.name: field.type for field in dataclasses.fields(kind) if field.init}
+        else:
+            return built
+        for field, annotation in fields.items():
+            if not hasattr(built, field):
+                raise LookupError(f"it lacks the field '{field}' of {kind.__name__}")
+            item = getattr(built, field)
+            # Libraries build models without validation, and leave None in fields of any type.
+            if annotation in (str, int, float, bool) and item is not None and not _is_a(item, annotation):
+                raise TypeError(f"the field '{field}' of {kind.__name__} has a {type(item).__name__}")
+        return built
+
+
+def _is_a(value: Any, kind: type) -> bool:
+    return isinstance(value, int | float if kind is float else kind)
+
+
+def _type_error(value: Any, adapter: TypeAdapter[Any]) -> str | None:
+    """The user's own validators are no measure, since they have already changed the value once."""
+    with contextlib.suppress(Exception):
+        try:
+            adapter.validate_python(value)
+        except ValidationError as error:
+            problems = (each for each in error.errors() if each["type"] not in ("value_error", "assertion_error"))
+            return next((each["msg"] for each in problems), None)
+    return None
 
 
 def hint_for(error: BaseException) -> str | None:

@@ -11,35 +11,49 @@ import hashlib
 import sys
 from contextvars import ContextVar
 from types import FrameType
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from ._awaits import Call
+
+if TYPE_CHECKING:
+    from ._timeouts import Timeouts, Timer
 
 _PREFIX_BYTES_MAX = 256
 _NAME_BYTES_MAX = 128
 _ESCAPES = str.maketrans({"%": "%25", "/": "%2F", "#": "%23"})
 # Coroutines of these modules have their keys before they start.
-_KEYED_MODULES = frozenset({"meshnode._context", "meshnode._steps", "meshnode._branches", "meshnode._threads"})
+_KEYED_MODULES = frozenset(
+    f"meshnode.{name}" for name in ("_context", "_steps", "_step_options", "_branches", "_threads")
+)
 
 
 class Scope:
-    __slots__ = ("_counts", "_prefix", "created_by", "package")
+    __slots__ = ("_counts", "_outer", "created_by", "package", "prefix", "timeouts", "timers")
 
-    def __init__(self, package: str, prefix: str = "") -> None:
+    def __init__(self, package: str, timeouts: Timeouts, prefix: str = "", outer: Scope | None = None) -> None:
         self.package = package
         """The top-level package of the handler."""
         self.created_by: tuple[str, Scope] | None = None
         """For the scope of a task: the top-level package of its function, and its creator's scope."""
-        self._prefix = prefix
+        self.prefix, self.timeouts, self._outer = prefix, timeouts, outer
+        self.timers: list[Timer] = []
+        """The timeouts that were started in this scope, the oldest first. Some may have ended."""
         self._counts: dict[str, int] = {}
 
     def key(self, name: str) -> str:
-        name = _shortened(name.translate(_ESCAPES), _NAME_BYTES_MAX)
-        return f"{self._prefix}{name}#{self._count(name)}"
+        name = escaped(name)
+        return f"{self.prefix}{name}#{self._count(name)}"
+
+    def chain(self) -> list[Scope]:
+        """This scope and those in which it runs, the innermost first."""
+        scopes = [self]
+        while (outer := scopes[-1]._outer) is not None:
+            scopes.append(outer)
+        return scopes
 
     def below(self, key: str) -> Scope:
         """The scope inside a step or branch."""
-        return Scope(self.package, _shortened(key, _PREFIX_BYTES_MAX) + "/")
+        return Scope(self.package, self.timeouts, _shortened(key, _PREFIX_BYTES_MAX) + "/", current_scope.get())
 
     def for_task(self, coroutine: Any) -> Scope:
         frame = getattr(coroutine, "cr_frame", None)
@@ -51,7 +65,7 @@ class Scope:
         # Counting them by function keeps them from shifting any other task's number.
         is_own = module.partition(".")[0] == self.package
         origin = "" if is_own else _shortened(getattr(coroutine, "__qualname__", "task"), _NAME_BYTES_MAX) + "."
-        scope = self.below(f"{self._prefix}{origin}{self._count('/' + origin)}")
+        scope = self.below(f"{self.prefix}{origin}{self._count('/' + origin)}")
         scope.created_by = (module.partition(".")[0], self)
         return scope
 
@@ -72,18 +86,21 @@ class _TaskFactory:
         # A call in a `gather` counts once it starts, so a `gather` that is never awaited fails the run.
         if isinstance(coroutine, Call) and not _is_in(asyncio.gather, sys._getframe(1)):
             coroutine.claim()
-        scope = current_scope.get()
-        if scope is None:
+        creator = current_scope.get()
+        if creator is None:
             return self._create(loop, coroutine, options)
-        scope = scope.for_task(coroutine)
+        scope = creator.for_task(coroutine)
         if options.get("context") is not None:
             options["context"] = options["context"].copy()
             options["context"].run(current_scope.set, scope)
         token = current_scope.set(scope)
         try:
-            return self._create(loop, coroutine, options)
+            task = self._create(loop, coroutine, options)
         finally:
             current_scope.reset(token)
+        if scope is not creator:
+            scope.timeouts.tasks[task] = scope
+        return task
 
     def _create(self, loop: asyncio.AbstractEventLoop, coroutine: Any, options: dict[str, Any]) -> Any:
         if self._previous is None:
@@ -103,6 +120,11 @@ def _is_in(function: Any, frame: FrameType | None) -> bool:
             return True
         frame = frame.f_back
     return False
+
+
+def escaped(name: str) -> str:
+    """A name as part of a key."""
+    return _shortened(name.translate(_ESCAPES), _NAME_BYTES_MAX)
 
 
 def _shortened(text: str, limit: int) -> str:

@@ -7,7 +7,7 @@ import contextlib
 import functools
 import inspect
 import random
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Iterator
 from contextvars import ContextVar
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING, Any
 from pydantic import PydanticUserError, TypeAdapter
 
 from . import _exceptions, _json, _results, _tracing
+from ._errors import InvalidOutput
 from ._files import View, current_view
 from ._scope import Scope, current_scope
 from ._usage import Usage
@@ -25,9 +26,10 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True)
 class Retry:
-    """How often a step's function is tried before its exception is recorded.
+    """How often a step's function is tried before the handler gets its exception.
 
-    await ctx.step("fetch", fetch, url, retry=Retry(attempts=5, on=(TimeoutError,)))
+    await ctx.step("fetch", fetch, url, retry=Retry(attempts=5, on=(TimeoutError,)))  # in memory
+    await ctx.with_options(retry=Retry(attempts=5, delay=60, max_delay=3600)).step("fetch", fetch, url)  # durable
     """
 
     attempts: int = 3
@@ -40,6 +42,13 @@ class Retry:
     def __post_init__(self) -> None:
         if self.attempts < 1 or self.delay < 0 or self.backoff < 1:
             raise ValueError("a retry needs at least 1 attempt, a delay of at least 0 and a backoff of at least 1")
+
+    def pauses(self) -> Iterator[float]:
+        """The seconds before each further attempt."""
+        delay = self.delay
+        while True:
+            yield min(delay, self.max_delay) * _jitter.uniform(1, 1.1)
+            delay = min(delay, self.max_delay) * self.backoff
 
 
 @dataclass
@@ -67,8 +76,12 @@ async def run_step(
     adapter: TypeAdapter[Any] | None = None,
     retry: Retry | None = None,
     keep_types: bool = False,
+    is_retried: Callable[[Exception], bool] | None = None,
 ) -> Any:
-    """The step's value as a replay sees it. `fields` are those of the `step` frame."""
+    """The step's value as a replay sees it. `fields` are those of the `step` frame.
+
+    `is_retried` tells whether another step will repeat this one after an error, and stream its chunks again.
+    """
     what = f"the result of the step '{key}'"
     answer = await execution.request("step", key, fields)
     if answer["type"] == "result":
@@ -76,7 +89,12 @@ async def run_step(
             execution.files.replay(answer["files"], current_view.get(None) or View(execution.files))
         if answer.get("error"):
             raise _exceptions.rebuild(answer["error"])
-        return _results.restore(answer["value"], adapter, what)
+        try:
+            return _results.restore(answer["value"], adapter, what, has_changed=execution.has_changed)
+        except InvalidOutput as error:
+            if not execution.has_deploys:
+                raise
+            await execution.stall(key, str(error))
     step = ActiveStep(key, answer["idempotency_key"], answer.get("traceparent"))
     try:
         with _tracing.continuing(step.traceparent):
@@ -86,6 +104,8 @@ async def run_step(
         execution.cancel(key)
         raise
     except Exception as error:
+        if step.has_chunks and is_retried is not None and is_retried(error):
+            execution.send("reset", key, {})
         await _record(execution, step, {"error": _exceptions.record(error)})
         raise
     await _record(execution, step, {"value": recorded})
@@ -105,14 +125,13 @@ async def _execute(
     execution.busy_tasks.append(task)
     try:
         if retry is not None:
-            delay = retry.delay
+            pauses = retry.pauses()
             for _ in range(retry.attempts - 1):
                 with contextlib.suppress(retry.on):  # type: ignore[arg-type]  # `suppress` takes a tuple too
                     return await body()
                 if step.has_chunks:
                     execution.send("reset", step.key, {})
-                await asyncio.sleep(min(delay, retry.max_delay) * _jitter.uniform(1, 1.1))
-                delay *= retry.backoff
+                await asyncio.sleep(next(pauses))
         return await body()
     finally:
         step.has_ended = True

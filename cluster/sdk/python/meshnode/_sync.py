@@ -9,7 +9,9 @@ from typing import Any, TypeVar
 from ._context import Target
 from ._contract import AgentContract, CatalogEntry
 from ._mesh import AgentMesh
+from ._operations import AgentVersion, BulkResult
 from ._runs import Question, Run, RunEvent, RunInfo
+from ._schedules import ScheduleInfo
 from ._threads import LoopThread, block, block_iterating
 
 T = TypeVar("T")
@@ -52,6 +54,33 @@ class SyncClient:
 
     def runs(self, **filters: Any) -> Iterator[RunInfo]:
         return self._iterate(lambda: self._mesh.runs(**filters))
+
+    def cancel_runs(self, **options: Any) -> BulkResult:
+        return self._block(lambda: self._mesh.cancel_runs(**options))
+
+    def retry_runs(self, **options: Any) -> BulkResult:
+        return self._block(lambda: self._mesh.retry_runs(**options))
+
+    def delete_runs(self, **options: Any) -> BulkResult:
+        return self._block(lambda: self._mesh.delete_runs(**options))
+
+    def versions(self) -> list[AgentVersion]:
+        return self._block(self._mesh.versions)
+
+    def pin_version(self, agent: Target, version: str | None) -> list[AgentVersion]:
+        return self._block(lambda: self._mesh.pin_version(agent, version))
+
+    def set_schedule(self, name: str, agent: Target, payload: Any = None, **options: Any) -> ScheduleInfo:
+        return self._block(lambda: self._mesh.set_schedule(name, agent, payload, **options))
+
+    def get_schedule(self, name: str) -> ScheduleInfo:
+        return self._block(lambda: self._mesh.get_schedule(name))
+
+    def schedules(self) -> list[ScheduleInfo]:
+        return self._block(self._mesh.schedules)
+
+    def delete_schedule(self, name: str) -> None:
+        self._block(lambda: self._mesh.delete_schedule(name))
 
     def contract(self, name: Target) -> AgentContract:
         return self._block(lambda: self._mesh.contract(name))
@@ -133,6 +162,13 @@ class SyncRun:
 
     def resume(self, input: Any, **options: Any) -> RunInfo:
         return self._client._block(lambda: self._run.resume(input, **options))
+
+    def signal(self, name: str, input: Any = None, *, idempotency_key: str | None = None) -> None:
+        self._client._block(lambda: self._run.signal(name, input, idempotency_key=idempotency_key))
+
+    def retry(self, *, from_step: str | None = None, accept_changes: bool = False) -> SyncRun:
+        retried = self._client._block(lambda: self._run.retry(from_step=from_step, accept_changes=accept_changes))
+        return SyncRun(self._client, retried)
 
     def cancel(self) -> RunInfo:
         return self._client._block(self._run.cancel)

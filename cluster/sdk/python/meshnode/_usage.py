@@ -2,8 +2,11 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from dataclasses import dataclass
-from typing import Any
+from typing import Any, Literal
+
+OnBusy = Literal["queue", "interrupt", "reject"]
 
 
 @dataclass
@@ -41,4 +44,14 @@ def run_options(session: str | None, context: dict[str, Any] | None, budget: Bud
         raise TypeError(f"a context is a dict, not {type(context).__name__}")
     limits = budget and {name: limit for name, limit in vars(budget).items() if limit is not None}
     options = {"session": session, "context": context, "budget": limits}
+    return {name: value for name, value in options.items() if value is not None}
+
+
+def start_options(
+    labels: Mapping[str, str] | None, priority: int | None, user: str | None, on_busy: OnBusy | None = None
+) -> dict[str, Any]:
+    """The fields that only a client gives. A child inherits them."""
+    if labels is not None and not isinstance(labels, Mapping):
+        raise TypeError(f"labels are a dict of strings, not {type(labels).__name__}")
+    options = {"labels": dict(labels) if labels else None, "priority": priority, "user": user, "on_busy": on_busy}
     return {name: value for name, value in options.items() if value is not None}

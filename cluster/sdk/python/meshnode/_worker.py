@@ -22,9 +22,16 @@ from ._files import Files
 from ._handler import Handler
 from ._http import NETWORK_ERRORS, Transport, backoff, unreachable
 from ._scope import install_task_factory
+from ._timeouts import watch_timers
 
 PROTOCOL = 1
 log = logging.getLogger("meshnode")
+
+
+def prepare_loop(loop: asyncio.AbstractEventLoop) -> None:
+    """Installs what the executions on this loop need to know about their tasks and timeouts."""
+    install_task_factory(loop)
+    watch_timers(loop)
 
 
 class Worker:
@@ -48,7 +55,7 @@ class Worker:
         self._transport, self._instance, self._slots = transport, instance, slots
         self._inactive = {name for name, each in agents.items() if each.active_when and not each.active_when.initial}
         self._attachments: set[_Attachment] = set()
-        install_task_factory(asyncio.get_running_loop())
+        prepare_loop(asyncio.get_running_loop())
         self.task = asyncio.create_task(self._run())
         """Ends only with an error that another attempt cannot fix."""
 
@@ -118,7 +125,7 @@ class Worker:
             "protocol": PROTOCOL,
             "instance": self._instance,
             "slots": self._slots,
-            "agents": [handler.contract for handler in self.agents.values()],
+            "agents": [handler.declaration for handler in self.agents.values()],
             "actors": [actor.contract for actor in self.actors.values()],
             "inactive": sorted(self._inactive),
         }
@@ -181,6 +188,7 @@ class _Attachment:
                 self._begin(frame, Activation(self.connection, frame, self._worker.actors[frame["actor"]], self._ended))
             elif kind == "welcome":
                 self._welcome_timer.cancel()
+                self.connection.features = frame.get("features", [])
                 self._worker.attached.set()
                 names = ", ".join([*self._worker.agents, *(each.path for each in self._worker.actors.values())])
                 log.info("serving %s through the node %s", names, frame.get("node"))

@@ -71,6 +71,16 @@ async def steps(ctx: Context, client: AsyncOpenAI) -> None:
     await ctx.step("a", count, "text", retry="often")  # type: ignore[call-arg, arg-type]
 
 
+async def options(ctx: Context) -> None:
+    assert_type(await ctx.with_options(timeout=5, retry=3, undo=print).step("a", fetch, "url", limit=2), Page)
+    assert_type(ctx.blocking.with_options(retry=Retry()).step("a", count, "text"), int)
+    assert_type(await ctx.receive("page", Page, timeout=5), Page)
+    assert_type(ctx.blocking.receive("anything"), Any)
+    assert_type(await ctx.patched("a"), bool)
+    await ctx.with_options(timeout=5).step("a", fetch, 1)  # type: ignore[call-overload]
+    ctx.with_options(timeout=5).call(double, 2)  # type: ignore[attr-defined]
+
+
 async def calls(ctx: Context) -> None:
     assert_type(await ctx.call(double, 2, timeout=5), int)
     assert_type(await ctx.call(title, Page("")), str)

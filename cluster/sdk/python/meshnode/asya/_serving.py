@@ -78,7 +78,7 @@ class _Agent(Handler):
             spec = AgentSpec(name=name, description=inspect.getdoc(origin) or "")
         except ValidationError as error:
             raise UsageError(f"'{name}' cannot name an agent: {error.errors()[0]['msg']}") from None
-        super().__init__(self._run, spec)
+        super().__init__(self._run, spec, origin=origin)
 
     def _contract(self) -> dict[str, Any]:
         # FLY events are objects, where the chunks of other agents are text.

@@ -28,6 +28,11 @@ def add_routes(node: FakeNode) -> None:
             web.get("/v1/runs/{id}/events", api.events),
             web.post("/v1/runs/{id}/cancel", api.cancel),
             web.post("/v1/runs/{id}/resume", api.resume),
+            web.post("/v1/runs/{id}/signals/{name}", api.signal),
+            web.post("/v1/runs/{id}/retry", _unsupported),
+            web.post("/v1/runs/{verb:cancel|retry|delete}", _unsupported),
+            web.put("/v1/agents/{name}/version", _unsupported),
+            web.route("*", "/v1/{what:versions|schedules.*}", _unsupported),
             web.post("/v1/subjects/{subject}", api.publish),
             web.post("/v1/{verb:call|send}/{path:.*}", api.message),
         ]
@@ -36,6 +41,22 @@ def add_routes(node: FakeNode) -> None:
 
 def _refusal(kind: type[web.HTTPError], code: str, message: str) -> web.HTTPError:
     return kind(text=json.dumps(failure(code, message)), content_type="application/json")
+
+
+async def _unsupported(request: web.Request) -> web.Response:
+    raise _lacking(f"{request.method} {request.path}")
+
+
+def _lacking(what: str) -> web.HTTPError:
+    return _refusal(web.HTTPBadRequest, "unsupported", f"FakeNode does not have {what}; use mesh.local()")
+
+
+def _matches(view: Frame, name: str, value: str) -> bool:
+    if name == "label":
+        return value in (f"{label}={text}" for label, text in view["labels"].items())
+    if name not in ("agent", "session", "status", "version", "user"):
+        raise _lacking(f"the filter '{name}'")
+    return bool(view[name] == value)
 
 
 class _API:
@@ -54,6 +75,8 @@ class _API:
             body = {**await request.json(), "ephemeral": request.headers.get("Meshnode-Delivery") == "ephemeral"}
             if body.get("files"):
                 raise _refusal(web.HTTPBadRequest, "invalid_argument", f"{name} is a Function, which takes no files")
+            if body.get("on_busy", "queue") != "queue":
+                raise _lacking("on_busy")
             run = FakeRun(self._node, name, body)
             if key:
                 self._node.keys[name, key] = run
@@ -62,7 +85,7 @@ class _API:
             return await self._stream(request, run)
         if request.headers.get("Prefer") == "respond-async":
             return web.json_response(run.view(), status=202)
-        while run.outcome is None and not run.questions():
+        while (run := run.latest()).outcome is None and not run.questions():
             await run.changed.wait()
         return web.json_response(run.view())
 
@@ -79,7 +102,7 @@ class _API:
 
     async def runs(self, request: web.Request) -> web.Response:
         views = [run.view() for run in reversed(self._node.runs.values())]
-        matching = [view for view in views if all(view[name] == value for name, value in request.query.items())]
+        matching = [view for view in views if all(_matches(view, *each) for each in request.query.items())]
         return web.json_response({"runs": matching, "next": None})
 
     async def run(self, request: web.Request) -> web.Response:
@@ -89,8 +112,18 @@ class _API:
         return await self._stream(request, self._run(request))
 
     async def cancel(self, request: web.Request) -> web.Response:
-        (run := self._run(request)).end({}, "canceled")
+        (run := self._run(request).latest()).stop({}, "canceled")
         return web.json_response(run.view())
+
+    async def signal(self, request: web.Request) -> web.Response:
+        body, name = await request.json(), request.match_info["name"]
+        run, key = self._run(request).latest(), request.headers.get("Idempotency-Key", "")
+        if not key or (name, key) not in run.signal_keys:
+            if run.outcome is not None or run.undoing:
+                raise _refusal(web.HTTPConflict, "conflict", f"run {run.id} has ended, and takes no signal")
+            run.signal_keys.add((name, key))
+            run.signal(name, body.get("input"))
+        return web.json_response({"run": run.id, "name": name}, status=202)
 
     async def resume(self, request: web.Request) -> web.Response:
         run, body = self._run(request), await request.json()

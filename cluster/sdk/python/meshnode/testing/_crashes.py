@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections import Counter
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from typing import Any
 
@@ -38,19 +38,23 @@ async def crash_at_every_step(
     *,
     effects: list[Any] | None = None,
     answer: Callable[[Question], Any] | None = None,
+    signals: Sequence[tuple[str, Any]] = (),
     timeout: float = 30,
     **options: Any,
 ) -> list[Trial]:
     """Runs the agent without a crash, and then again for each boundary of that run and its children.
 
     `effects` is a list to which the code under test appends what it does; each trial starts with it empty. `answer`
-    plays the person who is asked. `options` are those of `AgentMesh.start`, and `timeout` holds for each trial.
+    plays the person who is asked, and `signals`, each a name and an input, are sent at the start. `options` are those
+    of `AgentMesh.start`, and `timeout` holds for each trial.
     """
     observed = [] if effects is None else effects
     trials: list[Trial] = []
 
     async def finish() -> Any:
         run = await mesh.start(agent, input, **options)
+        for signal in signals:
+            node.runs[run.id].latest().signal(*signal)
         while questions := (await run.wait()).questions:
             if answer is None:
                 raise AssertionError(f"the run asks {questions[0].prompt!r}; pass `answer` to crash_at_every_step")

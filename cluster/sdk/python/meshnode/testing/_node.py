@@ -24,6 +24,11 @@ from ._runs import Boundary, FakeRun, failure
 
 _TICK_SECONDS = 0.005
 _QUIET_SECONDS = 0.02
+_EXPIRED: dict[str, Frame] = {
+    "sleep": {"value": None},
+    "ask": failure("question_expired", "nobody answered"),
+    "receive": failure("signal_timeout", "the signal did not come in time"),
+}
 
 
 class Peer:
@@ -59,6 +64,7 @@ class FakeNode:
     With `skip_sleeps`, the clock jumps to the end of the next `ctx.sleep` whenever all runs wait and no question is
     open. Other timers need `advance`. Unlike a real node, it does not check values against JSON Schemas, queue a
     session's runs, limit concurrency or fire cron timers, and a run whose code has diverged fails instead of stalling.
+    It refuses what operates runs: retries, bulk changes, versions and schedules.
     """
 
     def __init__(
@@ -162,10 +168,9 @@ class FakeNode:
         """Fires timers, parks what only waits, and starts what can run."""
         for run in [run for run in self.runs.values() if run.outcome is None]:
             for key in [key for due, key in sorted(run.timers()) if due <= self.now()]:
-                is_sleep = run.steps[key].frame["type"] == "sleep"
-                run.resolve(key, {"value": None} if is_sleep else failure("question_expired", "nobody answered"))
+                run.resolve(key, _EXPIRED[run.steps[key].frame["type"]])
             if run.due and run.due <= self.now() and not run.questions():
-                run.end(failure("timeout", f"the run of '{run.agent}' exceeded its timeout"))
+                run.stop(failure("timeout", f"the run of '{run.agent}' exceeded its timeout"))
             if run.peer is not None and run.awaited and not run.executing:
                 if run.peer.is_draining:
                     run.interrupt()
@@ -188,9 +193,10 @@ class FakeNode:
             await asyncio.sleep(_TICK_SECONDS)
             runs = [run for run in self.runs.values() if run.outcome is None]
             if self._skips_sleeps and all(map(_only_waits, runs)) and not any(run.questions() for run in runs):
-                sleeps = [due for run in runs for due, _ in run.timers()]
+                sleeps = [due for run in runs for due, key in run.timers() if run.steps[key].frame["type"] == "sleep"]
+                timers = [due for run in runs for due, _ in run.timers()]
                 if sleeps:
-                    self._offset += max(0, min(*sleeps, *(run.due or sleeps[0] for run in runs)) - self.now())
+                    self._offset += max(0, min(*timers, *(run.due or sleeps[0] for run in runs)) - self.now())
             self.work()
 
     async def _connect(self, request: web.Request) -> web.WebSocketResponse:
@@ -227,7 +233,7 @@ class FakeNode:
         for actor in hello.get("actors", ()):
             parts = ("[^/]+" if part.startswith("{") else re.escape(part) for part in actor["path"].split("/"))
             self._patterns["/".join(parts)] = actor["name"]
-        peer.send({"type": "welcome", "protocol": 1, "node": "fake"})
+        peer.send({"type": "welcome", "protocol": 1, "node": "fake", "features": ["deploys"]})
         return peer
 
     def _detach(self, peer: Peer) -> None:

@@ -11,13 +11,15 @@ from datetime import datetime, timezone
 from typing import TYPE_CHECKING, Any, Literal
 
 from .._connection import Frame
+from ._replay import differs, first_unasked
 
 if TYPE_CHECKING:
     from ._node import FakeNode, Peer
 
 Moment = Literal["before", "unrecorded", "after"]
-_ANSWERED = ("step", "call", "sleep", "ask")
-_KINDS = {"call": "agent", "ask": "question"}
+_ANSWERED = ("step", "call", "sleep", "ask", "receive")
+_KINDS = {"call": "agent", "ask": "question", "receive": "signal"}
+_INHERITED = ("labels", "priority", "user")
 
 
 @dataclass(frozen=True)
@@ -25,13 +27,13 @@ class Boundary:
     """A place to crash: `before` a step, after its function while it is still `unrecorded`, or `after` its record."""
 
     run: str
-    """The agent's name; for a child, followed by the keys that lead to it."""
+    """The agent's name; for a child, followed by the keys that lead to it. Each `continue_as_new` adds a `+`."""
     key: str
     moment: Moment
 
 
 @dataclass
-class _Step:
+class Step:
     frame: Frame
     started: str
     ended: str | None = None
@@ -65,7 +67,9 @@ class FakeRun:
         self.node, self.agent, self.request, self.parent, self.key = node, agent, request, parent, key
         self.id = uuid.uuid4().hex
         self.label: str = f"{parent.label} > {key}" if parent else agent
-        self.steps: dict[str, _Step] = {}
+        if previous := node.runs.get(request.get("continued_from", "")):
+            self.label = f"{previous.label}+"
+        self.steps: dict[str, Step] = {}
         self.events: list[tuple[str, Frame]] = []
         self.changed = asyncio.Event()
         self.outcome: Frame | None = None
@@ -77,17 +81,32 @@ class FakeRun:
         self.awaited: set[str] = set()
         self.executing: set[str] = set()
         self.active_at = 0.0
+        self.signals: list[tuple[str, Any]] = []
+        """Those that it has not received yet, each with its name."""
+        self.signal_keys: set[tuple[str, str]] = set()
+        self.successor: FakeRun | None = None
+        self.undoing: tuple[Frame, str | None] | None = None
+        """How the run ends once its steps are undone."""
+        self._asked: set[str] = set()
+        self._skipped: list[str] = []
         self._body: list[Any] = []
         limit = request.get("timeout_ms") or node.contracts[agent].get("timeout_ms")
         self.due = limit and node.now() + limit / 1000
         node.runs[self.id] = self
         if parent is not None:
+            self.request = {**{name: parent.request.get(name) for name in _INHERITED}, **request}
             parent.steps[key].child = self
             parent._announce(key)
         self._emit("started", None, self.view())
 
     def family(self) -> list[FakeRun]:
         return [self, *(run for step in self.steps.values() if step.child for run in step.child.family())]
+
+    def latest(self) -> FakeRun:
+        run = self
+        while run.successor is not None:
+            run = run.successor
+        return run
 
     def questions(self) -> list[Frame]:
         return [
@@ -99,7 +118,7 @@ class FakeRun:
         ]
 
     def view(self) -> Frame:
-        questions = self.questions()
+        questions, contract = self.questions(), self.node.contracts[self.agent]
         status = "input_required" if questions else "running" if self.attempts else "pending"
         return {
             **{"id": self.id, "agent": self.agent, "status": status, "output": None, "error": None},
@@ -107,13 +126,23 @@ class FakeRun:
             **{"attempts": self.attempts, "parent": self.parent and self.parent.id, "questions": questions},
             "question": next(iter(questions), None),
             "steps": [step.view() for step in self.steps.values()],
+            **{"labels": self.request.get("labels") or {}, "priority": self.request.get("priority") or 0},
+            **{"user": self.request.get("user"), "stalled": None, "forked_from": None},
+            "version": contract.get("version", contract.get("source")),
+            **({"continued_from": self.request["continued_from"]} if "continued_from" in self.request else {}),
+            **({"continued_as": self.successor.id} if self.successor else {}),
+            **({"undoing": True} if self.undoing and not self.outcome else {}),
             **(self.outcome or {}),
         }
 
     def begin(self, peer: Peer) -> None:
         self.attempts += 1
         self.peer, self.execution, self.active_at = peer, peer.add(self), time.monotonic()
-        given = {name: self.request[name] for name in ("session", "context") if self.request.get(name) is not None}
+        self._asked, self._skipped = set(), []
+        names = ("session", "context", "labels", "user")
+        given = {name: self.request[name] for name in names if self.request.get(name) is not None}
+        if self.undoing:
+            given["undo"] = self._undoable()
         parent = {"parent": self.parent.id} if self.parent else {}
         fields = {"agent": self.agent, "run": self.id, "attempt": self.attempts, "input": self.request.get("input")}
         self._send("run", **fields, **given, **parent, ephemeral=self.request.get("ephemeral", False))
@@ -130,20 +159,39 @@ class FakeRun:
                 self._reset(key)
         self.awaited, self.executing = set(), set()
 
+    def stop(self, outcome: Frame, status: str | None = None) -> None:
+        """Ends the run from outside, after one more execution if it has steps to undo."""
+        if self.outcome is not None or self.undoing:
+            return
+        if not self._undoable():
+            return self.end(outcome, status)
+        self.interrupt("canceled")
+        for key in list(self.steps):
+            self._cancel(key)
+        self.undoing, self.due, self.is_parked = (outcome, status), None, False
+
+    def signal(self, name: str, input: Any) -> None:
+        self.signals.append((name, input))
+        self._deliver_signals()
+
     def end(self, outcome: Frame, status: str | None = None) -> None:
         if self.outcome is not None:
             return
         self.interrupt("canceled")
+        if self.undoing:
+            error, (outcome, status) = outcome.get("error"), self.undoing
+            if error:
+                outcome = failure("undo_failed", f"not every step was undone: {error['message']}")
         self.outcome = {"status": status or ("failed" if outcome.get("error") else "completed"), **outcome}
         for step in self.steps.values():
             if step.child is not None:
                 step.is_canceled = step.result is None
-                step.child.end({}, "canceled")
+                step.child.stop({}, "canceled")
         if self.outcome["status"] == "completed" and (session := self.request.get("session")):
             exchange = (("user", self.request.get("input")), ("assistant", outcome.get("output")))
             self.node.sessions[self.agent, session] += [{"role": role, "content": text} for role, text in exchange]
         self._emit(self.outcome["status"], None, self.view())
-        if self.parent is not None:
+        if self.parent is not None and self.successor is None:
             canceled = failure("child_canceled", f"the run of {self.agent} was canceled")
             result = canceled if status else {"value": outcome.get("output")}
             self.parent.resolve(self.key, {"error": outcome["error"]} if outcome.get("error") else result)
@@ -167,6 +215,13 @@ class FakeRun:
         self.active_at = time.monotonic()
         if kind in _ANSWERED:
             self._request(key, frame)
+        elif kind == "patch":
+            # The code does not change in a test, so no run is older than a patch.
+            self._send("result", key=key, value=True)
+        elif kind == "skip":
+            self._skipped.append(key)
+        elif kind == "stall":
+            self._diverge(frame["reason"])
         elif kind == "end":
             self._record(key, frame)
         elif kind == "peek":
@@ -175,16 +230,11 @@ class FakeRun:
         elif kind == "history":
             messages = self.node.sessions.get((self.agent, self.request.get("session", "")), [])
             self._send("result", key=key, value=messages[max(0, len(messages) - 2 * frame["count"]) :])
-        elif kind == "cancel" and (step := self.steps.get(key)) is not None and step.is_open:
-            step.is_canceled = True
-            self.awaited.discard(key)
-            self.executing.discard(key)
-            if step.child is not None:
-                step.child.end({}, "canceled")
-            self._announce(key, has_ended=True)
+        elif kind == "cancel":
+            self._cancel(key)
         elif kind in ("chunk", "progress"):
             if key == "body" and key not in self.steps:
-                self.steps[key] = _Step({"type": "body", "key": key}, self._time())
+                self.steps[key] = Step({"type": "body", "key": key}, self._time())
                 self._announce(key)
             if kind == "chunk":
                 self._chunks(key).append(frame["data"])
@@ -196,15 +246,17 @@ class FakeRun:
 
     def _request(self, key: str, frame: Frame) -> None:
         known = self.steps.get(key)
-        if known and any(known.frame.get(name) != frame.get(name) for name in ("type", "kind", "digest")):
-            # A real node stalls the run until the code is fixed. A test is better off with an error.
-            self.end(failure("diverged", f"the step '{key}' differs from its record, so a real run would stall"))
+        self._asked.add(key)
+        if known and differs(known.frame, frame):
+            self._diverge(f"the step '{key}' differs from its record")
         elif known and known.result is not None:
-            self._send("result", key=key, **known.result)
+            self._send("result", key=key, **known.result, replayed=True)
         elif known and known.is_canceled:
-            self.awaited.add(key)
+            self._send("canceled", key=key)
+        elif self.undoing and not key.startswith("undo:"):
+            pass  # The handler of a stopped run begins nothing new.
         elif not self._crashes(key, "before"):
-            step = self.steps.setdefault(key, _Step(frame, self._time()))
+            step = self.steps.setdefault(key, Step(frame, self._time()))
             if frame["type"] == "step" and not (known and frame.get("once")):
                 if self.peer is not None and self.peer.is_draining:
                     if not known:
@@ -215,7 +267,7 @@ class FakeRun:
                 if not known:
                     self._announce(key)
                 self.node.executed.append((self.label, key))
-                self._send("execute", key=key, idempotency_key=f"{self.id}:{key}")
+                self._send("execute", key=key, idempotency_key=f"{self.id}:{frame.get('of', key)}")
                 return
             self.awaited.add(key)
             if frame["type"] == "step":
@@ -226,7 +278,32 @@ class FakeRun:
                 for name, event in step.child.events:
                     self._forward(step.child, name, event)
 
-    def _start_wait(self, key: str, step: _Step) -> None:
+    def _diverge(self, reason: str) -> None:
+        """A real node stalls the run until the code is fixed. A test is better off with an error."""
+        self.end(failure("diverged", f"{reason}, so a real run would stall"))
+
+    def _cancel(self, key: str) -> None:
+        self.awaited.discard(key)
+        if (step := self.steps.get(key)) is not None and step.is_open:
+            step.is_canceled = True
+            self.executing.discard(key)
+            if step.child is not None:
+                step.child.stop({}, "canceled")
+            self._announce(key, has_ended=True)
+
+    def _undoable(self) -> list[str]:
+        """Newest first."""
+        steps = reversed(self.steps.items())
+        done = [(key, step) for key, step in steps if step.frame.get("undo") and "value" in (step.result or {})]
+        return [key for key, _ in sorted(done, key=lambda each: each[1].ended or "", reverse=True)]
+
+    def _deliver_signals(self) -> None:
+        for key, step in list(self.steps.items()):
+            names = [name for name, _ in self.signals]
+            if step.frame["type"] == "receive" and step.is_open and step.frame["name"] in names:
+                self.resolve(key, {"value": self.signals.pop(names.index(step.frame["name"]))[1]})
+
+    def _start_wait(self, key: str, step: Step) -> None:
         frame = step.frame
         if frame["type"] == "call" and frame["agent"] in self.node.contracts:
             FakeRun(self.node, frame["agent"], frame, self, key)
@@ -239,6 +316,7 @@ class FakeRun:
             step.due = self.node.now() + delay / 1000
         if frame["type"] == "ask":
             self._emit("input_required", key, next(each for each in self.questions() if each["step"] == key))
+        self._deliver_signals()
 
     def _record(self, key: str, frame: Frame) -> None:
         if self._crashes(key, "unrecorded"):
@@ -261,7 +339,14 @@ class FakeRun:
                 stored.pop(path, None)
                 if "data" in write:
                     stored[path] = base64.b64decode(write["data"])
-        if error := frame.get("error"):
+        if not self.undoing and (key := first_unasked(self.steps, self._asked, self._skipped)):
+            self._diverge(f"the handler ended without the recorded step '{key}'")
+        elif "continue" in frame and self.outcome is None:
+            request = {**self.request, "input": frame["continue"].get("input"), "continued_from": self.id}
+            self.successor = FakeRun(self.node, self.agent, request, self.parent, self.key)
+            self.successor.signals, self.successor.signal_keys = self.signals, self.signal_keys
+            self.end({"output": None})
+        elif error := frame.get("error"):
             self.end({"error": {**error, "details": {**error.get("details", {}), "node": "fake"}}})
         elif "output" in frame or not contract.get("streaming"):
             self.end({"output": frame.get("output")})
@@ -277,9 +362,9 @@ class FakeRun:
                 run.usage[name] += frame.get("usage", {}).get(name, 0)
             used = {"tokens": run.usage["tokens_in"] + run.usage["tokens_out"], "cost": run.usage["cost"]}
             if any(used[name] > limit for name, limit in (run.request.get("budget") or {}).items()):
-                run.end(failure("budget_exceeded", f"the run has used {used}"))
+                run.stop(failure("budget_exceeded", f"the run has used {used}"))
             run = run.parent
-        return self.outcome is None
+        return self.outcome is None and (self.peer is not None or frame["type"] == "finish")
 
     def _crashes(self, key: str, moment: Moment) -> bool:
         crashes = self.node.passes(Boundary(self.label, key, moment))
