@@ -78,6 +78,8 @@ extension AgentError {
         case quorumFailed = "quorum_failed"
         case rateLimited = "rate_limited"
         case rejected
+        case signalTimeout = "signal_timeout"
+        case stepTimeout = "step_timeout"
         case storeFailed = "store_failed"
         case templateFailed = "template_failed"
         case timeout
@@ -92,6 +94,7 @@ extension AgentError {
         case toolTimeout = "tool_timeout"
         case toolUnavailable = "tool_unavailable"
         case unavailable
+        case undoFailed = "undo_failed"
         case unknownKind = "unknown_kind"
         case unknownTool = "unknown_tool"
         case unsupported

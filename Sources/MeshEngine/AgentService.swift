@@ -9,6 +9,7 @@ internal import MeshWorkers
 public struct AgentService: Sendable {
     /// How long a start waits for its turn on a node that is behind.
     private static let startWaitMax = Duration.seconds(10)
+    private static let undoWaitMax = Duration.seconds(5)
     /// A node that takes all requests leads at most so many times its share of the runs.
     private static let idDrawsMax = 8
 
@@ -68,7 +69,7 @@ public struct AgentService: Sendable {
         let id = self.id(of: start)
         let watch = self.watch(id, topic: .status(id))
         if try await self.begin(start, as: id).isNew { watch.skipFirstRead() }
-        return try await self.run(id, watch) { $0.end != nil || !$0.questions.isEmpty }
+        return try await self.last(from: id, watch) { $0.end != nil || !$0.questions.isEmpty }
     }
 
     private func id(of start: RunStart) -> String {
@@ -116,7 +117,7 @@ public struct AgentService: Sendable {
         if let session {
             // These reads may wait for another partition.
             permit.release()
-            try await self.checkSessionTakesMessages(at: session, from: id)
+            try await self.checkSessionTakesMessages(at: session, from: id, onBusy: start.onBusy)
         }
         // A node that is behind only stores the run.
         let place = free == nil ? nil : self.engine.executor.reserve(id, for: request)
@@ -133,9 +134,7 @@ public struct AgentService: Sendable {
             // this request may have ended before it came here.
             var isQueued = session != nil
             if isQueued, admission == .repeated { isQueued = try await self.actors.record(of: id)?.open?.admitted == 0 }
-            if let session, isQueued {
-                _ = try await self.actors.call(session, GateActor.Command.enter(run: id, capacity: 1), as: Ignored.self)
-            }
+            if let session, isQueued { try await self.enter(session, as: id, onBusy: start.onBusy) }
             return (id, admission == .started)
         } catch is BacklogIsFull {
             throw MeshError.backlogIsFull(start.agent, self.settings)
@@ -149,7 +148,7 @@ public struct AgentService: Sendable {
     private struct BacklogIsFull: Error {}
 
     /// Checks a call against the agent's contract and the limits.
-    func request(for start: RunStart) throws -> RunRequest {
+    func request(for start: RunStart, checksInput: Bool = true) throws -> RunRequest {
         try self.caller.checkMayChange()
         let (name, input, variables, session) = (start.agent, start.input, start.variables, start.session)
         let (agent, stored) = try self.definition(of: name)
@@ -164,7 +163,7 @@ public struct AgentService: Sendable {
             throw MeshError(.tooLarge, error.message, hint: error.hint)
         }
         try start.checkFiles(for: agent.contract)
-        if let violations = agent.inputSchema?.violations(in: input), !violations.isEmpty {
+        if checksInput, let violations = agent.inputSchema?.violations(in: input), !violations.isEmpty {
             throw MeshError(
                 .invalidArgument,
                 "the input breaks the contract of \(name): \(violations.prefix(8).joined(separator: "; "))",
@@ -173,8 +172,16 @@ public struct AgentService: Sendable {
         var request = RunRequest(
             agent: name, session: session, input: input, variables: variables, definition: stored,
             retention: self.settings.retention)
+        (request.tags, request.code) = (try RunTags.of(start), agent.deployment?.code)
+        if agent.deployment?.waits == true { request.waitsForVersion = true }
+        if request.tags != nil || start.onBusy != .queue {
+            try self.engine.checkUpgraded(for: "labels, priority, user and on_busy")
+        }
         if let session {
-            request.gates.append(Gate(path: try self.path(ofSession: session, agent: name).description, capacity: 1))
+            let path = try self.path(ofSession: session, agent: name).description
+            request.gates.append(Gate(path: path, capacity: 1, rejects: start.onBusy == .reject ? true : nil))
+        } else if start.onBusy != .queue {
+            throw MeshError(.invalidArgument, "'on_busy' applies to a session", hint: "name one, or leave it out")
         }
         if let limit = agent.concurrencyMax {
             request.gates.append(
@@ -200,12 +207,23 @@ public struct AgentService: Sendable {
         return history
     }
 
-    /// Returns when the run has ended. Canceling the calling task does not cancel the run.
-    public func end(of id: String) async throws -> RunHistory { try await self.run(id) { $0.end != nil } }
+    /// Returns when the run, or the last that continues it, has ended. Canceling the calling task does not cancel the run.
+    public func end(of id: String) async throws -> RunHistory { try await self.last(from: id) { $0.end != nil } }
 
     /// Returns when the run has ended or needs input.
     public func endOrQuestion(of id: String) async throws -> RunHistory {
-        try await self.run(id) { $0.end != nil || !$0.questions.isEmpty }
+        try await self.last(from: id) { $0.end != nil || !$0.questions.isEmpty }
+    }
+
+    /// Follows the runs that continue one another.
+    private func last(from id: String, _ watch: RunWatch? = nil, until condition: (RunHistory) -> Bool) async throws
+        -> RunHistory
+    {
+        var run = try await self.run(id, watch, until: condition)
+        while run.status == .completed, run.record.lineage?.next != nil {
+            run = try await self.run(try await self.latest(of: run.id), until: condition)
+        }
+        return run
     }
 
     private func run(_ id: String, _ watch: RunWatch? = nil, until condition: (RunHistory) -> Bool) async throws
@@ -224,13 +242,17 @@ public struct AgentService: Sendable {
         throw MeshError.noRun(id)
     }
 
-    /// Returns the run once it has ended. Canceling a run that has ended changes nothing.
+    /// Returns the run or its successor once that has ended, or has been undoing its steps for a while. Canceling a run
+    /// that has ended changes nothing.
     public func cancel(_ id: String) async throws -> RunHistory {
         try self.caller.checkMayChange()
         guard SystemPath.isSegment(id) else { throw MeshError.noRun(id) }
         if self.caller.role != .admin, try await self.record(of: id) == nil { throw MeshError.noRun(id) }
         _ = try await self.actors.call(SystemPath.run(id), RunActor.Command.cancel, as: Ignored.self)
-        return try await self.end(of: id)
+        let since = ContinuousClock.now
+        return try await self.last(from: try await self.latest(of: id)) {
+            $0.end != nil || $0.record.open?.undoing != nil && .now - since > Self.undoWaitMax
+        }
     }
 
     /// Deletes a run that has ended, and the runs below it.
@@ -261,6 +283,14 @@ public struct AgentService: Sendable {
 
 /// A call of an agent.
 public struct RunStart: Sendable {
+    /// What a message does if its session has an open run.
+    public enum OnBusy: String, CaseIterable, Sendable {
+        case queue
+        /// Cancels the earlier runs.
+        case interrupt
+        case reject
+    }
+
     public var agent: String
     public var input: JSONValue
     /// For templates.
@@ -276,6 +306,12 @@ public struct RunStart: Sendable {
     /// With their bytes. The earlier ones belong to messages that the caller supplies.
     public var files: [ChatFile] = []
     package var earlierFiles: [ChatFile] = []
+    public var labels: [String: String] = [:]
+    /// Among runs that wait, the highest goes first.
+    public var priority = 0
+    /// The end user that the caller acts for.
+    public var user: String?
+    public var onBusy = OnBusy.queue
 
     public init(
         agent: String, input: JSONValue, variables: [String: JSONValue] = [:], session: String? = nil,
@@ -313,6 +349,6 @@ extension MeshError {
     static func noRun(_ id: String) -> MeshError {
         MeshError(
             .notFound, "there is no run '\(id.prefix(64))'",
-            hint: "give all 32 digits of an id that 'meshnode runs list' shows; finished runs expire")
+            hint: "give at least 8 digits of an id that 'meshnode runs list' shows; finished runs expire")
     }
 }

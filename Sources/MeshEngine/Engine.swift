@@ -17,6 +17,7 @@ public final class Engine: Sendable {
     let directCall: DirectCall?
     let live = RunService()
     let providerKeys = ProviderKeys()
+    let holds = RunHolds()
     let tasks = TaskSet()
     let dispatching = Dispatcher.Shared()
     /// For attempts.
@@ -57,6 +58,19 @@ public final class Engine: Sendable {
     /// What this caller may see and do.
     public func service(for caller: Caller) -> AgentService { AgentService(engine: self, caller: caller) }
 
+    /// For what a run starts: it has the run's owner, but is not limited to that owner's agents.
+    func service(forOwnerOf record: RunRecord) -> AgentService {
+        self.service(for: Caller(id: record.owner, role: .admin, tokensPerDay: record.tokensPerDay))
+    }
+
+    /// A member of protocol 7 would drop what it does not know from a run.
+    func checkUpgraded(for feature: String) throws(MeshError) {
+        guard !self.mesh.usesPartitionKeys else { return }
+        throw MeshError(
+            .conflict, "\(feature) need every member at this release",
+            hint: "finish the upgrade; 'meshnode members' shows the versions")
+    }
+
     /// Throws `unavailable` until every member can run agents.
     public func checkAvailable() async throws { try await self.mesh.requireExtensions() }
 
@@ -69,7 +83,8 @@ public final class Engine: Sendable {
         let mayUsePages: @Sendable () -> Bool = { [mesh = self.mesh] in mesh.usesPartitionKeys }
         var services: [any MeshService] = [
             self.live, self.providerKeys, self.dispatcher, self.executor, QueryService<RunIndex>(mesh: self.mesh),
-            QueryService<UsageSums>(mesh: self.mesh),
+            QueryService<UsageSums>(mesh: self.mesh), QueryService<RunIDs>(mesh: self.mesh),
+            QueryService<OpenRuns>(mesh: self.mesh), self.holds,
         ]
         if let telemetry = self.telemetry { services.append(telemetry.service) }
         var installed = MeshExtension(

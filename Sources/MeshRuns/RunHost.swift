@@ -20,6 +20,8 @@ package protocol RunHost: AnyObject, Sendable {
     func call(_ child: ChildCall, as step: StepIdentity) async throws -> JSONValue
     func sleep(for duration: Duration, as step: StepIdentity) async throws
     func ask(_ prompt: String, schema: JSONValue, timeout: Duration?, as step: StepIdentity) async throws -> Answer
+    /// Waits for the next signal with this name, and returns its input. After `timeout` it throws `signal_timeout`.
+    func receive(_ name: String, timeout: Duration?, as step: StepIdentity) async throws -> JSONValue
     /// Starts a run without a parent, and returns its id. A repeat with the same `id` starts no second run.
     func detach(_ flow: FlowNode, _ input: JSONValue, variables: [String: JSONValue], id: String) async throws -> String
     /// The number of branches in progress has changed by `count`. A function begins as one branch.
@@ -30,6 +32,10 @@ extension RunHost {
     package var node: (any NodeRun)? { nil }
 
     package func addBranches(_ count: Int) {}
+
+    package func receive(_ name: String, timeout: Duration?, as step: StepIdentity) async throws -> JSONValue {
+        throw AgentError(.unsupported, "only a run on a mesh can receive signals")
+    }
 }
 
 /// Takes the chunks and the progress of steps.

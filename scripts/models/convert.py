@@ -13,7 +13,7 @@ from typing import Any
 
 import gguf
 import numpy as np
-from huggingface_hub import snapshot_download
+from huggingface_hub import hf_hub_download
 
 
 def tensors(path: Path) -> Iterator[tuple[str, Any]]:
@@ -75,8 +75,9 @@ def add_weights(out: gguf.GGUFWriter, config: dict[str, Any], path: Path) -> Non
 
 
 def main(repository: str, download: Path, output: Path) -> None:
-    files = ["config.json", "tokenizer.json", "model.safetensors"]
-    snapshot_download(repository, local_dir=download, allow_patterns=files)
+    # By name, since a mirror need not list its repositories.
+    for name in ("config.json", "tokenizer.json", "model.safetensors"):
+        hf_hub_download(repository, name, local_dir=download)
     print("model: converting to GGUF", file=sys.stderr)
     config = json.loads((download / "config.json").read_bytes())
     out = gguf.GGUFWriter(output, "llama")

@@ -10,7 +10,7 @@ from typing import Any
 
 import gguf
 import numpy as np
-from huggingface_hub import snapshot_download
+from huggingface_hub import hf_hub_download
 
 
 def add_architecture(out: gguf.GGUFWriter, config: dict[str, Any]) -> None:
@@ -54,9 +54,8 @@ def add_weights(out: gguf.GGUFWriter, config: dict[str, Any], data: bytes) -> No
 
 
 def main(repository: str, download: Path, output: Path) -> None:
-    snapshot_download(
-        repository, local_dir=download, allow_patterns=["config.json", "tokenizer.json", "model.safetensors"]
-    )
+    for name in ("config.json", "tokenizer.json", "model.safetensors"):
+        hf_hub_download(repository, name, local_dir=download)
     config = json.loads((download / "config.json").read_bytes())
     out = gguf.GGUFWriter(output, "bert")
     add_architecture(out, config)

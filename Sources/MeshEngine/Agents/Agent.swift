@@ -12,6 +12,8 @@ public struct Agent: Sendable {
     /// A run counts against `concurrencyMax` also while it waits for a person or sleeps.
     public var holdsSlot: Bool
     public var function: @Sendable (RunContext) async throws -> JSONValue
+    /// Only if workers execute it.
+    var deployment: Deployment?
 
     public init(
         _ contract: AgentContract, inputSchema: JSONSchema? = nil, timeout: Duration? = nil, concurrencyMax: Int? = nil,

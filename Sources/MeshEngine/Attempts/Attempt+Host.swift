@@ -23,14 +23,13 @@ extension Attempt: RunHost {
         var start = StepStart(step)
         if self.state.withLock({ $0.hidesChildren }) { start.isHidden = true }
         let end = try await self.wait(start) {
-            // A child has its parent's owner, but is not limited to that owner's agents.
-            let service = self.service.engine.service(
-                for: Caller(id: self.record.owner, role: .admin, tokensPerDay: self.record.tokensPerDay))
-            var request = try service.request(
+            var request = try self.service.engine.service(forOwnerOf: self.record).request(
                 for: RunStart(
                     agent: child.agent, input: child.input, variables: child.variables, session: child.session))
+            request.tags = self.record.tags
             request.parent = try self.parent(of: request, step: start.key)
             request.budget = child.budget
+            request.attachments = self.attachments(forChildWith: child.input)
             request.timeout = [request.timeout, child.timeout?.timerMilliseconds].compactMap(\.self).min()
             return .child(request)
         }
@@ -43,7 +42,7 @@ extension Attempt: RunHost {
     }
 
     func ask(_ prompt: String, schema: JSONValue, timeout: Duration?, as step: StepIdentity) async throws -> Answer {
-        let end = try await self.wait(StepStart(step)) {
+        let end = try await self.wait(StepStart(step), prompt: prompt) {
             guard !self.service.settings.isEphemeral else {
                 throw AgentError(
                     .notDurable, "an ephemeral run cannot wait for a person", hint: "make a durable call")
@@ -57,6 +56,33 @@ extension Attempt: RunHost {
             return .question(prompt: prompt, schema: schema, timeout: timeout?.timerMilliseconds)
         }
         return try Self.recorded(end).value
+    }
+
+    func receive(_ name: String, timeout: Duration?, as step: StepIdentity) async throws -> JSONValue {
+        let end = try await self.wait(StepStart(step)) {
+            guard !self.service.settings.isEphemeral else {
+                throw AgentError(.notDurable, "an ephemeral run cannot wait for a signal", hint: "make a durable call")
+            }
+            try RunSignal.check(name: name)
+            try self.service.engine.checkUpgraded(for: "signals")
+            return .signal(name: name, timeout: timeout?.timerMilliseconds)
+        }
+        return try Self.recorded(end).value
+    }
+
+    /// Makes the run's completion start another with this input.
+    func continueAsNew(with input: JSONValue) throws {
+        guard !self.service.settings.isEphemeral else {
+            throw AgentError(.notDurable, "an ephemeral run cannot continue as a new run", hint: "make a durable call")
+        }
+        try self.service.engine.checkUpgraded(for: "runs that continue as new")
+        let record = self.record
+        let start = RunStart(agent: self.agent, input: input, variables: self.variables, session: self.session)
+        // The contract may be that of other code by now. If the input does not fit that code, the new run stalls.
+        var next = try self.service.engine.service(forOwnerOf: record).request(for: start, checksInput: false)
+        next.tags = record.tags
+        if (try? self.service.check(start)) == nil { next.code = record.open?.claim?.code ?? record.code }
+        self.state.withLock { [next] in $0.next = next }
     }
 
     func recordedResult(of key: String) -> JSONValue? { self.recordedEnd(of: key)?.result?.value }
@@ -75,7 +101,7 @@ extension Attempt: RunHost {
             definition: StoredAgent(kind: FlowNode.definitionKind, spec: flow.document(named: self.agent).json),
             retention: self.service.settings.retention)
         (request.owner, request.tokensPerDay) = (self.record.owner, self.record.tokensPerDay)
-        request.isDetached = true
+        (request.isDetached, request.tags) = (true, self.record.tags)
         _ = try await self.actors.call(SystemPath.run(id), RunActor.Command.start(request), as: Ignored.self)
         return id
     }
@@ -105,11 +131,5 @@ extension Attempt: RunHost {
         if let error = end.error { throw error == .canceled ? CancellationError() : error }
         let value = try JSON.decode(Value.self, from: (end.result ?? RawJSON.null).bytes)
         return RunContext.Recorded(key: end.key, value: value, text: end.text ?? "")
-    }
-}
-
-extension StepStart {
-    fileprivate init(_ step: StepIdentity) {
-        self.init(key: step.key, kind: step.kind, name: step.name, digest: step.inputDigest)
     }
 }

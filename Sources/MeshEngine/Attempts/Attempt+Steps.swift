@@ -25,7 +25,7 @@ extension Attempt {
         let known = try await self.knownStep(start)
         if let end = known?.end { return self.noted(end) }
         if mode == .background { return try await self.executeLazily(start, body) }
-        return try await self.whileBusy(with: start) {
+        return try await self.whileBusy(with: start) { start in
             guard mode != .lazy else {
                 try await self.holdLease()
                 return try await self.executeLazily(start, body)
@@ -36,7 +36,7 @@ extension Attempt {
                     return await self.observing(start) { StepEnd(key: start.key, error: .outcomeUnknown(start)) }
                 }
                 try await self.holdLease()
-                let step = RunStep(key: start.key, run: self.identity, live: live)
+                let step = RunStep(start, run: self.identity, live: live)
                 return await self.observing(start) { await self.end(of: step, live, body) }
             }
             try await self.commit(.end(attempt: self.number, step: step.end), reporting: step)
@@ -74,7 +74,7 @@ extension Attempt {
                 try? await self.commit(.begin(attempt: self.number, ordinal: ordinal, step: start, wait: nil))
             }
             defer { announcer.cancel() }
-            let step = RunStep(key: start.key, run: self.identity, live: live) { announcer.start() }
+            let step = RunStep(start, run: self.identity, live: live) { announcer.start() }
             return await self.observing(start) { await self.end(of: step, live, body) }
         }
         let lasted = (ContinuousClock.now - since).wholeMilliseconds
@@ -94,6 +94,7 @@ extension Attempt {
         var end = await StepActivity.$current.withValue(activity) { await body() }
         let notes = activity.notes
         if end.usage != nil { end.model = notes.model?.clipped(to: 128) }
+        if start.undo == true, end.error == nil { end.undo = true }
         if notes.finishReason == "length" { end.isTruncated = true }
         if !notes.warnings.isEmpty { end.warnings = notes.warnings.map { $0.clipped(to: 512) } }
         return Telemetry.Step(start: start, end: end, notes: notes, began: began, ended: wallClock())
@@ -107,12 +108,13 @@ extension Attempt {
         return try await self.service.live.withLiveStep(named: name, body)
     }
 
-    /// Differs between two runs that had the same id, one after the other.
-    private var identity: String { "\(self.id) \(self.state.withLock { $0.history.record.created })" }
+    private var identity: String { self.state.withLock { $0.history.record.identity(of: self.id) } }
 
-    /// The end of a step that the run actor carries out: a child run, a sleep or a question.
-    func wait(_ start: StepStart, for makeWait: () throws -> RunActor.Wait) async throws -> StepEnd {
-        let known = try await self.knownStep(start)
+    /// The end of a step that the run actor carries out: a child run, a sleep, a question or a signal.
+    func wait(_ start: StepStart, prompt: String? = nil, for makeWait: () throws -> RunActor.Wait) async throws
+        -> StepEnd
+    {
+        let known = try await self.knownStep(start, prompt: prompt)
         if let end = known?.end { return end }
         if known?.start.isWait != true {
             let wait: RunActor.Wait
@@ -120,7 +122,7 @@ extension Attempt {
                 // The failure is recorded, so that a replay sees it even if its cause is gone.
                 return try await self.execute(start) { _ in throw error }
             }
-            let refusal = try await self.whileBusy(with: start) {
+            let refusal = try await self.whileBusy(with: start) { start in
                 if case .child(let request) = wait {
                     try await self.begin(start, child: request)
                 } else {
@@ -148,22 +150,15 @@ extension Attempt {
         self.state.withLock { $0.history.steps[key]?.end } ?? self.inbox.end(of: key)
     }
 
-    /// What the journal has under the step's key. Does not return if that is another step.
-    private func knownStep(_ start: StepStart) async throws -> RunHistory.Step? {
-        guard let known = self.state.withLock({ $0.history.steps[start.key] }) else { return nil }
-        guard known.start.digest != start.digest || known.start.kind != start.kind else { return known }
-        let reason = "step \(start.key) was recorded with a different input"
-        self.change { $0.stall = $0.stall ?? reason }
-        try await self.suspend()
-    }
-
     /// On a node or a worker that is being drained, an attempt that has made progress begins no further step.
     ///
     /// A step beyond the limit is recorded as failed, since a replay might find room for it.
-    private func whileBusy(with start: StepStart, _ body: () async throws -> StepEnd) async throws -> StepEnd {
+    private func whileBusy(with start: StepStart, _ body: (StepStart) async throws -> StepEnd) async throws -> StepEnd {
         try Task.checkCancellation()
         let isDraining = self.actors.mesh.isDraining
+        var start = start
         let (stops, isFull) = self.state.withLock { state in
+            if state.busy + state.awaited.count > 0 { start.isBeside = true }
             if isDraining && state.ordinal > 0 || state.shouldYield { state.isYielding = true }
             state.busy += 1
             return (state.isYielding || state.stall != nil, state.busy + state.awaited.count > AgentLimits.openStepsMax)
@@ -178,13 +173,13 @@ extension Attempt {
                     .record(attempt: self.number, ordinal: self.nextOrdinal(), start: start, end: end, milliseconds: 0))
                 return end
             }
-            if !stops { return try await body() }
+            if !stops { return try await body(start) }
         }
         try await self.suspend()
     }
 
     /// Until the function is canceled, which happens at the latest when the attempt ends.
-    private func suspend() async throws -> Never {
+    func suspend() async throws -> Never {
         while true { try await self.inbox.signal.wait(after: self.inbox.signal.version) }
     }
 

@@ -68,7 +68,19 @@ final class Attempt: Sendable {
         var streams = 0
         /// Children are left out of the run's events.
         var hidesChildren = false
-        var stall: String?
+        /// Only if a worker executes the function.
+        var replay: ReplayCheck?
+        /// New steps that wait for the replay.
+        var held = 0
+        var stall: RunStall?
+        /// The worker has ended the function, so the steps in progress will never end.
+        var hasReturned = false
+        /// The function is replayed to undo its steps, and has not begun with that.
+        var awaitsUndo = false
+        /// The run actor was told that this node is stopping.
+        var isExcused = false
+        /// The run that continues this one.
+        var next: RunRequest?
         /// Nothing more may be recorded.
         var isOver = false
         var outcome: Result<JSONValue, AgentError>?
@@ -85,12 +97,16 @@ final class Attempt: Sendable {
         case wait
         /// With a reason if the run actor must be told.
         case leave(RunActor.Release?)
+        case excuse(token: String)
         case park(RunActor.Command)
         case finish(RunEnd, exchange: [UInt8]?)
     }
 
     /// How long a function that reads a child's stream waits for the next chunk before it parks.
     private static let streamSilenceMax = Duration.seconds(60)
+
+    /// How long a replay may be silent before it reaches the steps that it must undo.
+    private static let undoSilenceMax = Duration.seconds(10)
 
     /// The longest lease that an attempt asks for when commits are slow.
     static let leaseMax = Duration.seconds(64)
@@ -149,23 +165,40 @@ final class Attempt: Sendable {
             switch self.state.withLock({ self.decide($0) }) {
             case .wait: try await self.inbox.signal.wait(after: version)
             case .leave(let reason): return reason
+            case .excuse(let token):
+                self.state.withLock { $0.isExcused = true }
+                _ = try? await self.service.actors.call(
+                    SystemPath.run(self.id), RunActor.Command.release(token: token, .excused), as: Ignored.self)
             // The history lacks the steps that this attempt has taken since it was read.
             case .park where lastRead < self.state.withLock({ $0.changed }): self.inbox.invalidate()
             case .park(let command):
-                guard try await self.send(command) == .declined else { return nil }
+                guard try await self.send(command) == .declined else {
+                    self.logStall(in: command)
+                    return nil
+                }
                 self.change { $0.changed = .now }
                 self.inbox.invalidate()
             case .finish(var end, let original):
+                end.findings = try await self.findingsForParent(at: end)
                 let exchange = try await self.copyingFiles(of: original, at: &end)
                 let entries = exchange.map { [$0] } ?? []
-                if case .accepted = try await self.send(.finish(attempt: self.number, end: end), entries: entries),
-                    end.status == .completed, let caller = self.inbox.caller.withLock({ $0 })
+                let next = end.status == .completed ? self.state.withLock { $0.next } : nil
+                let command = RunActor.Command.finish(attempt: self.number, end: end, next: next)
+                if case .accepted = try await self.send(command, entries: entries), end.status == .completed,
+                    next == nil, let caller = self.inbox.caller.withLock({ $0 })
                 {
-                    caller.inbox.add(StepEnd(key: caller.step, result: end.output))
+                    caller.inbox.add(StepEnd(key: caller.step, result: end.output).inheriting(end.findings))
                 }
                 return nil
             }
         }
+    }
+
+    private func logStall(in command: RunActor.Command) {
+        guard case .park(_, _, let reason?, _) = command, reason != self.record.open?.stall else { return }
+        self.service.logger.warning(
+            "a run has stalled; start the code that began it, or use 'meshnode runs retry'",
+            metadata: ["run": "\(self.id)", "agent": "\(self.agent)", "reason": "\(reason)"])
     }
 
     func change(_ body: (inout State) -> Void) {
@@ -225,23 +258,29 @@ final class Attempt: Sendable {
     }
 
     private func decide(_ state: State) -> Decision {
-        guard let open = state.history.record.open, open.claim != nil, state.history.record.attempts == self.number
+        guard let open = state.history.record.open, let claim = open.claim,
+            state.history.record.attempts == self.number
         else { return .leave(nil) }
         guard !state.isOver else { return .leave(state.shouldYield ? .yielded : .interrupted) }
         if let outcome = state.outcome {
             // Canceled children report their usage first.
             return open.stop != nil && !open.waits.isEmpty ? .wait : self.finish(outcome, state, stop: open.stop)
         }
-        guard state.busy == 0, open.stop == nil else { return .wait }
+        if self.actors.mesh.isDraining, !state.isExcused, open.isScheduled == true {
+            return .excuse(token: claim.token)
+        }
+        guard state.busy + state.held == 0 || state.hasReturned, open.stop == nil else { return .wait }
         if state.isYielding { return .leave(.yielded) }
+        var stall = state.stall
+        if state.awaitsUndo, .now - state.changed >= Self.undoSilenceMax { stall = stall ?? .beforeUndo }
         let isWaiting =
             state.awaited.count >= state.branches
             && state.awaited.allSatisfy { state.history.steps[$0]?.end ?? self.inbox.end(of: $0) == nil }
         let isStreaming = state.streams > 0 && open.questions == nil
         let isDue =
             .now - state.changed >= max(self.service.settings.parkAfter, isStreaming ? Self.streamSilenceMax : .zero)
-        guard state.stall != nil || isWaiting && isDue else { return .wait }
-        return .park(.park(attempt: self.number, entries: state.history.count, stall: state.stall))
+        guard stall != nil || isWaiting && isDue else { return .wait }
+        return .park(.park(attempt: self.number, entries: state.history.count, stall: stall?.reason, step: stall?.step))
     }
 
     private func finish(_ outcome: Result<JSONValue, AgentError>, _ state: State, stop: RunEnd?) -> Decision {

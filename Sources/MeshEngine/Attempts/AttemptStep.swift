@@ -34,7 +34,9 @@ extension RunStep {
     package func reasoning(_ text: String) { (self.output as? AttemptStep)?.reasoning(text) }
 
     /// `run` must differ between two runs that had the same id, one after the other.
-    convenience init(key: String, run: String, live: LiveStep, announce: @escaping @Sendable () -> Void = {}) {
-        self.init(key: key, idempotencyKey: digest(run, key), output: AttemptStep(live: live, announce: announce))
+    convenience init(_ start: StepStart, run: String, live: LiveStep, announce: @escaping @Sendable () -> Void = {}) {
+        self.init(
+            key: start.key, idempotencyKey: digest(run, start.of ?? start.key),
+            output: AttemptStep(live: live, announce: announce))
     }
 }

@@ -1,5 +1,6 @@
 internal import MeshAPI
 internal import MeshCore
+internal import MeshWorkers
 internal import Synchronization
 
 /// A run in an index. A stored format, like `JournalEntry`.
@@ -10,8 +11,22 @@ struct IndexEntry: Codable, Equatable, Sendable {
     /// Nil while the run is open.
     var end: RunStatus?
     var owner: String?
+    /// The rest is missing from the old index. The status is that of an open run.
+    var status: RunStatus?
+    var version: String?
+    var isStalled: Bool?
+    /// See `terms(labels:user:)`.
+    var terms: [String]?
 
-    private enum CodingKeys: String, CodingKey { case run, agent, session, end, owner }
+    private enum CodingKeys: String, CodingKey {
+        case run, agent, session, end, owner, status, version, isStalled, terms
+    }
+
+    /// A digest for each label, and one for the user.
+    static func terms(labels: [String: String]?, user: String?) -> [String] {
+        let digests = (labels ?? [:]).map { digest($0, $1) } + [user.map { digest($0) }].compactMap(\.self)
+        return digests.map { String($0.prefix(16)) }.sorted()
+    }
 }
 
 /// Finds runs in the keys of their partitions.
@@ -21,6 +36,7 @@ struct RunIndex: PartitionQuery {
     struct Match: Codable, Sendable {
         var position: String
         var run: String
+        var isPending: Bool?
     }
 
     struct Page: Codable, Sendable {
@@ -31,6 +47,7 @@ struct RunIndex: PartitionQuery {
     }
 
     static let serviceName = "run-index"
+    static let openPrefix = "i/\(Self.list(end: nil))/"
     /// Orders the runs that one node starts within a millisecond.
     private static let sequence = Atomic<UInt64>(0)
 
@@ -49,10 +66,13 @@ struct RunIndex: PartitionQuery {
     }
 
     static func keys(of entry: IndexEntry, order: String) -> [String] {
-        let lists = [
-            "all", Self.list(agent: entry.agent), Self.list(end: entry.end), entry.session.map(Self.list(session:)),
-            entry.owner.map(Self.list(owner:)),
-        ]
+        let lists: [String?] =
+            [
+                "all", Self.list(agent: entry.agent), Self.list(end: entry.end), entry.session.map(Self.list(session:)),
+                entry.owner.map(Self.list(owner:)), entry.version.map(Self.list(version:)),
+                entry.status == .running ? nil : entry.status.map(Self.list(end:)),
+                entry.isStalled.map { _ in "stalled" },
+            ] + (entry.terms ?? []).map(Self.list(term:))
         return lists.compactMap { list in list.map { "i/\($0)/\(order)-\(entry.run)" } }
     }
 
@@ -60,27 +80,39 @@ struct RunIndex: PartitionQuery {
     private static func list(end: RunStatus?) -> String { "e:" + (end?.rawValue ?? "open") }
     private static func list(session: String) -> String { "s:" + digest(session).prefix(16) }
     private static func list(owner: String) -> String { "o:" + digest(owner).prefix(16) }
+    private static func list(version: String) -> String { "v:" + digest(version).prefix(16) }
+    private static func list(term: String) -> String { "t:" + term }
 
     /// The list that is likely to be the shortest.
     private var list: String {
         let status = self.filter.status
         if let session = self.filter.session { return Self.list(session: session) }
-        if let status, status != .completed { return Self.list(end: status.isFinal ? status : nil) }
+        if self.filter.isStalled == true { return "stalled" }
+        if let term = self.filter.terms.first { return Self.list(term: term) }
+        if let status, status != .completed { return Self.list(end: status == .running ? nil : status) }
+        if self.filter.isOpen == true { return Self.list(end: nil) }
+        if let version = self.filter.version { return Self.list(version: version) }
         return self.filter.owner.map(Self.list(owner:)) ?? self.filter.agent.map(Self.list(agent:))
             ?? (status == nil ? "all" : Self.list(end: status))
     }
 
     func read(_ partition: Partition, of mesh: any PartitionedMesh) async throws -> Page {
         let (prefix, limit) = ("i/\(self.list)/", 8 + 2 * self.count / mesh.placement.partitions)
-        let entries = try await mesh.entries(
-            prefix: prefix, from: prefix + (self.after.map { $0 + "\0" } ?? ""), limit: limit, in: partition)
+        // Positions begin with the inverse of the time.
+        let newest = self.filter.until.map { hexadecimal(~(min($0, 1 << 43) << 20)) + "." } ?? ""
+        let oldest = self.filter.since.map { hexadecimal(~(min($0, 1 << 43) << 20)) + "." }
+        let start = max(newest, self.after.map { $0 + "\0" } ?? "")
+        let entries = try await mesh.entries(prefix: prefix, from: prefix + start, limit: limit, in: partition)
         var page = Page()
+        let terms = self.filter.terms
         for stored in entries {
             let position = String(decoding: stored.key.dropFirst(prefix.utf8.count), as: UTF8.self)
+            if let oldest, position > oldest { return Page(matches: page.matches) }
             let entry = try JSON.decode(IndexEntry.self, from: stored.value)
             if entries.count == limit { page.horizon = position }
-            guard self.filter.mayMatch(entry), entry.end != nil || self.filter.status?.isFinal != true else { continue }
-            page.matches.append(Match(position: position, run: entry.run))
+            guard self.filter.matches(entry, terms: terms) else { continue }
+            page.matches.append(
+                Match(position: position, run: entry.run, isPending: entry.status == .pending ? true : nil))
         }
         return page
     }
@@ -97,6 +129,14 @@ struct RunIndex: PartitionQuery {
 
 extension RunRecord {
     func indexEntry(of run: String) -> IndexEntry {
+        var entry = self.oldIndexEntry(of: run)
+        entry.status = self.open.map { self.attempts == 0 ? .pending : $0.questions == nil ? .running : .inputRequired }
+        (entry.version, entry.isStalled) = (self.code?.name, self.open?.stall.map { _ in true })
+        entry.terms = self.tags.map { IndexEntry.terms(labels: $0.labels, user: $0.user) }
+        return entry
+    }
+
+    func oldIndexEntry(of run: String) -> IndexEntry {
         IndexEntry(
             run: run, agent: self.agent, session: self.session, end: self.status.isFinal ? self.status : nil,
             owner: self.owner)

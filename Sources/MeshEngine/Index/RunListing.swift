@@ -1,27 +1,6 @@
 internal import MeshAPI
 internal import MeshCore
 
-/// Which runs to list. A field that is nil matches every run.
-public struct RunFilter: Codable, Sendable {
-    public var agent: String?
-    public var session: String?
-    public var status: RunStatus?
-    public var owner: String?
-
-    public init(agent: String? = nil, session: String? = nil, status: RunStatus? = nil) {
-        self.agent = agent
-        self.session = session
-        self.status = status
-    }
-
-    /// An open entry may have any status, since the old index lags behind its runs.
-    func mayMatch(_ entry: IndexEntry) -> Bool {
-        entry.agent == self.agent ?? entry.agent && entry.session == self.session ?? entry.session
-            && (self.owner == nil || entry.owner == self.owner)
-            && (entry.end == nil || entry.end == self.status ?? entry.end)
-    }
-}
-
 public struct RunList: Codable, Sendable {
     public var runs: [RunView]
     /// The value of `after` for the next page; nil after the last one. A page may be short and still have a next one.
@@ -48,13 +27,14 @@ extension AgentService {
         }
         var (runs, budget, position) = ([RunView](), Self.candidatesMax, cursor)
         for _ in 0..<Self.roundsMax {
-            let page = try await self.engine.gather(RunIndex(filter: filter, after: position, count: limit))
+            let page = try await self.engine.gather(
+                RunIndex(filter: filter, after: position, count: filter.words == nil ? limit : Self.candidatesMax))
             var matches = page.matches[...]
             while !matches.isEmpty {
-                let batch = matches.prefix(min(32, limit - runs.count))
+                let batch = matches.prefix(min(64, limit - runs.count))
                 matches.removeFirst(batch.count)
                 budget -= batch.count
-                runs += try await self.views(of: batch.map(\.run)).filter { $0.status == filter.status ?? $0.status }
+                runs += try await self.views(of: batch.map(\.run), matching: filter)
                 guard runs.count >= limit || budget <= 0 else { continue }
                 let isLast = matches.isEmpty && page.horizon == nil
                 return RunList(runs: runs, next: isLast ? try await self.oldIndexCursor() : batch.last?.position)
@@ -68,10 +48,43 @@ extension AgentService {
         return RunList(runs: runs, next: position)
     }
 
-    /// In order, without the runs that were deleted meanwhile.
-    func views(of ids: [String]) async throws -> [RunView] {
+    /// All that match, newest first, and those that have not begun before the others.
+    func ids(matching filter: RunFilter) async throws -> [String] {
+        var filter = filter
+        if !self.caller.seesOthers { filter.owner = filter.owner ?? self.caller.id }
+        var (matches, position) = ([RunIndex.Match](), String?.none)
+        repeat {
+            let page = try await self.engine.gather(
+                RunIndex(filter: filter, after: position, count: Self.candidatesMax))
+            (matches, position) = (matches + page.matches, page.horizon)
+        } while position != nil
+        var ids = (matches.filter { $0.isPending == true } + matches.filter { $0.isPending != true }).map(\.run)
+        // The index knows neither the words nor what the caller may see.
+        if filter.words != nil || self.caller.agents != nil || self.caller.role != .admin {
+            let candidates = exchange(&ids, with: [])
+            for first in stride(from: 0, to: candidates.count, by: 64) {
+                ids += try await self.views(of: Array(candidates[first...].prefix(64)), matching: filter).map(\.id)
+            }
+        }
+        var cursor = try await self.oldIndexCursor()
+        while let before = cursor.flatMap({ Int($0) }) {
+            let page = try await self.oldRuns(filter, before: before, limit: Self.candidatesMax)
+            (ids, cursor) = (ids + page.runs.map(\.id), page.next)
+        }
+        return ids
+    }
+
+    /// In order, without the runs that were deleted meanwhile or do not match.
+    func views(of ids: [String], matching filter: RunFilter) async throws -> [RunView] {
         try await withThrowingTaskGroup(of: RunView?.self) { group in
-            for id in ids { group.addTask { try await self.find(id, detail: .none)?.view } }
+            for id in ids {
+                group.addTask {
+                    guard let run = try await self.find(id, detail: filter.words == nil ? .none : .shown),
+                        filter.matches(run)
+                    else { return nil }
+                    return filter.words == nil ? run.view : try await self.find(id, detail: .none)?.view
+                }
+            }
             var views: [String: RunView] = [:]
             for try await case let view? in group { views[view.id] = view }
             return ids.compactMap { views[$0] }

@@ -9,6 +9,19 @@ extension AgentService {
         return pages.answer.first.map { String(($0 + 1) * IndexActor.slotsPerPage) }
     }
 
+    func oldIDs(withPrefix prefix: String) async throws -> [String] {
+        var ids: [String] = []
+        let root = IndexActor.Command.read(through: nil)
+        for page in try await self.actors.call(IndexActor.path, root, as: [Int].self).answer {
+            let (path, read) = (
+                SystemPath.indexPage(String(page)), IndexPageActor.Command.read(before: nil, filter: RunFilter())
+            )
+            ids += try await self.actors.call(path, read, as: [IndexPageActor.Match].self).answer.map(\.run)
+                .filter { $0.hasPrefix(prefix) }
+        }
+        return ids
+    }
+
     func oldRuns(_ filter: RunFilter, before: Int?, limit: Int) async throws -> RunList {
         let root = IndexActor.Command.read(through: before.map { ($0 - 1) / IndexActor.slotsPerPage })
         let pages = try await self.actors.call(IndexActor.path, root, as: [Int].self).answer
@@ -23,7 +36,7 @@ extension AgentService {
                 let batch = matches.prefix(min(32, limit - runs.count))
                 matches.removeFirst(batch.count)
                 budget -= batch.count
-                runs += try await self.views(of: batch.map(\.run)).filter { $0.status == filter.status ?? $0.status }
+                runs += try await self.views(of: batch.map(\.run), matching: filter)
                 guard runs.count >= limit || budget <= 0 else { continue }
                 let isLast = matches.isEmpty && page == pages.last && pages.count < IndexActor.pagesPerRead
                 return RunList(runs: runs, next: isLast ? nil : batch.last.map { String($0.slot) })

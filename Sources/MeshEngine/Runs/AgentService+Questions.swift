@@ -27,22 +27,6 @@ extension AgentService {
         return history
     }
 
-    /// A session takes no new message while its run needs input, or while its queue is full.
-    func checkSessionTakesMessages(at path: ActorPath, from id: String) async throws {
-        let read = GateActor.Command.read(from: nil)
-        let gate = try await self.actors.call(path, read, as: GateActor.Record.self).answer
-        if gate.waitingCount >= GateActor.sessionWaitingMax, try await self.record(of: id) == nil {
-            throw MeshError(
-                .overloaded, "\(gate.waitingCount) runs already wait for this session",
-                hint: "try again when some have ended", retryAfter: .seconds(5))
-        }
-        guard let running = gate.running.first, running != id, !gate.waiting.contains(id),
-            try await self.record(of: running)?.open?.questions != nil, try await self.record(of: id) == nil,
-            let run = try await self.find(running)?.view, run.question != nil
-        else { return }
-        throw InputRequired(run: run)
-    }
-
     private static func question(_ id: String?, of run: RunHistory) throws(MeshError) -> Question {
         let open = run.questions
         if let id {

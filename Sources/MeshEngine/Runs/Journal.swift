@@ -28,6 +28,15 @@ struct AttemptStart: Codable, Sendable {
 }
 
 struct StepStart: Codable, Sendable {
+    /// How a replay treats a step that a retry has copied.
+    enum Copy: String, Codable, Sendable {
+        case exact
+        /// The function need not ask for it, and executes it anew if it differs.
+        case spare
+        /// The function need not ask for it, and gets its result even if the arguments differ.
+        case loose
+    }
+
     var key: String
     var kind: String
     var name: String?
@@ -45,11 +54,18 @@ struct StepStart: Codable, Sendable {
     var node: String?
     /// Its chunks are JSON values; see `ChunkText`.
     var values: Bool?
+    /// The key of the step's first try.
+    var of: String?
+    /// The worker can undo it.
+    var undo: Bool?
+    /// Other steps were in progress when it began.
+    var isBeside: Bool?
+    var copy: Copy?
     /// Set by the run actor, in milliseconds since 1970.
     var at: UInt64 = 0
 
     private enum CodingKeys: String, CodingKey {
-        case key, kind, name, digest, arguments, child, isHidden, isWait, node, values, at
+        case key, kind, name, digest, arguments, child, isHidden, isWait, node, values, of, undo, isBeside, copy, at
     }
 }
 
@@ -75,10 +91,13 @@ struct StepEnd: Codable, Sendable {
     /// Holds the result, the text and the files if they are large.
     var blob: Blob?
     var findings: Findings?
+    /// The step has succeeded, and must be undone if the run is stopped.
+    var undo: Bool?
     var at: UInt64 = 0
 
     private enum CodingKeys: String, CodingKey {
         case key, result, error, text, firstItem, usage, model, isTruncated, warnings, token, files, blob, findings, at
+        case undo
     }
 }
 
@@ -95,9 +114,11 @@ struct RunEnd: Codable, Sendable {
     var files: [FileChange]?
     /// Likewise, the session's copy of the files in the exchange.
     var sessionBlob: Blob?
+    /// Likewise, what the parent's step inherits.
+    var findings: Findings?
     var at: UInt64 = 0
 
     private enum CodingKeys: String, CodingKey {
-        case status, output, outputStep, error, blob, parentBlob, files, sessionBlob, at
+        case status, output, outputStep, error, blob, parentBlob, files, sessionBlob, findings, at
     }
 }

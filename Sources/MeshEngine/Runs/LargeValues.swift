@@ -93,7 +93,9 @@ extension ActorClient {
         case .record(let attempt, let ordinal, let start, let end, let milliseconds):
             let end = try await self.storing(end)
             return .record(attempt: attempt, ordinal: ordinal, start: start, end: end, milliseconds: milliseconds)
-        case .finish(let attempt, var end):
+        case .finish(let attempt, let end, let next?):
+            return .finish(attempt: attempt, end: end, next: try await self.storing(next))
+        case .finish(let attempt, var end, nil):
             let bytes = JSON.encode(LargeValues(value: end.output))
             guard bytes.count > AgentLimits.inlineBytesMax else { return command }
             end.output = nil
@@ -114,7 +116,7 @@ extension ActorClient {
         return request
     }
 
-    private func storing(_ end: StepEnd) async throws -> StepEnd {
+    func storing(_ end: StepEnd) async throws -> StepEnd {
         let bytes = JSON.encode(LargeValues(value: end.result, text: end.text, files: end.files))
         guard bytes.count > AgentLimits.inlineBytesMax else { return end }
         var end = end

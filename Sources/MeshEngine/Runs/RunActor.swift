@@ -1,5 +1,6 @@
 internal import MeshAPI
 internal import MeshCore
+internal import MeshWorkers
 
 /// Owns one run: its status and its journal. It never waits, so it answers while a step is executing.
 struct RunActor: CommandActor {
@@ -12,16 +13,25 @@ struct RunActor: CommandActor {
         case watch(node: String)
         /// Ends the step of an open question.
         case answer(StepEnd)
+        /// An entry follows the answer if the run has steps to undo.
         case cancel
         /// Stops the run like a cancel, but with an error.
         case fail(AgentError)
         case delete
         /// Answers the webhooks after the change.
         case webhooks(put: RunWebhook?, remove: String?)
+        /// Answers a `SignalReceipt`.
+        case signal(RunSignal, token: String)
+        /// Appends the entries to a retry's journal, if that has this length.
+        case copy(from: Int)
+        /// Makes a retry this run's successor, unless `progress` has changed. Answers whether it is.
+        case handOver(to: String, progress: Int)
+        /// Lets a retry begin. The signals that wait for it follow as an entry.
+        case takeOver
 
         // From attempts. These answer a `Verdict`.
         /// The definition and the snapshot follow the verdict.
-        case claim(dispatch: Int, token: String, host: String, node: String)
+        case claim(dispatch: Int, token: String, host: String, node: String, code: WorkerVersion? = nil)
         /// Extends the lease to at least this time from now.
         case renew(attempt: Int, milliseconds: UInt64)
         /// The attempt has ended without finishing or parking the run.
@@ -33,9 +43,9 @@ struct RunActor: CommandActor {
         case record(attempt: Int, ordinal: Int, start: StepStart, end: StepEnd, milliseconds: UInt64)
         case cancelWait(attempt: Int, key: String)
         /// `entries` is the length of the journal that the attempt has seen.
-        case park(attempt: Int, entries: Int, stall: String?)
+        case park(attempt: Int, entries: Int, stall: String?, step: String? = nil)
         /// The exchange for the session follows as an entry.
-        case finish(attempt: Int, end: RunEnd)
+        case finish(attempt: Int, end: RunEnd, next: RunRequest? = nil)
 
         // From other actors, and from timers.
         case admitted(gate: String, history: Int)
@@ -48,6 +58,13 @@ struct RunActor: CommandActor {
         case timedOut
         case stopOverdue
         case retryStalled
+        /// A worker of this version has attached since the run stalled.
+        case tryVersion(String?)
+        case undoOverdue
+        /// Removes a retry that has not begun.
+        case discard
+        /// To the first run of a lineage.
+        case succeeded(by: String, isOpen: Bool)
         case expired
     }
 
@@ -55,11 +72,14 @@ struct RunActor: CommandActor {
         case child(RunRequest)
         case sleep(milliseconds: UInt64)
         case question(prompt: String, schema: JSONValue, timeout: UInt64?)
+        case signal(name: String, timeout: UInt64?)
     }
 
     enum Release: String, Codable, Sendable {
         /// For a drain. It does not count as a failure.
         case yielded
+        /// The attempt goes on, but its node is stopping. It does not count as a failure.
+        case excused
         case interrupted
         /// Its node does not answer, and may still execute it. Declined while its lease lasts.
         case silent
@@ -110,6 +130,10 @@ struct RunActor: CommandActor {
         case .claim, .renew, .release, .begin, .end, .record, .cancelWait, .park, .finish: turn.reply(Verdict.stale)
         case .admitted(let gate, _): turn.leave(Gate(path: gate, capacity: 1))
         case .indexed(let slot): turn.updateIndex(slot, nil)
+        case .signal: turn.reply(SignalReceipt.noRun)
+        case .handOver(let retry, _):
+            turn.tell(SystemPath.run(retry), Command.takeOver)
+            turn.reply(true)
         case .webhooks: turn.reply([RunWebhook]())
         default: turn.reply(false)
         }

@@ -1,5 +1,6 @@
 public import MeshAPI
 internal import MeshCore
+internal import MeshWorkers
 
 /// What the first entries of a run's journal say, together with the latest record that was read.
 public struct RunHistory: Sendable {
@@ -57,6 +58,14 @@ public struct RunHistory: Sendable {
         self.count += 1
     }
 
+    /// The step will be executed anew.
+    mutating func forget(_ key: String) { self.steps[key] = nil }
+
+    /// In the order in which they began.
+    var orderedSteps: [Step] { self.steps.values.sorted { $0.index < $1.index } }
+
+    func question(at key: String) -> Question? { self.asked[RunMachine.question(at: key, of: self.id)] }
+
     /// The recorded result and text of a step that has ended.
     public func outcome(of key: String) -> (result: JSONValue?, text: String?) {
         (self.steps[key]?.end?.result?.value, self.steps[key]?.end?.text)
@@ -78,13 +87,13 @@ public struct RunHistory: Sendable {
         self.end?.status ?? (self.attempt == nil ? .pending : self.questions.isEmpty ? .running : .inputRequired)
     }
 
-    private var output: JSONValue? {
+    var output: JSONValue? {
         guard let step = self.end?.outputStep.flatMap({ self.steps[$0] }) else { return self.end?.output?.value }
         return ChunkText.output(step.end?.text ?? "", values: step.start.values == true)
     }
 
     public var view: RunView {
-        let steps = self.steps.values.sorted { $0.index < $1.index }.map(self.view)
+        let steps = self.orderedSteps.map(self.view)
         var view = RunView(
             id: self.id, agent: self.record.agent, session: self.record.session, owner: self.record.owner,
             status: self.status, input: self.input, output: self.output,
@@ -92,15 +101,21 @@ public struct RunHistory: Sendable {
             parent: self.record.parent?.run, question: self.questions.first, questions: self.questions, steps: steps,
             created: wallTime(self.record.created),
             ended: self.end.map { wallTime($0.at) }, waitingFor: self.end == nil ? self.waitingFor : nil,
-            traceID: self.record.trace?.id,
-            truncated: self.status == .completed ? steps.last { $0.kind == "model" }?.truncated : nil)
+            traceID: self.record.trace?.id)
+        let (tags, lineage, open) = (self.record.tags, self.record.lineage, self.end == nil ? self.record.open : nil)
+        (view.labels, view.priority, view.user) = (tags?.labels ?? [:], tags?.priority ?? 0, tags?.user)
+        view.version = (open?.stall == nil ? open?.claim?.code ?? self.record.code : self.record.code)?.name
+        view.stalled = open?.stall.map { RunStall(at: open?.stallStep, $0) }
+        (view.forkedFrom, view.continuedFrom) = (lineage?.forkedFrom, lineage?.continuedFrom)
+        if self.status == .completed { view.continuedAs = lineage?.next }
+        if self.status == .failed || self.status == .canceled { view.retriedAs = lineage?.next }
+        view.undoing = open?.undoing.map { _ in true }
         self.addFindings(to: &view)
         return view
     }
 
     func view(of step: Step) -> StepView {
-        let question =
-            step.start.kind == "question" ? self.asked[RunMachine.question(at: step.start.key, of: self.id)] : nil
+        let question = step.start.kind == "question" ? self.question(at: step.start.key) : nil
         let answer = question.flatMap { _ in step.end?.result }.flatMap {
             try? JSON.decode(Answer.self, from: $0.bytes)
         }
@@ -111,17 +126,29 @@ public struct RunHistory: Sendable {
             started: wallTime(step.start.at), ended: (step.end?.at ?? self.end?.at).map(wallTime),
             usage: step.end?.usage ?? Usage(), child: step.start.child,
             error: step.end == nil && self.end != nil ? .canceled : step.end?.error, question: question, answer: answer,
-            truncated: step.end?.isTruncated, warnings: step.end?.warnings)
+            truncated: step.end?.isTruncated, warnings: step.end?.warnings,
+            copied: step.start.copy.map { _ in true })
     }
 
     private var waitingFor: String? {
         guard let open = self.record.open else { return nil }
+        if open.hold != nil { return "the copy of its journal" }
         if let gate = open.awaitedGate {
             return gate.isSession
                 ? "an earlier run of its session" : "one of the \(gate.capacity) slots of max_concurrency"
         }
-        if let stall = open.stall { return "code that matches its journal: \(stall)" }
+        if let stall = open.stall {
+            let code = self.record.writer?.name.map { "a worker of version \($0)" } ?? "the code that began it"
+            let other =
+                open.undoing == nil
+                ? "continue on the new code with 'meshnode runs retry \(self.id) --accept-changes'"
+                : "end it without the undo with 'meshnode runs cancel \(self.id)'"
+            return "code that matches its journal: \(stall). Start \(code), or \(other)"
+        }
         guard open.claim != nil || open.isParked else {
+            if open.waitsForVersion == true, self.record.attempts > 0, let version = self.record.code?.name {
+                return "a worker of \(self.record.agent) at version \(version) with a free slot ('meshnode workers')"
+            }
             if open.needsWorker == true {
                 return "a worker of \(self.record.agent) with a free slot ('meshnode workers')"
             }
@@ -131,6 +158,7 @@ public struct RunHistory: Sendable {
             if step.start.kind == "question" {
                 return "an answer to question \(RunMachine.question(at: step.start.key, of: self.id))"
             }
+            if step.start.kind == "signal" { return "the signal \(step.start.name ?? "")" }
             if let child = step.start.child { return "run \(child) of \(step.start.name ?? "")" }
             let name = step.start.name.map { " (\($0))" } ?? ""
             return "step \(step.start.key)\(name)"

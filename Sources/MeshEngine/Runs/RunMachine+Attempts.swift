@@ -1,5 +1,6 @@
 internal import MeshAPI
 internal import MeshCore
+internal import MeshWorkers
 
 // The commands of attempts. All but a claim are fenced by the attempt's number.
 extension RunMachine {
@@ -21,8 +22,12 @@ extension RunMachine {
             self.extendLease(by: min(milliseconds, Attempt.leaseMax.wholeMilliseconds))
         case .release(let token, let reason) where self.record.open?.claim?.token == token:
             return self.release(reason)
-        case .claim(let dispatch, let token, let host, let node):
-            return self.claim(dispatch: dispatch, RunRecord.Claim(token: token, host: host, node: node))
+        case .claim(let dispatch, let token, let host, let node, let code):
+            guard !self.isHeldBack else {
+                if self.record.open?.dispatch == dispatch { self.dispatch(after: 1_000) }
+                return .stale
+            }
+            return self.claim(dispatch: dispatch, RunRecord.Claim(token: token, host: host, node: node, code: code))
         case .begin(let attempt, let ordinal, let step, let wait) where self.isCurrent(attempt):
             return self.begin(step, wait, ordinal: ordinal)
         case .end(let attempt, let step) where self.isCurrent(attempt):
@@ -32,6 +37,7 @@ extension RunMachine {
                 start.at = self.turn.now - min(self.turn.now, milliseconds)
                 self.record.open?.claim?.steps.append(start.key)
                 self.append(.began(start))
+                self.noteProgress(start)
             }
             self.end(end)
             // The next step would execute before it is begun, so this is where the attempt hears of a stop.
@@ -41,17 +47,43 @@ extension RunMachine {
                 self.record.open?.canceledWaits = (open.canceledWaits ?? []) + [key]
             }
             self.cancelWait(key)
-        case .park(let attempt, let entries, let stall) where self.isCurrent(attempt):
-            return self.park(entries: entries, stall: stall)
-        case .finish(let attempt, let end) where self.isCurrent(attempt):
-            let isStopping = self.record.open?.stop != nil
+        case .park(let attempt, let entries, let stall, let step) where self.isCurrent(attempt):
+            return self.park(entries: entries, stall: stall, step: step)
+        case .finish(let attempt, let end, let next) where self.isCurrent(attempt):
+            let isStopping = self.record.open?.stop != nil || self.record.open?.undoing != nil
+            if !isStopping { self.noteProgress(nil) }
             self.record.open?.claim = nil
+            if let next, !isStopping { self.continueAsNew(next) }
             self.finish(end, exchange: self.turn.entries)
             // The run has ended, but not as the attempt said.
             if isStopping { return .declined }
         default: return .stale
         }
         return self.accepted
+    }
+
+    /// A bulk cancel is about to reach the run, so it must not begin.
+    var isHeldBack: Bool {
+        self.record.attempts == 0 && self.record.open?.undoing == nil
+            && self.engine.holds.contains(self.record, of: self.turn.runID)
+    }
+
+    /// The attempt's code has got past the journal, so the run now belongs to its version.
+    private mutating func noteProgress(_ step: StepStart?) {
+        guard step?.key != WorkerFrame.body, step?.kind != ReplayCheck.patchKind else { return }
+        if let code = self.record.open?.claim?.code { (self.record.code, self.record.copiedCode) = (code, nil) }
+        self.noteStall(nil, step: nil)
+    }
+
+    private mutating func noteStall(_ reason: String?, step: String?) {
+        guard var open = self.record.open, reason != nil || open.stall != nil else { return }
+        (open.stall, open.stallStep, open.trial) = (reason, step, nil)
+        open.stallTried = reason == nil ? nil : open.claim?.at
+        self.record.open = open
+        guard reason != nil else { return self.turn.cancelTimer("stall") }
+        // Another node may run the code that wrote the journal. A new worker is tried at once, by the dispatcher.
+        let pause = self.settings.stallPause * (open.needsWorker == true && open.isScheduled == true ? 10 : 1)
+        self.turn.setTimer("stall", after: pause.wholeMilliseconds, RunActor.Command.retryStalled)
     }
 
     private var accepted: RunActor.Verdict { .accepted(attempt: self.record.attempts) }
@@ -69,7 +101,9 @@ extension RunMachine {
         guard open.failures < self.settings.attemptsMax else {
             let error = AgentError(
                 .attemptsExhausted, "\(open.failures) attempts in a row were interrupted before they recorded a step",
-                hint: "'meshnode logs --all' shows why nodes or workers stopped; then start the run again")
+                hint: (open.needsWorker == true ? "the run may crash its worker. " : "")
+                    + "'meshnode logs --all' shows why nodes or workers stopped; then 'meshnode runs retry \(self.turn.runID)'"
+            )
             self.finish(open.stop ?? RunEnd(status: .failed, error: error))
             return .stale
         }
@@ -77,7 +111,7 @@ extension RunMachine {
         self.record.attempts += 1
         self.record.status = .running
         self.record.open?.claim = claim
-        self.record.open?.stall = nil
+        self.record.open?.claim?.at = self.turn.now
         self.record.open?.wasParked = nil
         self.record.open?.due = nil
         self.extendLease(by: self.settings.lease.wholeMilliseconds)
@@ -93,7 +127,10 @@ extension RunMachine {
         case .silent:
             guard claim.leaseEnd ?? 0 < self.turn.now else { return .declined }
             self.turn.notify(claim.host, of: .attempt(self.turn.runID))
-        case .yielded: self.record.open?.failures = max(0, open.failures - 1)
+        case .yielded, .excused:
+            if claim.isExcused != true { self.record.open?.failures = max(0, open.failures - 1) }
+            self.record.open?.claim?.isExcused = true
+            if reason == .excused { return self.accepted }
         case .interrupted: break
         }
         self.dispatchAgain()
@@ -123,6 +160,7 @@ extension RunMachine {
             let error = AgentError(.questionExpired, "nobody answered within \(Duration.milliseconds(timeout))")
             let end = RunActor.Command.waitEnded(StepEnd(key: step.key, error: error))
             self.turn.setTimer(Self.timer(ofSleep: step.key), after: timeout, end)
+        case .signal(let name, let timeout): self.addReceiver(step.key, of: name, timeout: timeout)
         case .child(var request):
             let child =
                 step.child.flatMap { SystemPath.isSegment($0) ? $0 : nil }
@@ -138,7 +176,9 @@ extension RunMachine {
             self.noteWait(step)
         }
         self.append(.began(step))
+        self.noteProgress(step)
         if let question { self.asked(question) }
+        if case .signal = wait { self.deliverSignals() }
         return self.accepted
     }
 
@@ -158,24 +198,21 @@ extension RunMachine {
         step.at = self.turn.now
         self.record.open?.usage = open.usage + (step.usage ?? Usage())
         self.record.open?.failures = 0
+        if step.undo == true { self.record.open?.hasUndo = true }
         self.append(.ended(step))
         return step
     }
 
-    private mutating func park(entries: Int, stall: String?) -> RunActor.Verdict {
+    private mutating func park(entries: Int, stall: String?, step: String?) -> RunActor.Verdict {
         guard let open = self.record.open, open.stop == nil else { return .declined }
         if stall == nil {
             guard entries == self.record.journal.count, !open.waits.isEmpty else { return .declined }
-        } else {
-            // Another node may run the code that wrote the journal.
-            self.turn.setTimer(
-                "stall", after: self.settings.stallPause.wholeMilliseconds, RunActor.Command.retryStalled)
         }
+        self.noteStall(stall, step: step)
         self.reportUsage()
         self.record.open?.claim = nil
         self.record.open?.isParked = true
         self.record.open?.wasParked = true
-        self.record.open?.stall = stall
         self.record.open?.failures = 0
         self.releasePlace()
         return self.accepted
@@ -187,6 +224,7 @@ extension RunMachine {
 
     mutating func endWait(_ step: StepEnd) {
         guard self.record.open?.waits.removeValue(forKey: step.key) != nil else { return }
+        self.removeReceiver(step.key)
         var step = step
         // A replay must see what the function saw, also if the child completed before the cancel reached it.
         if let canceled = self.record.open?.canceledWaits, canceled.contains(step.key) {

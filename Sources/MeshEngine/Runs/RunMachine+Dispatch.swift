@@ -9,7 +9,10 @@ extension RunMachine {
     mutating func enterNextGate() {
         guard let open = self.record.open else { return }
         if let gate = open.awaitedGate, let path = gate.actor {
-            return self.turn.tell(path, GateActor.Command.enter(run: self.turn.runID, capacity: gate.capacity))
+            let rank = GateLanes.Rank(priority: self.record.tags?.priority, owner: self.record.owner)
+            let command = GateActor.Command.enter(
+                run: self.turn.runID, capacity: gate.capacity, rank: gate.isSession ? nil : rank, rejects: gate.rejects)
+            return self.turn.tell(path, command)
         }
         if self.record.parent == nil { self.startTimeout() }
         self.dispatch()
@@ -36,7 +39,7 @@ extension RunMachine {
         else { return }
         let onlySleeps = open.waits.values.allSatisfy { $0 == .timer }
         guard
-            open.questions != nil || open.stall != nil
+            open.questions != nil || open.stall != nil || open.receivers != nil
                 || onlySleeps && open.sleepEnd ?? 0 > self.turn.now + Self.shortSleepMax
         else { return }
         self.record.open?.place = .released
@@ -63,7 +66,7 @@ extension RunMachine {
 
     /// Tells the attempt that something has changed, or gets one for a parked run. `end` is all that has changed.
     mutating func wake(with end: StepEnd? = nil) {
-        guard let open = self.record.open else { return }
+        guard let open = self.record.open, open.hold == nil else { return }
         if let claim = open.claim {
             let lines = end.flatMap { open.isScheduled == true && $0.blob == nil ? [JSON.encode($0)] : nil }
             return self.turn.notify(claim.host, of: .attempt(self.turn.runID), lines: lines ?? [])

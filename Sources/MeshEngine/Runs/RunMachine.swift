@@ -1,5 +1,6 @@
 internal import MeshAPI
 internal import MeshCore
+internal import MeshWorkers
 
 /// One turn of a run: the state machine behind `RunActor`.
 ///
@@ -34,6 +35,7 @@ struct RunMachine {
         let isScheduled = engine.mesh.usesPartitionKeys || request.claim != nil
         // What a run starts belongs to work that was accepted.
         if request.claim == nil, request.parent == nil, request.isDetached != true,
+            request.lineage?.continuedFrom == nil,
             engine.dispatcher.isFull(for: request.agent)
         {
             var turn = turn
@@ -41,7 +43,8 @@ struct RunMachine {
             return turn
         }
         var open = RunRecord.Open(gates: request.gates, timeout: request.timeout, watchers: request.watchers)
-        open.budget = request.budget
+        (open.budget, open.spent, open.usage) = (request.budget, request.spent, request.usage ?? Usage())
+        open.waitsForVersion = request.waitsForVersion
         if request.needsWorker { open.needsWorker = true }
         if isScheduled { open.isScheduled = true }
         let created = request.created ?? turn.now
@@ -49,7 +52,8 @@ struct RunMachine {
             agent: request.agent, session: request.session, parent: request.parent, fingerprint: request.fingerprint,
             created: created, retention: request.retention, open: open)
         (record.keyMarker, record.digitsDigest) = (request.keyMarker, request.digitsDigest)
-        record.attachments = request.attachments
+        (record.attachments, record.tags, record.code) = (request.attachments, request.tags, request.code)
+        (record.lineage, record.isDetached) = (request.lineage, request.isDetached)
         record.trace = RunTrace(
             run: turn.runID, created: created, continuing: request.traceparent,
             sampler: engine.settings.telemetry?.sampler)
@@ -60,10 +64,11 @@ struct RunMachine {
         run.turn.own(request.attachments?.blob)
         run.append(.accepted(input: request.input, variables: request.variables, blob: request.large?.blob))
         if !isScheduled { run.turn.tell(IndexActor.path, IndexActor.Command.add(run: turn.runID)) }
-        // The parent is waiting, so a child's time counts while it is queued.
-        if request.parent != nil { run.startTimeout() }
-        run.enterNextGate()
-        guard let claim = request.claim, case .accepted = run.claim(dispatch: 1, claim) else {
+        if let fork = request.fork { run.hold(for: fork) } else { run.open() }
+        // A child or an ephemeral call that has a time of creation is executing already.
+        guard let claim = request.claim, request.created != nil || !run.isHeldBack,
+            case .accepted = run.claim(dispatch: 1, claim)
+        else {
             run.turn.reply(RunActor.Admission.started)
             return run.commit()
         }
@@ -73,6 +78,15 @@ struct RunMachine {
         }
         run.turn.reply(RunActor.Admission.started, entries: request.parent == nil ? run.snapshot() : [])
         return run.commit()
+    }
+
+    /// The signals that the run inherits are the turn's entry.
+    mutating func open() {
+        self.adoptSignals(self.turn.entries.first)
+        self.tellOrigin(isOpen: true)
+        // The parent is waiting, so a child's time counts while it is queued.
+        if self.record.parent != nil { self.startTimeout() }
+        self.enterNextGate()
     }
 
     /// The snapshot that a start with a claim and a time of creation will leave.
@@ -103,7 +117,14 @@ struct RunMachine {
             self.turn.reply(RunActor.Admission.repeated, entries: isClaimed ? self.snapshot() : [])
         case .read: break
         case .watch(let node): self.watch(from: node)
-        case .cancel: self.stop(RunEnd(status: .canceled))
+        case .cancel: self.cancel()
+        case .signal(let signal, let token): try self.receive(signal, token: token)
+        case .copy(let index): try self.copyEntries(from: index)
+        case .handOver(let retry, let progress): self.handOver(to: retry, progress: progress)
+        case .takeOver: self.takeOver()
+        case .discard: try self.discard()
+        case .succeeded(let run, let isOpen): self.succeeded(by: run, isOpen: isOpen)
+        case .undoOverdue: self.giveUpUndo(because: "no worker completed it within an hour")
         case .webhooks(let put, let remove): try self.changeWebhooks(put: put, remove: remove)
         case .fail(let error): self.stop(RunEnd(status: .failed, error: error))
         case .delete, .expired: try self.delete()
@@ -121,7 +142,7 @@ struct RunMachine {
             self.finish(RunEnd(status: .failed, error: error))
         case .indexed(let slot):
             self.record.slot = slot
-            self.turn.updateIndex(slot, self.record.indexEntry(of: self.turn.runID))
+            self.turn.updateIndex(slot, self.record.oldIndexEntry(of: self.turn.runID))
         case .waitEnded(let step), .answer(let step): self.endWait(step)
         case .asked(let question): self.asked(question)
         case .settled(let questions): self.settled(questions)
@@ -143,6 +164,10 @@ struct RunMachine {
             }
             self.turn.setTimer("stop", after: end - self.turn.now, RunActor.Command.stopOverdue)
         case .retryStalled: if self.record.open?.isParked == true { self.wake() }
+        case .tryVersion(let version):
+            guard self.record.open?.isParked == true, self.record.open?.stall != nil else { return }
+            self.record.open?.trial = version
+            self.wake()
         }
     }
 
@@ -159,7 +184,9 @@ struct RunMachine {
                     to: self.engine.mesh.localNode, service: Dispatcher.name,
                     body: Dispatcher.notice(of: run, work: bytes)))
         }
-        guard let before = self.before, self.record.journal.count > before.journal.count else { return self.turn }
+        guard let before = self.before,
+            self.record.journal.count > before.journal.count || self.record.open?.stall != before.open?.stall
+        else { return self.turn }
         let hasSettled = self.record.open == nil || self.record.open?.questions != before.open?.questions
         if hasSettled { self.notifyWebhooks() }
         // Only the caller of a root waits for its status.
@@ -192,26 +219,47 @@ struct RunMachine {
 
     /// The attempt gets a moment to record its partial text and its part of the conversation.
     mutating func stop(_ end: RunEnd) {
-        guard let open = self.record.open, open.stop == nil else { return }
-        guard self.record.attempts > 0 else { return self.finish(end) }
+        guard let open = self.record.open, open.stop == nil, open.undoing == nil else { return }
         self.record.open?.stop = end
+        guard open.hold == nil else { return }
+        guard self.record.attempts > 0 else { return self.finish(end) }
         for key in open.waits.keys.sorted() { self.cancelWait(key) }
         self.turn.setTimer("stop", after: self.settings.stopGrace.wholeMilliseconds, RunActor.Command.stopOverdue)
         self.wake()
     }
 
-    mutating func finish(_ end: RunEnd, exchange: [[UInt8]] = []) {
-        guard let open = self.record.open else { return }
-        var end = end
-        end.at = self.turn.now
-        if let stop = open.stop { (end.status, end.error) = (stop.status, stop.error) }
-        for (key, wait) in open.waits.sorted(by: { $0.key < $1.key }) {
+    private mutating func cancel() {
+        guard let open = self.record.open else {
+            guard let successor = self.record.lineage?.successor else { return }
+            return self.turn.tell(SystemPath.run(successor), RunActor.Command.cancel)
+        }
+        if open.stall != nil { self.giveUpUndo(because: "it was canceled while it waited for fitting code") }
+        self.stop(RunEnd(status: .canceled))
+        if self.record.open?.hasUndo == true || self.record.open?.undoing != nil {
+            self.turn.reply(true, entries: [Array("undoing".utf8)])
+        }
+    }
+
+    /// Cancels the children and the timers of the open waits, and records nothing.
+    mutating func dropWaits() {
+        for (key, wait) in (self.record.open?.waits ?? [:]).sorted(by: { $0.key < $1.key }) {
             if let child = wait.child {
                 self.cancelChild(child)
             } else {
                 self.turn.cancelTimer(Self.timer(ofSleep: key))
             }
         }
+        self.record.open?.waits = [:]
+        self.record.open?.receivers = nil
+    }
+
+    mutating func finish(_ end: RunEnd, exchange: [[UInt8]] = []) {
+        self.dropWaits()
+        guard let open = self.record.open, !self.beginUndo() else { return }
+        var end = end
+        end.at = self.turn.now
+        if let stop = open.stop { (end.status, end.error) = (stop.status, stop.error) }
+        self.endUndo(&end)
         let files = end.status == .completed ? end.files : nil
         if let files, self.record.session == nil {
             self.turn.tell(SystemPath.files(self.record.agent), GateActor.Command.writeFiles(files))
@@ -220,11 +268,15 @@ struct RunMachine {
         where gate.isSession || open.place != .released {
             let keeps = index == 0 && self.record.session != nil && end.status != .failed
             self.turn.leave(
-                gate, exchange: keeps ? exchange : [], files: keeps ? files : nil, usage: open.usage,
+                gate, exchange: keeps ? exchange : [], files: keeps ? files : nil,
+                usage: self.record.lineage?.next == nil || end.status != .completed ? open.usage : nil,
                 attached: keeps ? end.sessionBlob : nil)
         }
         if let questions = open.questions { self.tellParent(.settled(questions: questions)) }
-        self.tellParent(of: end, usage: open.usage)
+        if self.record.lineage?.next == nil {
+            self.tellParent(of: end, usage: open.usage)
+            self.tellOrigin(isOpen: false)
+        }
         self.reportEnd(end, usage: open.usage)
         if let claim = open.claim { self.turn.notify(claim.host, of: .attempt(self.turn.runID)) }
         if open.timeout != nil { self.turn.cancelTimer("timeout") }
@@ -234,11 +286,11 @@ struct RunMachine {
         }
         self.turn.state[RunActor.definitionKey] = nil
         if end.outputStep != nil { end.output = nil }
-        (end.parentBlob, end.files, end.sessionBlob) = (nil, nil, nil)
+        (end.parentBlob, end.files, end.sessionBlob, end.findings) = (nil, nil, nil, nil)
         self.append(.finished(end))
-        self.record.status = end.status
+        (self.record.status, self.record.budget) = (end.status, open.budget)
         self.record.open = nil
-        if let slot = self.record.slot { self.turn.updateIndex(slot, self.record.indexEntry(of: self.turn.runID)) }
+        if let slot = self.record.slot { self.turn.updateIndex(slot, self.record.oldIndexEntry(of: self.turn.runID)) }
     }
 
     private mutating func tellParent(of end: RunEnd, usage: Usage) {
@@ -249,10 +301,10 @@ struct RunMachine {
         case .canceled: step.error = AgentError(.childCanceled, "the run of \(self.record.agent) was canceled")
         default: break
         }
-        self.tellParent(.waitEnded(step))
+        self.tellParent(.waitEnded(step.inheriting(end.findings)))
     }
 
-    private mutating func delete() throws(MeshError) {
+    mutating func delete() throws(MeshError) {
         guard self.record.open == nil else {
             throw MeshError(
                 .conflict, "run \(self.turn.runID) has not ended",
@@ -270,6 +322,9 @@ struct RunMachine {
         let old = self.before?.indexEntry(of: self.turn.runID)
         let new = self.isDeleted ? nil : self.record.indexEntry(of: self.turn.runID)
         guard old != new else { return }
+        if old == nil || new == nil {
+            self.turn.write(new.map { _ in [0x31] }, toPartition: RunIDs.prefix + self.turn.runID)
+        }
         let (keys, value) = (new.map { RunIndex.keys(of: $0, order: order) } ?? [], new.map { JSON.encode($0) })
         for key in old.map({ RunIndex.keys(of: $0, order: order) }) ?? [] where !keys.contains(key) {
             self.turn.write(nil, toPartition: key)

@@ -1,4 +1,5 @@
 internal import MeshAPI
+internal import MeshWorkers
 
 /// A run actor's state apart from its journal. This is a stored format, like `JournalEntry`.
 struct RunRecord: Codable, Sendable {
@@ -25,6 +26,21 @@ struct RunRecord: Codable, Sendable {
         var wasParked: Bool?
         /// Why the code cannot continue from the journal.
         var stall: String?
+        /// The step at which it differs, and when the attempt that found this began.
+        var stallStep: String?
+        var stallTried: UInt64?
+        /// The version that the next attempt of a stalled run tries.
+        var trial: String?
+        /// Without a worker of its version, the run waits.
+        var waitsForVersion: Bool?
+        /// The steps that wait for a signal, in order. Never empty.
+        var receivers: [Receiver]?
+        /// A completed step must be undone if the run is stopped.
+        var hasUndo: Bool?
+        /// How the run ends once its steps are undone.
+        var undoing: RunEnd?
+        /// Of a retry whose journal is still being copied.
+        var hold: RunFork?
         /// The steps that the run actor will end, by their keys.
         var waits: [String: Wait] = [:]
         /// When the last of the open sleeps ends.
@@ -54,7 +70,8 @@ struct RunRecord: Codable, Sendable {
         private enum CodingKeys: String, CodingKey {
             case gates, admitted, history, timeout, watchers, dispatch, isScheduled, due, claim, failures, isParked
             case wasParked, stall, waits, sleepEnd, place, canceledWaits, questions, timeoutDue, timeoutLeft, budget
-            case spent, needsWorker, stop, usage, unreported, waitStarts
+            case spent, needsWorker, stop, usage, unreported, waitStarts, stallStep, stallTried, trial
+            case waitsForVersion, receivers, hasUndo, undoing, hold
         }
 
         /// The gate that must admit the run before it can go on.
@@ -67,7 +84,7 @@ struct RunRecord: Codable, Sendable {
     /// What ends a step that outlives its attempt. It is stored as the child's id, or as an empty text.
     enum Wait: Codable, Equatable, Sendable {
         case child(String)
-        /// A sleep, or a question.
+        /// A sleep, a question or a signal.
         case timer
 
         var child: String? { if case .child(let id) = self { id } else { nil } }
@@ -81,6 +98,13 @@ struct RunRecord: Codable, Sendable {
             var container = encoder.singleValueContainer()
             try container.encode(self.child ?? "")
         }
+    }
+
+    struct Receiver: Codable, Sendable {
+        var key: String
+        var name: String
+
+        private enum CodingKeys: String, CodingKey { case key, name }
     }
 
     enum LimitPlace: String, Codable, Sendable {
@@ -103,8 +127,15 @@ struct RunRecord: Codable, Sendable {
         var begun: [Int] = []
         /// Until then the attempt may begin steps without asking, so only its own node can give it up.
         var leaseEnd: UInt64?
+        /// Of its worker.
+        var code: WorkerVersion?
+        var at: UInt64?
+        /// Its node is stopping, so it does not count as a failure.
+        var isExcused: Bool?
 
-        private enum CodingKeys: String, CodingKey { case token, host, node, steps, begunBelow, begun, leaseEnd }
+        private enum CodingKeys: String, CodingKey {
+            case token, host, node, steps, begunBelow, begun, leaseEnd, code, at, isExcused
+        }
 
         /// Returns false for an ordinal that was seen before.
         mutating func admit(_ ordinal: Int) -> Bool {
@@ -138,11 +169,24 @@ struct RunRecord: Codable, Sendable {
     var keyMarker: KeyMarker?
     var attachments: Attachments?
     var digitsDigest: String?
+    var tags: RunTags?
+    var isDetached: Bool?
+    /// Of the worker that has last recorded a step, or else of the contract that accepted the run.
+    var code: WorkerVersion?
+    /// Of the worker that recorded the copied steps, until the run records one of its own.
+    var copiedCode: WorkerVersion?
+    var lineage: Lineage?
+    /// Of a run that has ended, for its retry.
+    var budget: Budget?
 
     private enum CodingKeys: String, CodingKey {
         case agent, session, parent, fingerprint, created, retention, status, attempts, journal, order, slot, trace
-        case open, owner, tokensPerDay, keyMarker, attachments, digitsDigest
+        case open, owner, tokensPerDay, keyMarker, attachments, digitsDigest, tags, isDetached, code, copiedCode
+        case lineage, budget
     }
+
+    /// The code that a replay is compared with.
+    var writer: WorkerVersion? { self.copiedCode ?? self.code }
 
     /// The id of the child that a step of this run starts, unless the attempt chooses one in the run's partition.
     func child(at step: String, of run: String) -> String { digest(run, String(self.created), step) }

@@ -1,5 +1,6 @@
 internal import MeshAPI
 internal import MeshCore
+internal import MeshWorkers
 
 /// Everything that starts a run. It waits in mailboxes, so it is a stored format, like `JournalEntry`.
 struct RunRequest: Codable, Sendable {
@@ -44,11 +45,20 @@ struct RunRequest: Codable, Sendable {
     var inputDigest: String?
     /// Of the numbers that the fingerprint may have rounded. Nil if there are none.
     private(set) var digitsDigest: String?
+    var tags: RunTags?
+    /// Of the contract that has accepted the input.
+    var code: WorkerVersion?
+    var waitsForVersion: Bool?
+    var lineage: Lineage?
+    var fork: RunFork?
+    /// Of the runs that it continues: for their parent, and against their budget.
+    var usage: Usage?
+    var spent: Usage?
 
     private enum CodingKeys: String, CodingKey {
         case agent, session, input, variables, definition, gates, timeout, retention, parent, budget, owner
         case tokensPerDay, watchers, large, traceparent, keyMarker, claim, created, isDetached, inputDigest
-        case attachments, digitsDigest
+        case attachments, digitsDigest, tags, code, waitsForVersion, lineage, fork, usage, spent
     }
 
     init(
@@ -94,8 +104,10 @@ struct Gate: Codable, Hashable, Sendable {
     var capacity: Int
     /// Of a limit: the run keeps its place however long it waits.
     var isKept: Bool?
+    /// Of a session: the run fails instead of waiting.
+    var rejects: Bool?
 
-    private enum CodingKeys: String, CodingKey { case path, capacity, isKept }
+    private enum CodingKeys: String, CodingKey { case path, capacity, isKept, rejects }
 
     var actor: ActorPath? { try? ActorPath(self.path) }
     var isSession: Bool { self.actor?.segments.dropFirst().first == SystemPath.session.rawValue[...] }

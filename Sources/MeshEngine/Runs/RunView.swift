@@ -33,12 +33,45 @@ public struct RunView: Codable, Sendable {
     /// Only of a run that has any.
     public var sources: [RunSource]?
     public var files: [RunFile]?
+    /// Of the workers that execute it: given, or derived from their source.
+    @Nullable public var version: String?
+    /// These two are nil only in the answer of an older node.
+    public var labels: [String: String]?
+    public var priority: Int?
+    @Nullable public var user: String?
+    @Nullable public var forkedFrom: String?
+    @Nullable public var stalled: RunStall?
+    public var retriedAs: String?
+    public var continuedAs: String?
+    public var continuedFrom: String?
+    /// Only while it undoes its steps after a cancel or a timeout.
+    public var undoing: Bool?
 
     private enum CodingKeys: String, CodingKey {
         case id, agent, session, status, input, output, error, usage, attempts, parent, question, steps, created, ended
-        case questions, owner, truncated, sources, files
+        case questions, owner, truncated, sources, files, version, labels, priority, user, stalled, undoing
+        case forkedFrom = "forked_from"
+        case retriedAs = "retried_as"
+        case continuedAs = "continued_as"
+        case continuedFrom = "continued_from"
         case waitingFor = "waiting_for"
         case traceID = "trace_id"
+    }
+}
+
+/// Why the code cannot continue from a run's journal.
+public struct RunStall: Codable, Sendable {
+    /// The key of the recorded step that differs. Nil if it is the input.
+    @Nullable public var step: String?
+    public var reason: String
+
+    init(at step: String?, _ reason: String) { (self._step, self.reason) = (Nullable(wrappedValue: step), reason) }
+}
+
+extension KeyedDecodingContainer {
+    /// The answer of an older node lacks the newer fields.
+    func decode<Value>(_ type: Nullable<Value>.Type, forKey key: Key) throws -> Nullable<Value> {
+        Nullable(wrappedValue: try self.decodeIfPresent(Value.self, forKey: key))
     }
 }
 
@@ -62,4 +95,6 @@ public struct StepView: Codable, Sendable {
     public var truncated: Bool?
     /// Only if a model's request had to leave something out.
     public var warnings: [String]?
+    /// Only if a retry has copied it from the run that executed it.
+    public var copied: Bool?
 }

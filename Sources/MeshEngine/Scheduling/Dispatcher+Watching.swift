@@ -23,10 +23,12 @@ extension Dispatcher {
                 guard case .ready(let due) = entry.work.stage, due ?? 0 <= wallClock() else { continue }
                 self.change(entry.work.queue) { $0.move(run, from: entry, to: .queued) }
             }
+            self.offerStalledRuns()
             guard case let now = ContinuousClock.now, now - checked >= period else { continue }
             checked = now
             let old = watched.filter { now - $0.entry.since >= period }
             self.checkHosts(of: old)
+            self.countStalledRuns()
             self.lookForCycles(from: old.filter { $0.entry.phase == .gated })
         }
     }

@@ -19,6 +19,10 @@ struct Dispatcher: MeshService {
             var asking: Set<NodeID> = []
             var silent: [NodeID: ContinuousClock.Instant] = [:]
             var isLookingForCycles = false
+            /// When this node first saw each worker that is attached, by its instance.
+            var arrivals: [String: UInt64] = [:]
+            /// The agents that the gauge of stalled runs has counted.
+            var stalledAgents: Set<String> = []
         }
 
         let state = Mutex(State())
@@ -83,13 +87,21 @@ struct Dispatcher: MeshService {
             }
             guard let (run, entry) = next else { return }
             let offer = Executor.Offer(
-                run: run, agent: queue.agent, dispatch: entry.work.dispatch, needsWorker: entry.work.needsWorker)
-            let host = await self.host(of: offer, isWanted: { self.isUnchanged(run, entry) })
+                run: run, agent: queue.agent, dispatch: entry.work.dispatch, needsWorker: entry.work.needsWorker,
+                need: queue.need, priority: entry.work.priority)
+            let isWanted: @Sendable () -> Bool = { self.isUnchanged(run, entry) && !self.isOvertaken(offer) }
+            let host = await self.host(of: offer, isWanted: isWanted)
             self.change(nil) {
                 $0.move(run, from: entry, to: host.map { .hosted(by: $0, token: offer.token) } ?? .queued)
             }
-            if host == nil, self.isUnchanged(run, entry) { try? await Task.sleep(for: Self.pause) }
+            if host == nil, isWanted() { try? await Task.sleep(for: Self.pause) }
         }
+    }
+
+    /// A run with a higher priority has come to this node since the offer was made.
+    func isOvertaken(_ offer: Executor.Offer) -> Bool {
+        let queue = RunWork.Queue(agent: offer.agent, needsWorker: offer.needsWorker, need: offer.need)
+        return self.shared.state.withLock { $0.backlog.has(queue, above: offer.priority) }
     }
 
     func isUnchanged(_ run: String, _ entry: Backlog.Entry) -> Bool {
@@ -99,16 +111,17 @@ struct Dispatcher: MeshService {
     /// The node that has taken the offer.
     private func host(of offer: Executor.Offer, isWanted: @escaping @Sendable () -> Bool) async -> NodeID? {
         let (executor, local) = (self.engine.executor, self.engine.mesh.localNode)
-        let hosts = executor.hosts(for: offer.run, of: offer.agent, needsWorker: offer.needsWorker)
+        let route = offer.needsWorker ? self.engine.route(of: offer.agent, offer.need) : nil
+        let hosts = executor.hosts(for: offer.run, of: offer.agent, route: route)
         for host in hosts.prefix(Self.hostsMax) where await executor.send(offer, to: host) { return host }
         var offer = offer
         offer.waits = true
-        guard offer.needsWorker else {
+        guard let route else {
             guard let best = hosts.first else { return nil }
             return await executor.send(offer, to: best) ? best : nil
         }
         // All leaders wait at the worker's own node, where they take turns.
-        let serving = self.engine.settings.isEphemeral ? [] : self.engine.workers?.nodes(serving: offer.agent) ?? []
+        let serving = self.engine.settings.isEphemeral ? [] : self.engine.workers?.nodes(serving: route) ?? []
         guard let host = serving.first, host != local else {
             return await executor.acceptWithNextWorker(offer, keepsWaiting: isWanted) ? local : nil
         }

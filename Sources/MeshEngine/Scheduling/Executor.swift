@@ -14,6 +14,8 @@ struct Executor: MeshService {
         var agent: String
         var dispatch: Int
         var needsWorker: Bool
+        var need: RunWork.Need?
+        var priority: Int?
         var token = randomID()
         /// For room, or for a worker.
         var waits = false
@@ -68,10 +70,10 @@ struct Executor: MeshService {
     // MARK: Choosing
 
     /// Best first. This node comes first unless the agent prefers another, since it then needs no network.
-    func hosts(for run: String, of agent: String, needsWorker: Bool) -> [NodeID] {
+    func hosts(for run: String, of agent: String, route: AgentRoute?) -> [NodeID] {
         let local = self.mesh.localNode
-        if needsWorker, let hub = self.engine.workers {
-            let nodes = hub.nodesWithRoom(for: agent)
+        if let route, let hub = self.engine.workers {
+            let nodes = hub.nodesWithRoom(for: route)
             return self.engine.settings.isEphemeral ? nodes.filter { $0 == local } : nodes
         }
         let placement = self.placement(of: agent)
@@ -105,26 +107,36 @@ struct Executor: MeshService {
     func reserve(_ run: String, for request: RunRequest) -> Place? {
         if let call = self.engine.directCall(of: run) {
             return Place(
-                for: run, token: randomID(), room: self.engine.room.force(), lease: call.lease, in: self.engine)
+                for: run, token: randomID(), room: self.engine.room.force(), lease: call.lease,
+                code: call.lease.channel.versions[request.agent], in: self.engine)
         }
         let (agent, needsWorker) = (request.agent, request.needsWorker && self.engine.workers != nil)
+        let route = needsWorker ? self.engine.route(for: request) : nil
         guard self.mesh.usesPartitionKeys, request.gates.isEmpty, !self.mesh.isDraining,
-            !self.engine.dispatcher.has(RunWork.Queue(agent: agent, needsWorker: request.needsWorker)),
+            !self.engine.dispatcher.has(
+                RunWork.Queue(agent: agent, needsWorker: request.needsWorker, need: request.need)),
             self.placement(of: agent).isEmpty
-                || self.hosts(for: run, of: agent, needsWorker: needsWorker).first == self.mesh.localNode,
+                || self.hosts(for: run, of: agent, route: route).first == self.mesh.localNode,
             let room = self.engine.room.take()
         else { return nil }
-        let lease = needsWorker ? self.engine.workers?.takeSlot(for: agent, yieldsToOthers: true) : nil
+        let lease = route.flatMap { self.engine.workers?.takeSlot(for: $0, yieldsToOthers: true) }
         guard lease != nil || !needsWorker else { return nil }
-        return Place(for: run, token: randomID(), room: room, lease: lease, in: self.engine)
+        return Place(
+            for: run, token: randomID(), room: room, lease: lease, code: lease?.channel.versions[agent], in: self.engine
+        )
     }
 
     private func accept(_ offer: Offer) async -> Bool {
         guard !self.mesh.isDraining else { return false }
         let needsWorker = offer.needsWorker && self.engine.workers != nil
-        if needsWorker, offer.waits { return await self.acceptWithNextWorker(offer) { true } }
-        let lease = needsWorker ? self.engine.workers?.takeSlot(for: offer.agent, yieldsToOthers: false) : nil
-        guard lease != nil || !needsWorker, let (place, permit) = await self.admit(offer, lease: lease) else {
+        if needsWorker, offer.waits {
+            return await self.acceptWithNextWorker(offer) { !self.engine.dispatcher.isOvertaken(offer) }
+        }
+        let route = needsWorker ? self.engine.route(of: offer.agent, offer.need) : nil
+        let lease = route.flatMap { self.engine.workers?.takeSlot(for: $0, yieldsToOthers: false) }
+        guard lease != nil || !needsWorker,
+            let (place, permit) = await self.admit(offer, lease: lease, on: lease?.channel)
+        else {
             return false
         }
         self.execute(in: place) { try await self.claim(offer.dispatch, in: place, holding: permit) }
@@ -137,12 +149,16 @@ struct Executor: MeshService {
         let (answers, answer) = AsyncStream.makeStream(of: Bool.self)
         self.engine.tasks.spawn {
             defer { answer.finish() }
+            let route = self.engine.route(of: offer.agent, offer.need)
+            let isCurrent = { keepsWaiting() && route == self.engine.route(of: offer.agent, offer.need) }
             let isWanted: (Duration) -> Bool = { waited in
-                keepsWaiting() && waited < Self.workerWait
+                isCurrent() && waited < Self.workerWait
                     && (waited < .seconds(1) || self.unavailability(of: offer.agent) == nil)
             }
-            try? await hub.withChannel(to: .agent(offer.agent), keepsWaiting: isWanted) { channel in
-                guard let (place, permit) = await self.admit(offer, lease: nil) else { return }
+            try? await hub.withChannel(to: .route(route), keepsWaiting: isWanted) { channel in
+                guard isCurrent(), let (place, permit) = await self.admit(offer, lease: nil, on: channel) else {
+                    return
+                }
                 answer.yield(true)
                 await self.attempt(in: place, on: channel) {
                     try await self.claim(offer.dispatch, in: place, holding: permit)
@@ -153,7 +169,9 @@ struct Executor: MeshService {
     }
 
     /// A claim waits its turn among the node's commands, so a node that is behind begins no further attempts.
-    private func admit(_ offer: Offer, lease: WorkerLease?) async -> (Place, Permits.Permit)? {
+    private func admit(_ offer: Offer, lease: WorkerLease?, on channel: WorkerChannel?) async -> (
+        Place, Permits.Permit
+    )? {
         var room = self.engine.room.take()
         if room == nil, offer.waits {
             room = await self.engine.room.wait(in: offer.agent, timeout: Self.offerWait)
@@ -161,7 +179,10 @@ struct Executor: MeshService {
         guard let room,
             let permit = await self.engine.commands.wait(in: "claim " + offer.agent, timeout: Self.offerWait)
         else { return nil }
-        return (Place(for: offer.run, token: offer.token, room: room, lease: lease, in: self.engine), permit)
+        let code = channel?.versions[offer.agent]
+        return (
+            Place(for: offer.run, token: offer.token, room: room, lease: lease, code: code, in: self.engine), permit
+        )
     }
 
     // MARK: Attempts
@@ -169,7 +190,8 @@ struct Executor: MeshService {
     /// Nil if the run needs no attempt, or has another one. A repeat with the same place gets the same attempt.
     func claim(_ dispatch: Int, in place: Place, holding permit: Permits.Permit? = nil) async throws -> Launch? {
         let command = RunActor.Command.claim(
-            dispatch: dispatch, token: place.claim.token, host: place.claim.host, node: place.claim.node)
+            dispatch: dispatch, token: place.claim.token, host: place.claim.host, node: place.claim.node,
+            code: place.claim.code)
         let (verdict, lines): (RunActor.Verdict, _) = try await self.engine.actors.persistent.call(
             run: place.run, command, holding: permit)
         guard case .accepted = verdict, let definition = lines.first else { return nil }

@@ -16,10 +16,13 @@ final class Place: Sendable {
     private let subscription: RunService.Subscription
     private let engine: Engine
 
-    init(for run: String, token: String, room: Permits.Permit, lease: WorkerLease?, in engine: Engine) {
+    init(
+        for run: String, token: String, room: Permits.Permit, lease: WorkerLease?, code: WorkerVersion?,
+        in engine: Engine
+    ) {
         let (node, inbox) = (engine.mesh.localNode, Attempt.Inbox(period: min(.seconds(1), engine.settings.parkAfter)))
         self.run = run
-        self.claim = RunRecord.Claim(token: token, host: node.description, node: engine.mesh.name(of: node))
+        self.claim = RunRecord.Claim(token: token, host: node.description, node: engine.mesh.name(of: node), code: code)
         (self.room, self.lease, self.inbox, self.engine) = (room, lease, inbox, engine)
         self.subscription = engine.live.subscribe(to: .attempt(run)) { inbox.receive($0) }
         _ = engine.tokens.withLock { $0.insert(token) }

@@ -1,6 +1,9 @@
+internal import MeshWorkers
+
 /// What the leader of a run's partition must do for the run. This is a stored format, like `JournalEntry`.
 ///
-/// It is derived from the record, and stored as a key of the partition. A parked or finished run has none.
+/// It is derived from the record, and stored as a key of the partition. A finished run has none, and a parked one only
+/// if it has stalled.
 struct RunWork: Codable, Equatable, Sendable {
     enum Stage: Codable, Equatable, Sendable {
         /// It waits at a gate. The gate's path is given if the run's ancestors hold gates, so that it may be in a cycle.
@@ -9,14 +12,28 @@ struct RunWork: Codable, Equatable, Sendable {
         case ready(due: UInt64?)
         /// An attempt on this node has claimed it.
         case claimed(host: String, token: String)
+        /// It waits for a worker that has attached after this time.
+        case stalled(since: UInt64)
 
-        private enum CodingKeys: String, CodingKey { case gated, ready, claimed }
+        private enum CodingKeys: String, CodingKey { case gated, ready, claimed, stalled }
     }
 
-    /// Runs that wait for the same thing. An agent has two queues if its kind has changed under open runs.
+    /// What a run asks of its worker; see `Engine.route`.
+    struct Need: Codable, Hashable, Sendable {
+        var version: String?
+        var hasBegun: Bool?
+        /// No other version will do.
+        var waits: Bool?
+        var suspicion: Int?
+
+        private enum CodingKeys: String, CodingKey { case version, hasBegun, waits, suspicion }
+    }
+
+    /// Runs that wait for the same thing.
     struct Queue: Hashable, Sendable {
         var agent: String
         var needsWorker: Bool
+        var need: Need?
     }
 
     static let prefix = "w/"
@@ -28,12 +45,14 @@ struct RunWork: Codable, Equatable, Sendable {
     var needsWorker: Bool
     var hasBegun: Bool
     var stage: Stage
+    var need: Need?
+    var priority: Int?
 
-    var queue: Queue { Queue(agent: self.agent, needsWorker: self.needsWorker) }
+    var queue: Queue { Queue(agent: self.agent, needsWorker: self.needsWorker, need: self.need) }
     var suspectGate: String? { if case .gated(let path) = self.stage { path } else { nil } }
 
     private enum CodingKeys: String, CodingKey {
-        case agent, owner, created, dispatch, needsWorker, hasBegun, stage
+        case agent, owner, created, dispatch, needsWorker, hasBegun, stage, need, priority
     }
 }
 
@@ -46,12 +65,29 @@ extension RunRecord {
         } else if let gate = open.awaitedGate {
             stage = .gated(suspect: self.parent?.gates.isEmpty == false ? gate.path : nil)
         } else if open.isParked {
-            return nil
+            guard open.stall != nil else { return nil }
+            stage = .stalled(since: open.stallTried ?? 0)
         } else {
             stage = .ready(due: open.due)
         }
         return RunWork(
             agent: self.agent, owner: self.owner, created: self.created, dispatch: open.dispatch,
-            needsWorker: open.needsWorker == true, hasBegun: self.attempts > 0, stage: stage)
+            needsWorker: open.needsWorker == true, hasBegun: self.attempts > 0, stage: stage,
+            need: open.needsWorker == true ? self.need(open) : nil, priority: self.tags?.priority)
     }
+
+    /// A run whose attempts keep ending without a step may be crashing its workers, so it gets less and less company.
+    private func need(_ open: Open) -> RunWork.Need? {
+        guard self.attempts > 0 || open.undoing != nil else {
+            return self.code?.version.map { RunWork.Need(version: $0) }
+        }
+        return RunWork.Need(
+            version: open.trial ?? self.code?.name, hasBegun: true, waits: open.waitsForVersion,
+            suspicion: open.failures < 2 ? nil : open.failures == 2 ? 1 : AgentRoute.suspicionMax)
+    }
+}
+
+extension RunRequest {
+    /// That of its first attempt.
+    var need: RunWork.Need? { self.code?.version.map { RunWork.Need(version: $0) } }
 }

@@ -7,8 +7,9 @@ internal import MeshCore
 /// gate without them, and the files of its runs without a session are in a gate that no run enters.
 struct GateActor: CommandActor {
     enum Command: Codable, Sendable {
-        /// A run that `returns` has had a place before, and goes ahead of new ones.
-        case enter(run: String, capacity: Int, returns: Bool? = nil)
+        /// A run that `returns` has had a place before, and goes ahead of new ones. One that `rejects` fails instead of
+        /// waiting.
+        case enter(run: String, capacity: Int, returns: Bool? = nil, rank: GateLanes.Rank? = nil, rejects: Bool? = nil)
         /// The run's exchange follows as an entry, if it adds one to the conversation. `attached` has its files.
         case leave(run: String, files: [FileChange]? = nil, usage: Usage? = nil, attached: Blob? = nil)
         /// Answers the `Record` and the conversation from an index.
@@ -35,6 +36,7 @@ struct GateActor: CommandActor {
         /// How many at its start return to the gate.
         var returning: Int?
         var pages: QueuePages?
+        var lanes: GateLanes?
         var timeToLive: UInt64?
         var hasEpisodes: Bool?
         /// One entry for each run: the `ChatMessage`s that it added.
@@ -42,10 +44,10 @@ struct GateActor: CommandActor {
         /// Of the runs that have left.
         var usage: Usage?
 
-        var waitingCount: Int { self.waiting.count + (self.pages?.count ?? 0) }
+        var waitingCount: Int { self.waiting.count + (self.pages?.count ?? 0) + (self.lanes?.count ?? 0) }
 
         private enum CodingKeys: String, CodingKey {
-            case capacity, running, waiting, returning, pages, timeToLive, hasEpisodes, conversation, usage
+            case capacity, running, waiting, returning, pages, lanes, timeToLive, hasEpisodes, conversation, usage
         }
     }
 
@@ -77,14 +79,21 @@ struct GateActor: CommandActor {
         turn.reply(true)
         switch command {
         case .read(let index): return turn.reply(gate, entries: SegmentedLog.page(from: index, in: turn.state))
-        case .readQueue: return turn.reply(gate.waiting + (gate.pages?.all(in: turn) ?? []))
-        case .enter(let run, let capacity, let returns):
+        case .readQueue:
+            return turn.reply(gate.waiting + (gate.pages?.all(in: turn) ?? []) + (gate.lanes?.all(in: turn) ?? []))
+        case .enter(let run, let capacity, let returns, let rank, let rejects):
             // A repeat that is not noticed here is admitted after its run has ended, and leaves at once.
             guard SystemPath.isSegment(run), !gate.running.contains(run), !gate.waiting.contains(run),
                 gate.pages?.endsWith(run, in: turn) != true
             else { return }
+            if rejects == true, let other = gate.running.first {
+                let error = AgentError(wrapping: MeshError.sessionIsBusy(with: other))
+                return turn.tell(SystemPath.run(run), RunActor.Command.refused(error))
+            }
             let limit = self.mayUsePages() ? self.waitingMax : Self.sessionWaitingMax
-            let length = gate.waiting.count + (gate.pages?.length(pageSize: self.pageSize) ?? 0)
+            let length =
+                gate.waiting.count + (gate.pages?.length(pageSize: self.pageSize) ?? 0)
+                + (gate.lanes?.length(pageSize: self.pageSize) ?? 0)
             guard length < limit + (returns == true ? Self.returningMax : 0) else {
                 let error = AgentError(
                     .overloaded, "\(limit) runs already wait at \(turn.path)", hint: "try again when some have ended")
@@ -95,6 +104,8 @@ struct GateActor: CommandActor {
             if returns == true, case let count = gate.returning ?? 0, count < Self.returningMax {
                 gate.waiting.insert(run, at: min(count, gate.waiting.count))
                 gate.returning = count + 1
+            } else if let rank, self.mayUsePages(), self.addToLane(run, rank: rank, of: &gate, in: &turn) {
+                break
             } else if gate.pages == nil, gate.waiting.count < Self.frontMax || !self.mayUsePages() {
                 gate.waiting.append(run)
             } else {
@@ -111,6 +122,7 @@ struct GateActor: CommandActor {
             }
             if !gate.running.contains(run), !gate.waiting.contains(run) {
                 gate.pages = gate.pages?.removing(run, in: &turn)
+                gate.lanes?.remove(run, in: &turn)
             }
             gate.running.removeAll { $0 == run }
             if gate.waiting.prefix(gate.returning ?? 0).contains(run) { gate.returning? -= 1 }
@@ -148,20 +160,34 @@ struct GateActor: CommandActor {
         }
     }
 
+    private func addToLane(_ run: String, rank: GateLanes.Rank, of gate: inout Record, in turn: inout ActorTurn) -> Bool
+    {
+        var lanes = gate.lanes ?? GateLanes()
+        defer { gate.lanes = lanes.isDefault ? nil : lanes }
+        let isOwnEmpty = gate.waiting.count == gate.returning ?? 0 && gate.pages == nil
+        return lanes.add(run, rank: rank, isOwnEmpty: isOwnEmpty, pageSize: self.pageSize, in: &turn)
+    }
+
     /// At most 256 in a turn, which is within the number of messages that a turn may send.
     private func admit(_ gate: inout Record, in turn: inout ActorTurn) {
-        let room = min(256, max(0, gate.capacity - gate.running.count))
-        while gate.waiting.count < room, let pages = gate.pages {
-            let (first, rest) = pages.removingFirst(in: &turn)
-            (gate.waiting, gate.pages) = (gate.waiting + first.filter { !gate.running.contains($0) }, rest)
-        }
-        let admitted = gate.waiting.prefix(room)
         let command = RunActor.Command.admitted(gate: turn.path.description, history: gate.conversation.count)
-        for run in admitted { turn.tell(SystemPath.run(run), command) }
-        // Each run sets the time to live again, since its definition may have none.
-        if !admitted.isEmpty, gate.timeToLive.take() != nil { turn.cancelTimer("expire") }
-        gate.running += admitted
-        gate.waiting.removeFirst(admitted.count)
-        gate.returning = gate.returning.flatMap { $0 > admitted.count ? $0 - admitted.count : nil }
+        for _ in 0..<min(256, max(0, gate.capacity - gate.running.count)) {
+            guard let run = self.next(of: &gate, in: &turn) else { return }
+            turn.tell(SystemPath.run(run), command)
+            gate.running.append(run)
+            // Each run sets the time to live again, since its definition may have none.
+            if gate.timeToLive.take() != nil { turn.cancelTimer("expire") }
+        }
+    }
+
+    private func next(of gate: inout Record, in turn: inout ActorTurn) -> String? {
+        while gate.waiting.isEmpty, let pages = gate.pages {
+            let (first, rest) = pages.removingFirst(in: &turn)
+            (gate.waiting, gate.pages) = (first.filter { !gate.running.contains($0) }, rest)
+        }
+        let (returning, isOwnEmpty) = (gate.returning ?? 0, gate.waiting.isEmpty)
+        if returning == 0, let run = gate.lanes?.next(isOwnEmpty: isOwnEmpty, in: &turn) { return run }
+        gate.returning = returning > 1 ? returning - 1 : nil
+        return isOwnEmpty ? nil : gate.waiting.removeFirst()
     }
 }

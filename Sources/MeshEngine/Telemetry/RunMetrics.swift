@@ -13,6 +13,12 @@ final class RunMetrics: Sendable {
 
     func countExecuting(_ change: Double) { Meter(label: "meshnode_agent_runs_executing").increment(by: change) }
 
+    func setStalled(_ counts: [String: Int]) {
+        for (agent, count) in Dictionary(counts.map { (self.label(agent: $0), $1) }, uniquingKeysWith: +) {
+            Meter(label: "meshnode_runs_stalled", dimensions: [("agent", agent)]).set(count)
+        }
+    }
+
     func countRun(of agent: String, status: RunStatus, milliseconds: UInt64) {
         let agent = ("agent", self.label(agent: agent))
         Counter(label: "meshnode_agent_runs_total", dimensions: [agent, ("status", status.rawValue)]).increment()

@@ -16,9 +16,10 @@ struct DirectCall: Sendable {
     fileprivate func output(of start: RunStart) async throws -> JSONValue? {
         var frame = NodeFrame.Run(start.agent, run: self.run, input: start.input, context: start.variables)
         (frame.ephemeral, frame.owner) = (true, self.request.owner)
+        (frame.labels, frame.user) = (self.request.tags?.labels, self.request.tags?.user)
         try? await self.lease.channel.send(JSON.encode(NodeFrame.run(frame)))
         guard let line = try await self.lease.channel.incoming.peek(),
-            case .frame(.finish(let outcome))? = try? WorkerLine(line), outcome.error == nil,
+            case .frame(.finish(let outcome))? = try? WorkerLine(line), outcome.error == nil, outcome.next == nil,
             outcome.usage?.usage ?? Usage() == Usage(), case let output = outcome.output ?? .null,
             (try? output.checkSize(as: "")) != nil
         else { return nil }
@@ -31,9 +32,10 @@ extension AgentService {
     public func callEphemeral(_ start: RunStart) async throws -> RunHistory {
         let request = try self.request(for: start)
         try await self.checkBudget()
-        guard request.needsWorker, request.gates.isEmpty, request.timeout == nil, self.trace.isEmpty,
+        guard request.needsWorker, request.gates.isEmpty, start.files.isEmpty, request.timeout == nil,
+            self.trace.isEmpty,
             self.telemetry?.sampler == nil, try !self.definition(of: start.agent).agent.contract.streaming,
-            let lease = self.engine.workers?.takeSlot(for: start.agent, yieldsToOthers: true)
+            let lease = self.engine.workers?.takeSlot(for: self.engine.route(for: request), yieldsToOthers: true)
         else { return try await self.ephemeral { try await $0.call(start) } }
         let call = DirectCall(request: request, lease: lease)
         let output: JSONValue?
@@ -52,6 +54,7 @@ extension AgentService {
         let request = call.request
         var record = RunRecord(agent: request.agent, fingerprint: "", created: call.created, retention: 0)
         (record.owner, record.status, record.attempts) = (request.owner, .completed, 1)
+        (record.tags, record.code) = (request.tags, call.lease.channel.versions[request.agent])
         var history = RunHistory(id: call.run, record: record)
         history.apply(.accepted(input: request.input, variables: request.variables))
         history.apply(.attempt(AttemptStart(number: 1, host: "", node: call.lease.channel.node)))

@@ -22,7 +22,15 @@ extension WorkerExecution {
         case .ask(let frame):
             let timeout = frame.timeout.map(Duration.milliseconds)
             return result(try await self.run.ask(frame.prompt, schema: frame.schema ?? [:], timeout: timeout, key: key))
-        case .peek: return self.attempt.recordedEnd(of: key).flatMap(self.result) ?? .absent
+        case .receive(let frame):
+            let step = StepIdentity(key: key, kind: "signal", name: frame.name, input: nil)
+            let timeout = frame.timeout.map(Duration.milliseconds)
+            return result(try await self.attempt.receive(frame.name, timeout: timeout, as: step)).replayed
+        case .file(let index): return result(try await self.attempt.base64(ofFileAt: index))
+        case .patch: return result(try await self.attempt.isPatched(key))
+        case .peek:
+            self.attempt.change { $0.replay?.peek(at: $0.history.steps[key]) }
+            return self.attempt.recordedEnd(of: key).flatMap(NodeFrame.Answer.init) ?? .absent
         case .history(let count): return result(try await self.attempt.conversation(lastExchanges: max(0, count ?? 50)))
         }
     }
@@ -63,5 +71,29 @@ extension WorkerExecution {
                     .answer(key: key, event.kind == .chunk ? .chunk(step: step, event.body.data) : .reset(step: step)))
             }
         }
+    }
+}
+
+extension NodeFrame.Answer {
+    /// Nil for a canceled step: the function that canceled it needs no answer.
+    init?(_ end: StepEnd) {
+        guard end.error != .canceled else { return nil }
+        let value = end.result?.value ?? .null
+        self = .result(
+            end.error.map { NodeFrame.Result(error: $0, files: end.files) } ?? NodeFrame.Result(value, files: end.files)
+        )
+    }
+
+    var replayed: NodeFrame.Answer {
+        guard case .result(var result) = self else { return self }
+        result.replayed = true
+        return .result(result)
+    }
+}
+
+extension NodeFrame.Run {
+    mutating func describe(_ record: RunRecord, isChanged: Bool) {
+        (self.session, self.owner, self.parent) = (record.session, record.owner, record.parent?.run)
+        (self.labels, self.user, self.changed) = (record.tags?.labels, record.tags?.user, isChanged ? true : nil)
     }
 }

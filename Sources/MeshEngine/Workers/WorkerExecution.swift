@@ -22,6 +22,8 @@ final class WorkerExecution: Sendable {
         var open: [String: Open] = [:]
         var body: StepEnd?
         var isWaiting = false
+        /// The keys of the steps that remain to be undone. Nil in an ordinary execution.
+        var undo: [String]?
     }
 
     let run: RunContext
@@ -42,7 +44,13 @@ final class WorkerExecution: Sendable {
     func output() async throws -> JSONValue {
         guard !self.attempt.isStopping else { throw CancellationError() }
         self.run.remember(ChatMessage(.user, self.run.input.text))
-        let finish = try? await self.serve()
+        var finish = try? await self.serve()
+        if let outcome = finish, let stall = self.stall(at: outcome) {
+            self.attempt.note(stall)
+            self.attempt.change { $0.hasReturned = true }
+            try? await self.attempt.suspend()
+            finish = nil
+        }
         if finish == nil {
             // An execution that has lost its worker records nothing more, and the run is dispatched again.
             if !Task.isCancelled, !self.isEphemeral { self.attempt.abandon() }
@@ -59,12 +67,21 @@ final class WorkerExecution: Sendable {
         if let failure = finish.error { throw self.error(failure) }
         let body = self.state.withLock { $0.body }
         if let error = body?.error { throw error }
+        guard self.state.withLock({ $0.undo == nil }) else { throw CancellationError() }
+        if let next = finish.next { try self.attempt.continueAsNew(with: next.input ?? .null) }
         let streamed = self.contract.streaming ? ChunkText.output(body?.text ?? "", values: self.streamsValues) : .null
-        let output = finish.output ?? streamed
+        let output = finish.next == nil ? finish.output ?? streamed : .null
         let files = try await self.attempt.prepareFiles(finish.files ?? [:])
         self.attempt.change { $0.files = files }
-        self.run.remember(ChatMessage(.assistant, output.text))
+        if finish.next == nil { self.run.remember(ChatMessage(.assistant, output.text)) }
         return output
+    }
+
+    /// Why the run must not end as the worker says.
+    private func stall(at outcome: WorkerFrame.Outcome) -> RunStall? {
+        if let undo = self.state.withLock({ $0.undo }) { return undo.isEmpty ? nil : .beforeUndo }
+        guard !self.isEphemeral else { return nil }
+        return self.attempt.state.withLock { $0.stall ?? $0.replay?.stall(atEnd: outcome.error) }
     }
 
     /// A worker that cannot be reached ends the attempt, so that no step records this as its error.
@@ -79,10 +96,17 @@ final class WorkerExecution: Sendable {
 
     /// Returns the `finish` frame, or nil if the worker has gone.
     private func serve() async throws -> WorkerFrame.Outcome? {
-        let record = self.attempt.record
         var start = NodeFrame.Run(self.run, attempt: self.attempt.number)
-        (start.ephemeral, start.owner) = (self.isEphemeral, record.owner)
-        (start.parent, start.traceparent) = (record.parent?.run, record.trace?.traceparent())
+        self.attempt.state.withLock { state in
+            var replay = ReplayCheck(state.history, for: self.channel.versions[self.run.agent])
+            start.describe(state.history.record, isChanged: replay.isChanged)
+            (start.undo, start.traceparent) = (state.history.undoKeys, state.history.record.trace?.traceparent())
+            // An undo replays only as far as its steps.
+            if start.undo != nil { replay.skip(prefix: "") }
+            (state.replay, state.awaitsUndo) = (replay, start.undo != nil)
+        }
+        (start.ephemeral, start.files) = (self.isEphemeral, self.attempt.frameFiles)
+        self.state.withLock { [undo = start.undo] in $0.undo = undo }
         if self.attempt.service.engine.directCall(of: self.run.id) == nil { try await self.send(.run(start)) }
         while case let lines = try await self.channel.incoming.receive(), !lines.isEmpty {
             for line in lines {
@@ -140,16 +164,44 @@ final class WorkerExecution: Sendable {
         case .end(let key, let outcome):
             if key == WorkerFrame.body { try self.checkIsFree(key) }
             self.state.withLock { $0.open[key] }?.frames?.yield(.end(outcome))
-        case .cancel(let key): self.state.withLock { $0.open[key] }?.task.cancel()
+        case .cancel(let key): self.cancel(key)
+        case .skip(let key): self.attempt.change { $0.replay?.skip(prefix: key) }
+        case .stall(let key, let reason): self.attempt.note(RunStall(at: key, String(reason.prefix(1_024))))
         case .step(let key, let step):
             try self.checkIsFree(key)
-            self.beginStep(step, key: key)
+            if self.admits(key) { self.beginStep(step, key: key) }
         case .request(let key, let request):
             try self.checkIsFree(key)
+            guard self.admits(key) || StepStart(request, key: key) == nil else { return }
             self.spawn(key, frames: nil) {
                 if case .ask = request { try await self.untilBodyHasBegun() }
                 return try await self.answer(request, key: key)
             }
+        }
+    }
+
+    /// While the run undoes its steps, nothing else that is new gets an answer.
+    private func admits(_ key: String) -> Bool {
+        guard self.state.withLock({ $0.undo != nil }) else { return true }
+        self.attempt.noteActivity()
+        guard key.hasPrefix(WorkerFrame.undoPrefix) else { return self.attempt.recordedEnd(of: key) != nil }
+        self.attempt.state.withLock { $0.awaitsUndo = false }
+        self.state.withLock { $0.undo?.removeAll { WorkerFrame.undoPrefix + $0 == key } }
+        return true
+    }
+
+    /// Code that does not fit the journal must not cancel a question or a child that fitting code waits for.
+    private func cancel(_ key: String) {
+        guard let task = self.state.withLock({ $0.open[key] })?.task else { return }
+        let (start, isSafe) = self.attempt.state.withLock { state in
+            let start = state.history.steps[key]?.start
+            return (start, state.stall == nil && state.replay?.patience(for: start) == nil)
+        }
+        guard let start, !isSafe else { return task.cancel() }
+        self.attempt.service.engine.tasks.spawn { [attempt = self.attempt] in
+            guard let outcome = try? await attempt.awaitReplay(before: start) as RunStall?? else { return }
+            if let stall = outcome { return attempt.note(stall) }
+            if attempt.state.withLock({ $0.stall == nil }) { task.cancel() }
         }
     }
 
@@ -163,11 +215,10 @@ final class WorkerExecution: Sendable {
     }
 
     private func beginStep(_ frame: WorkerFrame.Step, key: String) {
-        let start = StepStart(
-            key: key, kind: String((frame.kind ?? "step").prefix(64)), name: frame.name.map { String($0.prefix(128)) },
-            digest: frame.digest.map { String($0.prefix(64)) }, node: self.channel.node, values: frame.values)
+        var start = StepStart(frame, key: key)
+        start.node = self.channel.node
         let (frames, continuation) = AsyncStream.makeStream(of: StepFrame.self)
-        self.spawn(key, frames: continuation) {
+        self.spawn(key, frames: continuation) { [start] in
             var outcome: StepEnd?
             let end = try await self.attempt.execute(start, mode: frame.once == true ? .once : .lazy) { step in
                 let order = NodeFrame.Execute(
@@ -179,7 +230,7 @@ final class WorkerExecution: Sendable {
                 if let error = outcome?.error { throw error }
                 return end.value ?? .null
             }
-            guard let outcome, outcome.error == end.error else { return self.result(of: end) }
+            guard let outcome, outcome.error == end.error else { return NodeFrame.Answer(end) }
             return .recorded
         }
     }
@@ -231,26 +282,21 @@ final class WorkerExecution: Sendable {
         throw CancellationError()
     }
 
-    /// The frame for a step's end. A canceled step has none: the function that canceled it will do so again.
-    func result(of end: StepEnd) -> NodeFrame.Answer? {
-        guard end.error != .canceled else { return nil }
-        if let error = end.error { return .result(NodeFrame.Result(error: error, files: end.files)) }
-        return .result(NodeFrame.Result(end.result?.value ?? .null, files: end.files))
-    }
-
     /// Runs `answer` in a task, and sends the frame that it returns.
     private func spawn(
         _ key: String, frames: AsyncStream<StepFrame>.Continuation?,
         _ answer: @escaping @Sendable () async throws -> NodeFrame.Answer?
     ) {
+        let wasRecorded = self.attempt.recordedEnd(of: key) != nil
         self.state.withLock { state in
             let task = Task {
                 var frame: NodeFrame.Answer?
                 do { frame = try await answer() } catch {
                     self.attempt.abandon(ifMeshFailed: error)
                     guard !self.attempt.state.withLock({ $0.isOver }) else { return }
-                    frame = self.result(of: StepEnd(key: key, error: AgentError(wrapping: error)))
+                    frame = NodeFrame.Answer(StepEnd(key: key, error: AgentError(wrapping: error)))
                 }
+                if wasRecorded { frame = frame?.replayed ?? .canceled }
                 frames?.finish()
                 self.state.withLock { $0.open[key] = nil }
                 await self.updateSlot()

@@ -5,6 +5,8 @@ public import MeshWorkers
 
 /// The contract of an agent that workers execute. It is the stored spec of a definition of the kind `Function`.
 struct FunctionSpec: Codable, Sendable {
+    enum OnNewVersion: String, Codable, Sendable { case replay, wait }
+
     var name: String
     var description: String?
     var version: String?
@@ -22,9 +24,22 @@ struct FunctionSpec: Codable, Sendable {
     var holdsSlot: Bool?
     /// The `kind: Worker` that registered it.
     var worker: String?
+    var source: String?
+    var onNewVersion: OnNewVersion?
+    /// See `Deployment`. These two are the mesh's, and not the worker's.
+    var seen: [String]?
+    var pinned: String?
+
+    var deployment: Deployment {
+        Deployment(
+            code: WorkerVersion(sent: self.version, source: self.source), seen: self.seen ?? [], pinned: self.pinned,
+            waits: self.onNewVersion == .wait)
+    }
 
     private enum CodingKeys: String, CodingKey {
-        case name, description, version, namespace, labels, tags, streaming, invocable, mcp, worker
+        case name, description, version, namespace, labels, tags, streaming, invocable, mcp, worker, source, seen,
+            pinned
+        case onNewVersion = "on_new_version"
         case inputSchema = "input_schema"
         case outputSchema = "output_schema"
         case chunkSchema = "chunk_schema"
@@ -65,8 +80,8 @@ public struct WorkerRegistry: Sendable {
     private static let contractsMax = 256
 
     public let hub: WorkerHub
-    private let mesh: any MeshClient
-    private let apply: Apply
+    let mesh: any MeshClient
+    let apply: Apply
 
     public init(hub: WorkerHub, mesh: any MeshClient, apply: @escaping Apply) {
         self.hub = hub
@@ -80,6 +95,7 @@ public struct WorkerRegistry: Sendable {
         var contract = AgentContract(name: spec.name)
         (contract.kind, contract.description, contract.version) = (self.kind, spec.description ?? "", spec.version)
         (contract.namespace, contract.labels, contract.tags) = (spec.namespace, spec.labels ?? [:], spec.tags ?? [])
+        if spec.source != nil { contract.version = spec.version ?? WorkerVersion.placeholder }
         // The SDK widens the schema by what it converts, and keeps the one to show.
         contract.inputSchema = spec.inputSchema?["x-declared"] ?? spec.inputSchema ?? [:]
         contract.outputSchema = spec.outputSchema ?? [:]
@@ -87,20 +103,27 @@ public struct WorkerRegistry: Sendable {
         contract.invocable = spec.invocable ?? true
         contract.mcp = spec.mcp
         // A schema that this node cannot check is left to the worker.
-        return Agent(
+        var agent = Agent(
             contract, inputSchema: try? JSONSchema(spec.inputSchema ?? [:]),
             timeout: spec.timeout.map { .milliseconds($0) }, concurrencyMax: spec.concurrencyMax.map { max(1, $0) },
             holdsSlot: spec.holdsSlot ?? false
         ) { _ in
             throw AgentError(.notAvailable, "\(spec.name) runs on workers, and this node cannot reach any")
         }
+        agent.deployment = spec.deployment
+        return agent
     }
 
     /// Serves one worker until its connection ends.
     public func serve(_ socket: any WorkerSocket, as caller: Caller) async {
-        await self.hub.serve(socket, isRestricted: caller.role != .admin) {
-            try Self.check($0, against: caller)
-            try await self.register($0)
+        let (registered, continuation) = AsyncStream.makeStream(of: [FunctionSpec].self)
+        await withDiscardingTaskGroup { group in
+            group.addTask { for await specs in registered { await self.keepContracts(specs) } }
+            await self.hub.serve(socket, isRestricted: caller.role != .admin) {
+                try Self.check($0, against: caller)
+                continuation.yield(try await self.register($0))
+            }
+            group.cancelAll()
         }
     }
 
@@ -129,15 +152,16 @@ public struct WorkerRegistry: Sendable {
             isKnown: !agents.isEmpty || !actors.isEmpty)
     }
 
-    private func register(_ hello: WorkerHello) async throws {
+    private func register(_ hello: WorkerHello) async throws -> [FunctionSpec] {
         let (agents, actors) = (hello.agents ?? [], hello.actors ?? [])
         guard agents.count + actors.count <= Self.contractsMax else {
             throw MeshError(
                 .tooLarge, "a worker has at most \(Self.contractsMax) agents and actors",
                 hint: "spread them over several workers")
         }
+        let specs = try agents.map { try self.spec(from: $0, worker: hello.worker) }
         let definitions =
-            try agents.map { try self.definition(ofAgent: $0, worker: hello.worker) }
+            try specs.map { try Self.definition(of: self.specToStore(for: $0, isNew: true)) }
             + actors.map { try self.definition(ofActor: $0, worker: hello.worker) }
         var changed: [ActorDefinition] = []
         for definition in definitions {
@@ -154,17 +178,26 @@ public struct WorkerRegistry: Sendable {
             if existing != definition { changed.append(definition) }
         }
         if !changed.isEmpty { try await self.apply(changed) }
+        return specs
     }
 
-    private func definition(ofAgent json: JSONValue, worker: String?) throws -> ActorDefinition {
+    private func spec(from json: JSONValue, worker: String?) throws -> FunctionSpec {
         var spec = try Self.decode(FunctionSpec.self, from: json)
+        guard spec.source == nil || [spec.version, spec.source].allSatisfy({ 1...128 ~= $0?.utf8.count ?? 1 }) else {
+            throw MeshError(.invalidArgument, "the version of '\(spec.name.prefix(64))' must have 1 to 128 bytes")
+        }
+        (spec.seen, spec.pinned) = (nil, nil)
+        spec.worker = worker ?? self.owner(of: AgentCatalog.key(of: spec.name))
+        return spec
+    }
+
+    static func definition(of spec: FunctionSpec) throws -> ActorDefinition {
         let key = AgentCatalog.key(of: spec.name)
         guard ActorDefinition.isDottedName(spec.name), let path = try? PathPattern("/meshnode/" + key) else {
             throw MeshError(
                 .invalidArgument, "'\(spec.name.prefix(64))' is not a valid name for an agent",
                 hint: "use up to 63 letters, digits and '_.-', beginning with a letter or a digit")
         }
-        spec.worker = worker ?? self.owner(of: key)
         return ActorDefinition(
             name: key, path: path, handler: .named(kind: Self.kind, spec: JSON.encode(spec)),
             source: Self.source(Self.kind, spec.name))

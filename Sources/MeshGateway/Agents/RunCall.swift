@@ -27,7 +27,7 @@ struct RunCall: Sendable {
         }
         self.isAstromesh = body["query"] != nil && body["input"] == nil
         let (inputField, sessionField) = self.isAstromesh ? ("query", "session_id") : ("input", "session")
-        let known = [inputField, sessionField, "context", "budget", "files"]
+        let known = [inputField, sessionField, "context", "budget", "files", "labels", "priority", "user", "on_busy"]
         // Astromesh ignores fields that it does not know.
         if !self.isAstromesh, let field = body.keys.sorted().first(where: { !known.contains($0) }) {
             throw MeshError(
@@ -66,6 +66,7 @@ struct RunCall: Sendable {
         self.start.providerKey = try request.providerKey()
         self.start.budget = try Self.budget(body["budget"] ?? .null)
         self.start.files = try Self.files(body["files"] ?? .null)
+        if !self.isAstromesh { try self.readOptions(body) }
         guard
             !self.isEphemeral
                 || self.start.session == nil && self.start.idempotencyKey == nil && self.answer != .accepted
@@ -75,6 +76,28 @@ struct RunCall: Sendable {
                 "an ephemeral run stores nothing, so it takes no session, Idempotency-Key or respond-async",
                 hint: "leave that out, or leave out Meshnode-Delivery")
         }
+    }
+
+    private mutating func readOptions(_ body: JSONObject) throws(MeshError) {
+        let (priority, user, onBusy) = (body["priority"] ?? .null, body["user"] ?? .null, body["on_busy"] ?? .null)
+        guard priority == .null || priority.integer != nil else {
+            throw MeshError(.invalidArgument, "'priority' is a whole number from -1000 to 1000")
+        }
+        guard user == .null || user.string != nil else { throw MeshError(.invalidArgument, "'user' must be a string") }
+        guard let choice = onBusy == .null ? .queue : onBusy.string.flatMap(RunStart.OnBusy.init) else {
+            throw MeshError(.invalidArgument, "'on_busy' is queue, interrupt or reject")
+        }
+        (self.start.priority, self.start.user, self.start.onBusy) = (priority.integer ?? 0, user.string, choice)
+        self.start.labels = try Self.labels(body["labels"] ?? .null)
+    }
+
+    static func labels(_ json: JSONValue) throws(MeshError) -> [String: String] {
+        guard json != .null else { return [:] }
+        guard let members = json.object?.dictionary, members.values.allSatisfy({ $0.string != nil }) else {
+            throw MeshError(
+                .invalidArgument, "'labels' must be an object of strings", hint: #"such as {"order": "42"}"#)
+        }
+        return members.compactMapValues(\.string)
     }
 
     private static func files(_ json: JSONValue) throws(MeshError) -> [ChatFile] {

@@ -16,32 +16,32 @@ public struct RunRoutes: RouteGroup {
     public func register(in routes: inout Routes) {
         routes.add(
             .get, "/v1/runs", label: "runs", access: .read,
-            query: ["agent", "session", "status", "owner", "after", "limit"], on: self.engine
+            query: RunQuery.filters + ["after", "limit"], on: self.engine
         ) {
             try await self.list($0)
         }
         routes.add(.get, "/v1/runs/{id}", label: "runs", access: .read, on: self.engine) {
-            .json(try await $0.agents(self.engine).run($0["id"]).view)
+            .json(try await $0.agents(self.engine).run($0.runID(self.engine)).view)
         }
         routes.add(.delete, "/v1/runs/{id}", label: "runs", access: .invoke, options: .uninterrupted, on: self.engine) {
-            try await $0.agents(self.engine).delete($0["id"])
+            try await $0.agents(self.engine).delete($0.runID(self.engine))
             return Response(status: .noContent)
         }
         routes.add(.get, "/v1/runs/{id}/files/{index}", label: "files", access: .read, on: self.engine) {
-            let bytes = try await $0.agents(self.engine).file(at: Int($0["index"]) ?? -1, ofRun: $0["id"])
+            let bytes = try await $0.agents(self.engine).file(at: Int($0["index"]) ?? -1, ofRun: $0.runID(self.engine))
             return Response(
                 status: .ok, headers: [.contentType: "application/octet-stream"],
                 body: ResponseBody(byteBuffer: ByteBuffer(bytes: bytes)))
         }
         routes.add(.get, "/v1/runs/{id}/events", label: "run_events", access: .read, on: self.engine) {
-            let events = try await $0.agents(self.engine).events(of: $0["id"], after: $0.lastEventID)
+            let events = try await $0.agents(self.engine).events(of: $0.runID(self.engine), after: $0.lastEventID)
             return .eventStream { try await $0.send(events) }
         }
         routes.add(
             .post, "/v1/runs/{id}/cancel", label: "cancel", access: .invoke, options: [.body, .uninterrupted],
             on: self.engine
         ) {
-            .json(try await $0.agents(self.engine).cancel($0["id"]).view)
+            .json(try await $0.agents(self.engine).cancel($0.runID(self.engine)).view)
         }
         routes.add(
             .post, "/v1/runs/{id}/resume", label: "resume", access: .invoke, options: [.body, .uninterrupted],
@@ -49,6 +49,7 @@ public struct RunRoutes: RouteGroup {
         ) {
             try await self.resume($0)
         }
+        self.registerOperating(in: &routes)
     }
 
     private func resume(_ request: RoutedRequest) async throws -> Response {
@@ -68,23 +69,18 @@ public struct RunRoutes: RouteGroup {
         }
         let answer = Answer(input, by: body["by"]?.string ?? request.caller.id, comment: body["comment"]?.string)
         return .json(
-            try await request.agents(self.engine).resume(request["id"], with: answer, to: body["question"]?.string)
-                .view)
+            try await request.agents(self.engine).resume(
+                request.runID(self.engine), with: answer, to: body["question"]?.string
+            )
+            .view)
     }
 
     private func list(_ request: RoutedRequest) async throws -> Response {
-        // An empty parameter is no filter.
-        func parameter(_ name: String) -> String? { request.query[name].flatMap { $0.isEmpty ? nil : String($0) } }
-        let status = parameter("status").flatMap(RunStatus.init)
-        guard status != nil || parameter("status") == nil else {
-            throw MeshError(
-                .invalidArgument, "status is one of \(RunStatus.allCases.map(\.rawValue).joined(separator: ", "))")
-        }
-        guard let limit = Int(parameter("limit") ?? "50"), Self.limits.contains(limit) else {
+        let query = RunQuery(listing: request)
+        let filter = try query.filter()
+        guard let limit = Int(query["limit"] ?? "50"), Self.limits.contains(limit) else {
             throw MeshError(.invalidArgument, "limit is a whole number from 1 to \(Self.limits.upperBound)")
         }
-        var filter = RunFilter(agent: parameter("agent"), session: parameter("session"), status: status)
-        filter.owner = parameter("owner")
-        return .json(try await request.agents(self.engine).runs(filter, after: parameter("after"), limit: limit))
+        return .json(try await request.agents(self.engine).runs(filter, after: query["after"], limit: limit))
     }
 }

@@ -1,9 +1,11 @@
 internal import HTTPTypes
 internal import HummingbirdCore
+internal import MeshAPI
 public import MeshAgents
+internal import MeshCore
 internal import MeshWorkers
 
-/// Workers: their connections, and the list of those that are attached.
+/// Workers: their connections, the list of those that are attached, and their versions.
 public struct WorkerRoutes: RouteGroup {
     let engine: Engine
     let registry: WorkerRegistry
@@ -19,6 +21,23 @@ public struct WorkerRoutes: RouteGroup {
         }
         routes.add(.get, "/v1/workers/connect", label: "worker", access: .work, on: self.engine) { request in
             try await .webSocket(for: request) { await self.registry.serve($0, as: request.caller) }
+        }
+        routes.add(.get, "/v1/workers/check", label: "worker", access: .observe, on: self.engine) { request in
+            try await .webSocket(for: request) { await request.agents(self.engine).check(workerOn: $0) }
+        }
+        routes.add(.get, "/v1/versions", label: "versions", access: .observe, on: self.engine) {
+            .json(["versions": try await $0.agents(self.engine).versions()])
+        }
+        routes.add(
+            .put, "/v1/agents/{name}/version", label: "versions", options: [.body, .uninterrupted], on: self.engine
+        ) { request in
+            guard let version = try request.fields(["version"], example: #"{"version": "2"}"#)["version"],
+                version == .null || version.string != nil
+            else { throw MeshError(.invalidArgument, "'version' must be a string, or null to end the pin") }
+            let service = request.agents(self.engine)
+            try service.checkMayUse(request["name"])
+            try await self.registry.pin(request["name"], to: version.string)
+            return .json(["versions": try await service.versions(of: request["name"])])
         }
     }
 }

@@ -29,6 +29,8 @@ struct RoutedRequest: Sendable {
     private let parameters: [String: String]
     var headers: HTTPFields
     var query: [String: Substring]
+    /// All values of each parameter, in order. `query` has the last.
+    var repeated: [String: [String]] = [:]
     var body: [UInt8] = []
     var credential = Credential.admin
     /// For a WebSocket whose messages count as requests.
@@ -56,6 +58,7 @@ struct RoutedRequest: Sendable {
                 throw MeshError(.invalidArgument, "the query parameter '\(name)' is not percent-encoded UTF-8")
             }
             self.query[name] = value[...]
+            self.repeated[name, default: []].append(value)
         }
     }
 

@@ -43,8 +43,9 @@ extension Response {
 /// A WebSocket on a connection that began as HTTP. Its handlers stand in front of the HTTP ones, which see no more bytes.
 struct WebSocket: WorkerSocket {
     /// What the event loop has not been told of, or asked about. Waking it for every message costs more than the message.
-    private final class Traffic: Sendable {
+    fileprivate final class Traffic: Sendable {
         let received = Atomic(0)
+        let pulse = Mutex(SocketPulse())
         let sent = Mutex<(bytes: Int, last: EventLoopFuture<Void>?)>((0, nil))
     }
 
@@ -59,10 +60,11 @@ struct WebSocket: WorkerSocket {
     private let inbox = MessageQueue(bytesMax: .max)
 
     fileprivate init(on channel: any Channel, greeting: String) async throws {
-        let inbox = self.inbox
+        let (inbox, traffic) = (self.inbox, self.traffic)
         self.channel = channel
         self.handler = try await channel.eventLoop.submit {
-            let (encoder, handler) = (WebSocketFrameEncoder(), WebSocketHandler(inbox: inbox, loop: channel.eventLoop))
+            let encoder = WebSocketFrameEncoder()
+            let handler = WebSocketHandler(inbox: inbox, traffic: traffic, loop: channel.eventLoop)
             let pipeline = channel.pipeline.syncOperations
             let handlers: [any ChannelHandler] = [
                 encoder, ByteToMessageHandler(WebSocketFrameDecoder(maxFrameSize: Self.messageBytesMax)),
@@ -77,6 +79,8 @@ struct WebSocket: WorkerSocket {
         }.get()
         channel.closeFuture.whenComplete { _ in inbox.finish() }
     }
+
+    var pulse: SocketPulse { self.traffic.pulse.withLock { $0 } }
 
     func receive() async throws -> [[UInt8]] {
         let messages = try await self.inbox.receive()
@@ -121,18 +125,21 @@ private final class WebSocketHandler: ChannelDuplexHandler {
 
     private static let unreadBytesMax = 4 << 20
     /// A ping keeps proxies from closing the connection, and gives TCP something that the peer must acknowledge.
-    private static let pingPeriod = TimeAmount.seconds(3)
+    /// Its answer shows that the peer is not frozen.
+    private static let pingPeriod = TimeAmount.seconds(1)
     /// Take about 13 s, since the pauses between them double from 200 ms.
     private static let retransmitsMax = 6
 
     private let inbox: MessageQueue
+    private let traffic: WebSocket.Traffic
     private let loop: any EventLoop
     private var context: ChannelHandlerContext?
     private var unreadBytes = 0
     private var isReadHeld = false
     private var timer: Scheduled<Void>?
 
-    init(inbox: MessageQueue, loop: any EventLoop) {
+    init(inbox: MessageQueue, traffic: WebSocket.Traffic, loop: any EventLoop) {
+        self.traffic = traffic
         self.inbox = inbox
         self.loop = loop
     }
@@ -149,6 +156,10 @@ private final class WebSocketHandler: ChannelDuplexHandler {
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         let frame = self.unwrapInboundIn(data)
+        self.traffic.pulse.withLock { pulse in
+            (pulse.unanswered, pulse.silentSince) = (0, nil)
+            if frame.opcode == .pong { pulse.hasEverAnswered = true }
+        }
         switch frame.opcode {
         case .text, .binary:
             let message = Array(buffer: frame.unmaskedData)
@@ -194,6 +205,12 @@ private final class WebSocketHandler: ChannelDuplexHandler {
     private func schedulePing(_ context: ChannelHandlerContext) {
         self.timer = context.eventLoop.assumeIsolated().scheduleTask(in: Self.pingPeriod) {
             if context.channel.isWritable { _ = self.write(.ping, ByteBuffer()) }
+            if !self.isReadHeld {
+                self.traffic.pulse.withLock { pulse in
+                    pulse.unanswered += 1
+                    pulse.silentSince = pulse.silentSince ?? .now
+                }
+            }
             self.schedulePing(context)
             // A peer that is merely busy still acknowledges, so nothing is retransmitted.
             (context.channel as? any SocketOptionProvider)?.getTCPInfo().assumeIsolated().whenSuccess {

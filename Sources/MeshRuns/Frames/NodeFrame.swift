@@ -18,6 +18,13 @@ package enum NodeFrame: Sendable {
         @Nullable package var owner: String?
         @Nullable package var parent: String?
         @Nullable package var traceparent: String?
+        package var labels: [String: String]?
+        package var user: String?
+        package var files: [FrameFile]?
+        /// The worker's code is not the code that wrote the journal.
+        package var changed: Bool?
+        /// The run was canceled or has timed out, and the steps with these keys must be undone in this order.
+        package var undo: [String]?
 
         package init(_ agent: String, run: String, input: JSONValue, context: [String: JSONValue]) {
             (self.agent, self.run, self.attempt) = (agent, run, 1)
@@ -41,6 +48,8 @@ package enum NodeFrame: Sendable {
         case recorded
         case result(Result)
         case absent
+        /// The journal has the step as canceled.
+        case canceled
         /// Of a child whose call streams.
         case chunk(step: String?, JSONValue)
         case reset(step: String?)
@@ -65,6 +74,8 @@ package enum NodeFrame: Sendable {
         package var value: JSONValue?
         package var error: FrameFailure?
         package var files: [String: FileWrite]?
+        /// Other code may have recorded or accepted the value.
+        package var replayed: Bool?
 
         package init(_ value: JSONValue, files: [String: FileWrite]? = nil) {
             (self.value, self.files) = (value, files)
@@ -75,7 +86,7 @@ package enum NodeFrame: Sendable {
         }
     }
 
-    private enum Kind: String, Codable { case run, stop, execute, recorded, result, absent, chunk, reset }
+    private enum Kind: String, Codable { case run, stop, execute, recorded, result, absent, canceled, chunk, reset }
 }
 
 extension NodeFrame: Codable {
@@ -91,6 +102,7 @@ extension NodeFrame: Codable {
         case .execute: self = try answer(.execute(Execute(from: decoder)))
         case .recorded: self = try answer(.recorded)
         case .result: self = try answer(.result(Result(from: decoder)))
+        case .canceled: self = try answer(.canceled)
         case .absent: self = try answer(.absent)
         case .chunk: self = try answer(.chunk(step: step, fields.decode(JSONValue.self, forKey: .data)))
         case .reset: self = try answer(.reset(step: step))
@@ -117,6 +129,7 @@ extension NodeFrame: Codable {
         case .answer(let key, .execute(let execute)): try write(.execute, key, execute)
         case .answer(let key, .recorded): try write(.recorded, key)
         case .answer(let key, .result(let result)): try write(.result, key, result)
+        case .answer(let key, .canceled): try write(.canceled, key)
         case .answer(let key, .absent): try write(.absent, key)
         case .answer(let key, .chunk(let step, let data)): try write(.chunk, key, step: step, data: data)
         case .answer(let key, .reset(let step)): try write(.reset, key, step: step, data: .null)

@@ -8,6 +8,10 @@ package enum WorkerFrame: Sendable {
     case output(key: String, Output)
     case request(key: String, Request)
     case cancel(key: String)
+    /// The function will not ask for the recorded steps whose keys begin with `key`.
+    case skip(key: String)
+    /// A recorded value no longer fits its type.
+    case stall(key: String, reason: String)
     case finish(Outcome)
     case stopped
     case drain
@@ -19,6 +23,10 @@ package enum WorkerFrame: Sendable {
         package var once: Bool?
         /// Its chunks are JSON values.
         package var values: Bool?
+        /// The key of the first try, whose idempotency key this step gets.
+        package var of: String?
+        /// The worker can undo it.
+        package var undo: Bool?
 
         package init(_ step: StepIdentity, once: Bool) {
             (self.kind, self.name, self.digest, self.once) = (step.kind, step.name, step.inputDigest, once)
@@ -32,10 +40,23 @@ package enum WorkerFrame: Sendable {
         package var error: FrameFailure?
         package var usage: FrameUsage?
         package var files: [String: FileWrite]?
+        /// Only of the function: it continues as a new run.
+        package var next: Continuation?
 
         package init(error: AgentError? = nil, usage: FrameUsage? = nil) {
             (self.error, self.usage) = (error.map(FrameFailure.init), usage)
         }
+
+        private enum CodingKeys: String, CodingKey {
+            case value, output, error, usage, files
+            case next = "continue"
+        }
+    }
+
+    package struct Continuation: Codable, Sendable {
+        package var input: JSONValue?
+
+        package init(input: JSONValue) { self.input = input }
     }
 
     /// What a step that is executing shows to readers.
@@ -50,6 +71,9 @@ package enum WorkerFrame: Sendable {
         case call(Call)
         case sleep(milliseconds: UInt64)
         case ask(Ask)
+        case receive(Receive)
+        case patch
+        case file(index: Int)
         case peek
         case history(count: Int?)
     }
@@ -88,12 +112,29 @@ package enum WorkerFrame: Sendable {
         }
     }
 
+    package struct Receive: Codable, Sendable {
+        package var name: String
+        package var timeout: UInt64?
+
+        package init(_ name: String, timeout: Duration?) {
+            (self.name, self.timeout) = (name, timeout?.timerMilliseconds)
+        }
+
+        private enum CodingKeys: String, CodingKey {
+            case name
+            case timeout = "timeout_ms"
+        }
+    }
+
     package enum Kind: String, Codable, Sendable {
         case step, end, chunk, progress, reset, call, sleep, ask, peek, history, cancel, finish, stopped, drain
+        case receive, patch, skip, stall, file
     }
 
     /// The key of the step that takes the chunks and the usage outside all other steps.
     package static let body = "body"
+    /// The keys of the steps that undo another begin with this, followed by that step's key.
+    package static let undoPrefix = "undo:"
     package static let keyBytesMax = 512
 }
 
@@ -116,6 +157,11 @@ extension WorkerFrame: Codable {
         case .call: self = try .request(key: key(), .call(Call(from: decoder)))
         case .sleep: self = try .request(key: key(), .sleep(milliseconds: fields.decode(UInt64.self, forKey: .ms)))
         case .ask: self = try .request(key: key(), .ask(Ask(from: decoder)))
+        case .receive: self = try .request(key: key(), .receive(Receive(from: decoder)))
+        case .patch: self = try .request(key: key(), .patch)
+        case .file: self = try .request(key: key(), .file(index: fields.decode(Int.self, forKey: .index)))
+        case .skip: self = try .skip(key: key())
+        case .stall: self = try .stall(key: key(), reason: fields.decode(String.self, forKey: .reason))
         case .peek: self = try .request(key: key(), .peek)
         case .history:
             self = try .request(key: key(), .history(count: fields.decodeIfPresent(Int.self, forKey: .count)))
@@ -149,6 +195,15 @@ extension WorkerFrame: Codable {
             try write(.sleep, key)
             try fields.encode(milliseconds, forKey: .ms)
         case .request(let key, .ask(let ask)): try write(.ask, key, ask)
+        case .request(let key, .receive(let receive)): try write(.receive, key, receive)
+        case .request(let key, .patch): try write(.patch, key)
+        case .request(let key, .file(let index)):
+            try write(.file, key)
+            try fields.encode(index, forKey: .index)
+        case .skip(let key): try write(.skip, key)
+        case .stall(let key, let reason):
+            try write(.stall, key)
+            try fields.encode(reason, forKey: .reason)
         case .request(let key, .peek): try write(.peek, key)
         case .request(let key, .history(let count)):
             try write(.history, key)

@@ -10,16 +10,19 @@ public struct WorkerChannel: Sendable {
     /// The name of the worker's node.
     public let node: String
     public let instance: String
+    /// By agent.
+    public let versions: [String: WorkerVersion]
     /// The worker's frames. A `drain` frame says that it takes no new work. The queue ends when the worker has gone.
     public let incoming: MessageQueue
     private let deliver: @Sendable ([UInt8]) async throws -> Void
 
     init(
-        node: String, instance: String, incoming: MessageQueue,
+        node: String, instance: String, versions: [String: WorkerVersion], incoming: MessageQueue,
         deliver: @escaping @Sendable ([UInt8]) async throws -> Void
     ) {
         self.node = node
         self.instance = instance
+        self.versions = versions
         self.incoming = incoming
         self.deliver = deliver
     }
@@ -61,6 +64,7 @@ final class WorkerSlot: Sendable {
     let id: Int
     let incoming = MessageQueue(bytesMax: 4 << 20)
     let target: WorkerTarget
+    let opened = ContinuousClock.now
     private let connection: WorkerConnection
     private let state = Mutex(State())
 
@@ -71,9 +75,10 @@ final class WorkerSlot: Sendable {
     }
 
     var channel: WorkerChannel {
-        WorkerChannel(node: self.connection.node, instance: self.connection.instance, incoming: self.incoming) {
-            try await self.send($0)
-        }
+        WorkerChannel(
+            node: self.connection.node, instance: self.connection.instance, versions: self.connection.versions,
+            incoming: self.incoming
+        ) { try await self.send($0) }
     }
 
     /// The execution has no more use for the worker.

@@ -1,45 +1,21 @@
 internal import Logging
-public import MeshAPI
+internal import MeshAPI
 internal import MeshCore
+internal import Metrics
 internal import Synchronization
-
-/// The WebSocket of a worker.
-public protocol WorkerSocket: Sendable {
-    /// Waits for messages. None means that the connection has ended.
-    func receive() async throws -> [[UInt8]]
-    func send(_ message: [UInt8]) async throws
-}
-
-/// A worker's first frame.
-public struct WorkerHello: Decodable, Sendable {
-    public var instance: String
-    public var worker: String?
-    public var slots: Int?
-    public var agents: [JSONValue]?
-    public var actors: [JSONValue]?
-    public var inactive: [String]?
-}
-
-extension WorkerHub {
-    /// Serves one worker until its connection ends (docs/reference/worker-protocol.md).
-    ///
-    /// - Parameters:
-    ///   - isRestricted: the worker's actors may send no message to a path below `/meshnode/`.
-    ///   - register: checks and stores the contracts.
-    public func serve(
-        _ socket: any WorkerSocket, isRestricted: Bool = false,
-        register: @escaping @Sendable (WorkerHello) async throws -> Void
-    )
-        async
-    {
-        await WorkerConnection(hub: self, socket: socket, isRestricted: isRestricted).run(register)
-    }
-}
 
 /// One attached worker: its greeting, and the routing of its frames to their slots.
 final class WorkerConnection: Sendable {
+    enum Purpose: Sendable {
+        /// The closure checks and stores the contracts.
+        case attach(@Sendable (WorkerHello) async throws -> Void)
+        case check(@Sendable (CheckedWorker) async throws -> Void)
+    }
+
     private struct State {
         var instance = ""
+        var versions: [String: WorkerVersion] = [:]
+        var isFrozen = false
         var slots: [Int: WorkerSlot] = [:]
         var isOpen = false
         var wasSentAway = false
@@ -49,6 +25,8 @@ final class WorkerConnection: Sendable {
     private static let helloTimeout = Duration.seconds(10)
     /// For the last frames, to a worker that does not read.
     private static let closeTimeout = Duration.seconds(2)
+    /// A worker that has missed so many pings is frozen.
+    private static let unansweredMax = 5
     private static let messageBytes = 1 << 20
 
     let node: String
@@ -59,6 +37,7 @@ final class WorkerConnection: Sendable {
     private let number: Int
     private let state = Mutex(State())
     private let closing = MessageQueue()
+    private let greeting = AsyncStream.makeStream(of: WorkerHello.self)
 
     init(hub: WorkerHub, socket: any WorkerSocket, isRestricted: Bool) {
         self.isRestricted = isRestricted
@@ -70,14 +49,26 @@ final class WorkerConnection: Sendable {
 
     var instance: String { self.state.withLock { $0.instance } }
 
-    func run(_ register: @escaping @Sendable (WorkerHello) async throws -> Void) async {
+    var versions: [String: WorkerVersion] { self.state.withLock { $0.versions } }
+
+    func run(_ purpose: Purpose) async {
         await withTaskGroup(of: Bool.self) { group in
+            if case .check(let check) = purpose {
+                group.addTask {
+                    guard let hello = await self.greeting.stream.first(where: { _ in true }) else { return false }
+                    do { try await check(CheckedWorker(hello: hello, connection: self)) } catch {
+                        self.close(with: error as? MeshError ?? MeshError(.internalError, "\(error)"))
+                    }
+                    self.close(with: nil)
+                    return false
+                }
+            }
             group.addTask {
                 try? await self.write()
                 return true
             }
             group.addTask {
-                do { try await self.read(register) } catch let error as MeshError { self.close(with: error) } catch {}
+                do { try await self.read(purpose) } catch let error as MeshError { self.close(with: error) } catch {}
                 self.close(with: nil)
                 return false
             }
@@ -132,8 +123,37 @@ final class WorkerConnection: Sendable {
         self.drain()
     }
 
+    /// Notices that the worker has frozen or thawed. The workers of an SDK that reports no `source` may never answer pings.
+    func checkPulse() {
+        let pulse = self.socket.pulse
+        let isFrozen =
+            pulse.unanswered >= Self.unansweredMax
+            && (pulse.hasEverAnswered || self.versions.values.contains { $0.source != nil })
+        guard self.noteFrozen(isFrozen) else { return }
+        self.change { $0.frozen = isFrozen ? true : nil }
+        self.hub.news.fire()
+        guard isFrozen, let since = pulse.silentSince else {
+            return self.hub.logger.info("a worker answers again", metadata: ["instance": "\(self.instance)"])
+        }
+        self.hub.logger.warning(
+            "a worker is frozen and gets no new runs; a handler may be blocking its event loop",
+            metadata: ["instance": "\(self.instance)"])
+        // These runs were sent after a ping that it has not read, so it has not begun them.
+        for slot in self.state.withLock({ Array($0.slots.values) }) where slot.opened > since && !slot.target.isActor {
+            slot.close()
+        }
+    }
+
+    /// Returns whether that is news.
+    private func noteFrozen(_ isFrozen: Bool) -> Bool {
+        guard self.state.withLock({ exchange(&$0.isFrozen, with: isFrozen) }) != isFrozen else { return false }
+        Meter(label: "meshnode_workers_frozen").increment(by: isFrozen ? 1 : -1)
+        return true
+    }
+
     private func drain() {
         self.change { $0.draining = true }
+        self.hub.noteRoster()
         self.hub.news.fire()
         let frame = JSON.encode(["type": "drain"])
         for slot in self.state.withLock({ Array($0.slots.values) }) { _ = try? slot.incoming.offer(frame) }
@@ -150,7 +170,7 @@ final class WorkerConnection: Sendable {
         }
     }
 
-    private func read(_ register: (WorkerHello) async throws -> Void) async throws {
+    private func read(_ purpose: Purpose) async throws {
         var wasGreeted = false
         while case let messages = try await self.socket.receive(), !messages.isEmpty {
             for line in messages.flatMap({ $0.split(separator: 0x0A) }) {
@@ -165,7 +185,7 @@ final class WorkerConnection: Sendable {
                     continue
                 }
                 guard type == "hello" else { throw Self.violation("the first frame is '\(type)' and not 'hello'") }
-                try await self.greet(frame, version: members["protocol"].map { Self.word(frame[$0]) }, register)
+                try await self.greet(frame, version: members["protocol"].map { Self.word(frame[$0]) }, purpose)
                 wasGreeted = true
             }
         }
@@ -180,6 +200,7 @@ final class WorkerConnection: Sendable {
                 throw Self.violation("'inactive' needs a list of names in 'agents'")
             }
             self.change { $0.inactive = $0.agents.filter(names.contains) }
+            self.hub.noteRoster()
             self.hub.news.fire()
         case (_, let id?):
             // Frames may still arrive for an execution that has ended.
@@ -197,8 +218,7 @@ final class WorkerConnection: Sendable {
         }
     }
 
-    private func greet(_ frame: [UInt8], version: String?, _ register: (WorkerHello) async throws -> Void) async throws
-    {
+    private func greet(_ frame: [UInt8], version: String?, _ purpose: Purpose) async throws {
         guard version == String(Self.version) else {
             throw MeshError(
                 .invalidArgument, "the worker speaks protocol \(version ?? "none"), and this node \(Self.version)",
@@ -211,16 +231,26 @@ final class WorkerConnection: Sendable {
                 "'hello' needs an 'instance' of up to 128 bytes, 'slots' from 1 to 1000000, and lists in 'agents' and 'actors'"
             )
         }
-        self.state.withLock { $0.instance = hello.instance }
+        self.state.withLock { ($0.instance, $0.versions) = (hello.instance, hello.versions) }
+        let welcome: JSONValue = [
+            "type": "welcome", "protocol": .integer(Self.version), "node": .string(self.node), "features": ["deploys"],
+        ]
+        guard case .attach(let register) = purpose else {
+            self.state.withLock { $0.isOpen = true }
+            self.post(welcome)
+            self.greeting.continuation.yield(hello)
+            return
+        }
         guard !self.hub.mesh.isDraining else {
             throw MeshError(.unavailable, "\(self.node) is draining", hint: "connect to another node")
         }
         try await register(hello)
         let (agents, actors) = (Self.names(of: hello.agents), Self.names(of: hello.actors))
-        let view = WorkerView(
+        var view = WorkerView(
             instance: hello.instance, worker: hello.worker.map { String($0.prefix(64)) }, node: self.node,
             slots: hello.slots ?? 64, agents: agents, actors: actors,
             inactive: agents.filter((hello.inactive ?? []).contains))
+        view.versions = self.versions
         // Other nodes hear first, so that a call through any of them finds the worker once it was welcomed.
         var announced = view
         announced.busy = view.slots
@@ -229,7 +259,7 @@ final class WorkerConnection: Sendable {
         self.hub.state.withLock { $0.connections[self.number] = self }
         self.hub.change { $0.local[self.number] = announced }
         await self.hub.broadcast()
-        self.post(["type": "welcome", "protocol": .integer(Self.version), "node": .string(self.node)])
+        self.post(welcome)
         self.change { ($0.busy, $0.actors) = (0, actors) }
         self.hub.news.fire()
         self.hub.noteDeaths()
@@ -250,6 +280,7 @@ final class WorkerConnection: Sendable {
         }
         self.outgoing.finish()
         self.closing.finish()
+        _ = self.noteFrozen(false)
         let slots = self.state.withLock { state in
             state.isOpen = false
             return Array(state.slots.values)

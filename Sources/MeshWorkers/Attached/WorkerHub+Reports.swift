@@ -40,6 +40,7 @@ extension WorkerHub: MeshService {
                 let (version, current) = (self.news.version, self.mesh.members)
                 self.forgetNodes(except: current)
                 if self.mesh.isDraining { self.sendAway() }
+                for connection in self.state.withLock({ Array($0.connections.values) }) { connection.checkPulse() }
                 if self.state.withLock({ !$0.table.local.isEmpty }) || !self.waitingHere.isEmpty { lastActive = .now }
                 // Empty reports go on for a moment, in case the first one is lost.
                 let isActive = lastActive.map { .now - $0 < Self.reportPeriod * 3 } ?? false
@@ -73,8 +74,20 @@ extension WorkerHub: MeshService {
         }
     }
 
+    /// Wakes those who may choose another route now.
+    func noteRoster() {
+        let waiters = self.state.withLock { state -> [Signal]? in
+            let roster = Dictionary(state.table.all.filter { !$0.draining }.map { ($0.instance, $0.inactive) }) { $1 }
+            guard exchange(&state.roster, with: roster) != roster else { return nil }
+            return state.table.waiters.values.flatMap { $0.map(\.signal) }
+        }
+        guard let waiters else { return }
+        for signal in waiters + [self.rosterChanges] { signal.fire() }
+    }
+
     /// Reports each agent whose last worker has gone since the previous call.
     func noteDeaths() {
+        self.noteRoster()
         let (deaths, onDeath) = self.state.withLock { state in
             let before = state.served
             state.served = [:]

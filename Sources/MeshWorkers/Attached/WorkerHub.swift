@@ -31,6 +31,8 @@ public final class WorkerHub: Sendable {
         var sequence = 0
         /// A worker of each agent that has one.
         var served: [String: WorkerView] = [:]
+        /// The workers that take work, with their inactive agents.
+        var roster: [String: [String]] = [:]
         var onDeath: (@Sendable (Death) -> Void)?
         var pipes: PipeService?
         var queued: (@Sendable () -> [WorkerTarget: Int])?
@@ -42,6 +44,8 @@ public final class WorkerHub: Sendable {
     let state = Mutex(State())
     /// Fired when other nodes should hear of a change at once.
     let news = Signal(period: .milliseconds(500))
+    /// Fired when a worker on any node has begun or ceased to take work.
+    public let rosterChanges = Signal(period: .seconds(1))
     private let waitersMax: Int
 
     /// - Parameter waitersMax: executions of one agent that wait for a worker on this node.
@@ -72,6 +76,11 @@ public final class WorkerHub: Sendable {
         self.state.withLock { $0.table.all }.sorted { ($0.node, $0.instance) < ($1.node, $1.instance) }
     }
 
+    /// Of the workers that take runs of the agent.
+    public func versions(of agent: String) -> [WorkerVersion] {
+        self.state.withLock { $0.table.all }.filter { $0.serves(.agent(agent)) }.compactMap { $0.versions?[agent] }
+    }
+
     /// Counts further executions that this node has queued, and that do not wait here yet.
     public func countQueued(by count: @escaping @Sendable () -> [WorkerTarget: Int]) {
         self.state.withLock { $0.queued = count }
@@ -86,15 +95,15 @@ public final class WorkerHub: Sendable {
     }
 
     var waitingHere: [WorkerTarget: Int] {
-        let (waiters, queued) = self.state.withLock { ($0.table.waiters.mapValues(\.count), $0.queued) }
-        return waiters.merging(queued?() ?? [:], uniquingKeysWith: max)
+        let (waiters, queued) = self.state.withLock { ($0.table.waiters.map { ($0.general, $1.count) }, $0.queued) }
+        return Dictionary(waiters, uniquingKeysWith: +).merging(queued?() ?? [:], uniquingKeysWith: max)
     }
 
     /// Nil unless a worker of this node has a free slot. With `yieldsToOthers`, also nil while other nodes wait for one.
-    public func takeSlot(for agent: String, yieldsToOthers: Bool) -> WorkerLease? {
-        let target = WorkerTarget.agent(agent)
+    public func takeSlot(for route: AgentRoute, yieldsToOthers: Bool) -> WorkerLease? {
+        let target = WorkerTarget.route(route)
         let connection = self.state.withLock { state -> Int? in
-            if yieldsToOthers, state.table.remote.values.contains(where: { $0.report.waiting[target] != nil }) {
+            if yieldsToOthers, state.table.remote.values.contains(where: { $0.report.waiting[target.general] != nil }) {
                 return nil
             }
             return state.table.takeLocal(target)
@@ -103,12 +112,10 @@ public final class WorkerHub: Sendable {
     }
 
     /// The nodes whose workers had a free slot when they last said so, this one first.
-    public func nodesWithRoom(for agent: String) -> [NodeID] { self.nodes { $0.hasRoom(for: .agent(agent)) } }
+    public func nodesWithRoom(for route: AgentRoute) -> [NodeID] { self.nodes { $0.hasRoom(for: .route(route)) } }
 
     /// The nodes that have a worker for the agent, this one first.
-    public func nodes(serving agent: String) -> [NodeID] {
-        self.nodes { $0.serves(.agent(agent)) }
-    }
+    public func nodes(serving route: AgentRoute) -> [NodeID] { self.nodes { $0.serves(.route(route)) } }
 
     private func nodes(where isWanted: (WorkerView) -> Bool) -> [NodeID] {
         self.state.withLock { state in
@@ -134,10 +141,12 @@ public final class WorkerHub: Sendable {
                 return try await body(slot.channel)
             case .remote(let node, _):
                 let result = try await self.pipes.withPipe(to: node, request: JSON.encode(target)) { pipe -> Result? in
-                    guard let instance = try? await pipe.receive() else { return nil }
+                    guard let name = try? await pipe.receive() else { return nil }
+                    let instance = String(decoding: name, as: UTF8.self)
                     defer { self.change { $0.release(grant, of: target) } }
                     let channel = WorkerChannel(
-                        node: self.mesh.name(of: node), instance: String(decoding: instance, as: UTF8.self),
+                        node: self.mesh.name(of: node), instance: instance,
+                        versions: self.state.withLock { $0.table.worker(instance, on: node)?.versions } ?? [:],
                         incoming: pipe.incoming
                     ) { try await pipe.send($0) }
                     return .some(try await body(channel))

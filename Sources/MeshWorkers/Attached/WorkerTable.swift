@@ -43,10 +43,7 @@ struct WorkerTable {
     mutating func takeLocal(_ target: WorkerTarget) -> Int? {
         let last = self.lastChosen
         func rank(_ entry: (key: Int, value: WorkerView)) -> (Int, Int, Int) {
-            let load =
-                if case .agent = target { entry.value.busy * 1_000 / entry.value.slots } else {
-                    entry.value.activations
-                }
+            let load = target.isActor ? entry.value.activations : entry.value.busy * 1_000 / entry.value.slots
             return (load, entry.key > last ? 0 : 1, entry.key)
         }
         guard let chosen = self.local.filter({ $0.value.hasRoom(for: target) }).min(by: { rank($0) < rank($1) })
@@ -76,7 +73,7 @@ struct WorkerTable {
     mutating func markFull(_ node: NodeID, for target: WorkerTarget) {
         for worker in self.remote[node]?.report.workers ?? [] where worker.serves(target) {
             self.change(worker.instance, on: node) { worker in
-                if case .agent = target { worker.busy = worker.slots } else { worker.draining = true }
+                if target.isActor { worker.draining = true } else { worker.busy = worker.slots }
             }
         }
     }
@@ -109,6 +106,10 @@ struct WorkerTable {
     private func firstWaiter(except full: Set<WorkerTarget>) -> (WorkerTarget, Waiter)? {
         self.waiters.compactMap { target, queue in full.contains(target) ? nil : queue.first.map { (target, $0) } }
             .min { $0.1.number < $1.1.number }
+    }
+
+    func worker(_ instance: String, on node: NodeID) -> WorkerView? {
+        self.remote[node]?.report.workers.first { $0.instance == instance }
     }
 
     private mutating func change(_ instance: String, on node: NodeID, _ body: (inout WorkerView) -> Void) {

@@ -2,11 +2,17 @@
 public enum WorkerTarget: Hashable, Codable, Sendable, CustomStringConvertible {
     case agent(String)
     case actor(String)
+    case route(AgentRoute)
+
+    /// Reports name all routes to an agent in this way, which every release can read.
+    var general: WorkerTarget { if case .route(let route) = self { .agent(route.agent) } else { self } }
+    var isActor: Bool { if case .actor = self { true } else { false } }
 
     public var description: String {
         switch self {
         case .agent(let name): "the agent \(name)"
         case .actor(let name): "the actor \(name)"
+        case .route(let route): "the agent \(route.agent)"
         }
     }
 }
@@ -28,6 +34,12 @@ public struct WorkerView: Codable, Hashable, Sendable {
     /// Its agents whose gate is closed.
     public var inactive: [String]
     public var draining = false
+    /// By agent.
+    public var versions: [String: WorkerVersion]?
+    /// It has stopped answering, and gets no new work.
+    public var frozen: Bool?
+    /// The sum of `AgentRoute.suspicion` over its executions.
+    var suspicion: Int?
 
     public init(
         instance: String, worker: String?, node: String, slots: Int, agents: [String], actors: [String],
@@ -46,11 +58,17 @@ public struct WorkerView: Codable, Hashable, Sendable {
         switch target {
         case .agent(let name): !self.draining && self.agents.contains(name) && !self.inactive.contains(name)
         case .actor(let name): !self.draining && self.actors.contains(name)
+        case .route(let route): self.serves(target.general) && route.admits(self.versions?[route.agent])
         }
     }
 
     func hasRoom(for target: WorkerTarget) -> Bool {
-        if case .agent = target, self.busy >= self.slots { return false }
+        if self.frozen == true || !target.isActor && self.busy >= self.slots { return false }
+        if case .route(let route) = target, route.suspicion > 0,
+            (self.suspicion ?? 0) + route.suspicion > AgentRoute.suspicionMax
+        {
+            return false
+        }
         return self.serves(target)
     }
 
@@ -58,6 +76,10 @@ public struct WorkerView: Codable, Hashable, Sendable {
     mutating func count(_ target: WorkerTarget, _ change: Int) {
         switch target {
         case .agent: self.busy = max(0, self.busy + change)
+        case .route(let route):
+            self.busy = max(0, self.busy + change)
+            let sum = (self.suspicion ?? 0) + change * route.suspicion
+            self.suspicion = sum > 0 ? sum : nil
         case .actor: self.activations = max(0, self.activations + change)
         }
     }

@@ -1,0 +1,69 @@
+internal import MeshAPI
+
+/// Which runs to list. A field that is nil matches every run.
+public struct RunFilter: Codable, Equatable, Sendable {
+    public var agent: String?
+    public var session: String?
+    public var status: RunStatus?
+    public var owner: String?
+    public var labels: [String: String]?
+    public var version: String?
+    public var user: String?
+    /// Of its creation, in milliseconds since 1970. `until` is the first time that does not match.
+    public var since: UInt64?
+    public var until: UInt64?
+    public var isStalled: Bool?
+    public var isOpen: Bool?
+    /// All of them occur in its input, its output or its error, in any case.
+    public var words: [String]?
+
+    public init(agent: String? = nil, session: String? = nil, status: RunStatus? = nil) {
+        self.agent = agent
+        self.session = session
+        self.status = status
+    }
+
+    var terms: [String] { IndexEntry.terms(labels: self.labels, user: self.user) }
+
+    /// For the old index. An open entry may have any status, since that index lags behind its runs.
+    func mayMatch(_ entry: IndexEntry) -> Bool {
+        entry.agent == self.agent ?? entry.agent && entry.session == self.session ?? entry.session
+            && (self.owner == nil || entry.owner == self.owner)
+            && (entry.end == nil || entry.end == self.status ?? entry.end && self.isOpen != true)
+    }
+
+    /// Apart from the time and the words.
+    func matches(_ entry: IndexEntry, terms: [String]) -> Bool {
+        let (status, isOpen, isStalled) = (
+            entry.end ?? entry.status ?? .running, entry.end == nil, entry.isStalled == true
+        )
+        guard self.mayMatch(entry), status == self.status ?? status, isOpen == self.isOpen ?? isOpen else {
+            return false
+        }
+        return entry.version == self.version ?? entry.version && isStalled == self.isStalled ?? isStalled
+            && terms.allSatisfy((entry.terms ?? []).contains)
+    }
+
+    func matches(_ run: RunHistory) -> Bool {
+        guard self.matches(run.record.indexEntry(of: run.id), terms: self.terms) else { return false }
+        // The newer index has applied the times, with a clock that may differ from the creator's.
+        if run.record.order == nil, run.record.created < self.since ?? 0 || run.record.created >= self.until ?? .max {
+            return false
+        }
+        guard let words = self.words else { return true }
+        let values = [
+            run.input, run.output ?? .null, run.end?.error.map { [.string($0.code), .string($0.message)] } ?? .null,
+        ]
+        let text = Self.texts(in: .array(values)).joined(separator: "\n").lowercased()
+        return words.allSatisfy { text.contains($0.lowercased()) }
+    }
+
+    private static func texts(in value: JSONValue) -> [String] {
+        switch value {
+        case .null: []
+        case .array(let elements): elements.flatMap(Self.texts)
+        case .object(let members): members.flatMap { [$0.key] + Self.texts(in: $0.value) }
+        default: [value.text]
+        }
+    }
+}

@@ -1,0 +1,148 @@
+public import MeshAPI
+public import MeshCore
+
+/// One action on all runs that match a filter.
+public struct BulkCommand: Sendable {
+    public enum Action: String, CaseIterable, Sendable {
+        /// Of the open runs.
+        case cancel
+        /// Of the failed and the stalled runs, and of the canceled ones if the filter has that status.
+        case retry
+        /// Of the runs that have ended.
+        case delete
+    }
+
+    public struct Outcome: Codable, Sendable {
+        public struct Failure: Codable, Sendable {
+            public var run: String
+            public var error: AgentError
+        }
+
+        /// The runs that it has changed, or would change.
+        public var count = 0
+        public var failed = 0
+        /// The first of the failures.
+        public var errors: [Failure] = []
+        /// Of the canceled runs, those that are undoing their steps.
+        public var undoing = 0
+    }
+
+    public let action: Action
+    let filter: RunFilter
+    public var isDryRun = false
+    public var acceptsChanges = false
+
+    public init(_ action: Action, _ filter: RunFilter) throws(MeshError) {
+        guard filter != RunFilter() else {
+            throw MeshError(
+                .invalidArgument, "to \(action.rawValue) several runs, give at least one filter",
+                hint: "such as agent, status or label; a dry run shows how many match")
+        }
+        (self.action, self.filter) = (action, filter)
+    }
+}
+
+extension AgentService {
+    private enum Effect: Sendable {
+        case changed
+        case undoing
+        /// Another command, or the command for its parent, has got there first.
+        case skipped
+        case failed(BulkCommand.Outcome.Failure)
+    }
+
+    private static let errorsMax = 20
+
+    /// - Parameter progress: gets the number of runs that are done, and of all.
+    public func perform(_ command: BulkCommand, progress: (_ done: Int, _ total: Int) async throws -> Void) async throws
+        -> BulkCommand.Outcome
+    {
+        if !command.isDryRun { try self.caller.checkMayChange() }
+        var filter = command.filter
+        if command.action != .retry { filter.isOpen = command.action == .cancel }
+        if !self.caller.seesOthers { filter.owner = filter.owner ?? self.caller.id }
+        // A caller holds back only runs that it may cancel.
+        let mayHold =
+            self.caller.seesOthers
+            ? self.caller.agents == nil || filter.agent.map(self.caller.mayUse) == true : filter.owner == self.caller.id
+        guard command.action == .cancel, !command.isDryRun, mayHold else {
+            return try await self.perform(command, filter, progress)
+        }
+        return try await self.engine.holds.holding(filter, in: self.engine.mesh) {
+            try await self.perform(command, filter, progress)
+        }
+    }
+
+    private func perform(_ command: BulkCommand, _ filter: RunFilter, _ progress: (Int, Int) async throws -> Void)
+        async throws -> BulkCommand.Outcome
+    {
+        let rounds =
+            command.action == .retry ? try await self.retryRounds(filter) : [try await self.ids(matching: filter)]
+        let total = rounds.reduce(0) { $0 + $1.count }
+        guard !command.isDryRun else { return BulkCommand.Outcome(count: total) }
+        var (outcome, done, told) = (BulkCommand.Outcome(), 0, ContinuousClock.now)
+        try await progress(0, total)
+        for ids in rounds {
+            try await forEach(ids, atOnce: command.action == .retry ? 8 : 64) { id in
+                do { return try await self.apply(command, to: id) } catch {
+                    try Task.checkCancellation()
+                    return .failed(BulkCommand.Outcome.Failure(run: id, error: AgentError(wrapping: error)))
+                }
+            } then: { (effect: Effect) in
+                switch effect {
+                case .changed: outcome.count += 1
+                case .undoing: (outcome.count, outcome.undoing) = (outcome.count + 1, outcome.undoing + 1)
+                case .skipped: break
+                case .failed(let failure):
+                    outcome.failed += 1
+                    if outcome.errors.count < Self.errorsMax { outcome.errors.append(failure) }
+                }
+                done += 1
+                guard done == total || .now - told >= .milliseconds(250) else { return }
+                told = .now
+                try await progress(done, total)
+            }
+        }
+        return outcome
+    }
+
+    /// The retry of a failed parent includes its children, so it comes first. A stalled child comes before its parent,
+    /// which waits for it. Within a round the oldest is first, as in a session.
+    private func retryRounds(_ filter: RunFilter) async throws -> [[String]] {
+        var (ended, stalled, ids) = (filter, filter, [String]())
+        (ended.status, stalled.isStalled) = (filter.status ?? .failed, true)
+        if ended.status == .failed || ended.status == .canceled { ids += try await self.ids(matching: ended) }
+        if filter.isStalled != false { ids += try await self.ids(matching: stalled) }
+        var runs: [(id: String, round: Int, created: UInt64, isOrdered: Bool)] = []
+        try await forEach(ids, atOnce: 64) {
+            ($0, try await self.record(of: $0))
+        } then: { id, record in
+            guard let record, record.lineage?.next == nil else { return }
+            let depth = record.parent?.depth ?? 0
+            runs.append((id, record.open == nil ? depth : -1 - depth, record.created, record.session != nil))
+        }
+        runs.sort { $0.created < $1.created }
+        return Dictionary(grouping: runs, by: \.round).sorted { $0.key < $1.key }
+            .flatMap { round -> [[String]] in
+                let ordered: [[String]] = round.value.filter(\.isOrdered).map { [$0.id] }
+                return ordered + [round.value.filter { !$0.isOrdered }.map(\.id)]
+            }
+    }
+
+    private func apply(_ command: BulkCommand, to id: String) async throws -> Effect {
+        switch command.action {
+        case .cancel:
+            let answer = try await self.actors.call(SystemPath.run(id), RunActor.Command.cancel, as: Ignored.self)
+            return answer.entries.isEmpty ? .changed : .undoing
+        case .retry:
+            guard let record = try await self.record(of: id), record.lineage?.next == nil,
+                record.open == nil ? record.status != .completed : record.open?.stall != nil
+            else { return .skipped }
+            _ = try await self.retry(id, acceptsChanges: command.acceptsChanges)
+        case .delete:
+            // A child has gone with its parent.
+            do { try await self.delete(id) } catch let error as MeshError where error.code == .notFound {}
+        }
+        return .changed
+    }
+}

@@ -1,0 +1,194 @@
+internal import MeshAPI
+internal import MeshCore
+internal import MeshModels
+internal import MeshWorkers
+
+extension AgentService {
+    /// Of the entries in one command.
+    private static let copyMax = (count: 100, bytes: 400 << 10)
+
+    /// Starts a run that has the journal of this one up to a step, and returns its id.
+    ///
+    /// Without `step`, or for a stalled run, the new run takes over from this one, which is possible once. Otherwise it is a
+    /// fork, and this run stays as it is.
+    public func retry(_ id: String, from step: String? = nil, acceptsChanges: Bool = false) async throws -> String {
+        try self.caller.checkMayChange()
+        try self.engine.checkUpgraded(for: "retries")
+        guard var history = try await self.find(id, detail: .all) else { throw MeshError.noRun(id) }
+        if step == nil, history.status == .completed, history.record.lineage?.next != nil {
+            history = try await self.actors.history(of: try await self.latest(of: id)) ?? history
+        }
+        let takesOver = step == nil || history.record.open?.stall != nil
+        if takesOver { try self.checkCanHandOver(history) }
+        try await self.engine.service(forOwnerOf: history.record).checkBudget()
+        let retry = self.id(ofRetryOf: history.id)
+        let parent = takesOver && history.record.open != nil ? history.record.parent : nil
+        var lineage = Lineage(forkedFrom: history.id)
+        if takesOver { lineage.origin = history.record.lineage?.origin ?? history.id }
+        // A step that may have taken effect gets the same idempotency key again.
+        if step == nil { lineage.identity = history.identityForRetry }
+        let plan = try RetryPlan(history, from: step, acceptsChanges: acceptsChanges)
+        let copy = Copy(
+            id: retry, parent: parent, lineage: lineage, takesOver: takesOver, acceptsChanges: acceptsChanges)
+        do { try await self.start(copy, of: history, plan) } catch {
+            _ = try? await self.actors.call(SystemPath.run(retry), RunActor.Command.discard, as: Ignored.self)
+            throw error
+        }
+        let handOver = RunActor.Command.handOver(to: retry, progress: history.record.progress)
+        let (run, command) = takesOver ? (history.id, handOver) : (retry, .takeOver)
+        guard try await self.actors.call(SystemPath.run(run), command, as: Bool.self).answer else {
+            throw MeshError(
+                .conflict, "run \(history.id) has changed meanwhile, and was not retried",
+                hint: "'meshnode runs show \(history.id)' shows it")
+        }
+        return retry
+    }
+
+    private struct Copy {
+        var id: String
+        var parent: RunParent?
+        var lineage: Lineage
+        var takesOver: Bool
+        var acceptsChanges: Bool
+    }
+
+    private func id(ofRetryOf run: String) -> String {
+        self.engine.mesh.placement.id(like: randomID(), beside: SystemPath.run(run))
+    }
+
+    private func checkCanHandOver(_ run: RunHistory) throws(MeshError) {
+        let fork = "to fork it, name a step: 'meshnode runs retry \(run.id) --from STEP'"
+        if let next = run.record.lineage?.next {
+            throw MeshError(.conflict, "run \(run.id) was already retried as \(next)", hint: "retry that run; \(fork)")
+        }
+        guard run.status != .completed else { throw MeshError(.conflict, "run \(run.id) has completed", hint: fork) }
+        guard let open = run.record.open else { return }
+        let route = self.engine.route(of: run.agent, run.record.work?.need)
+        let lacksVersion =
+            open.claim == nil && !route.isShared && route.version != nil
+            && self.engine.workers?.nodes(serving: route).isEmpty == true
+        guard open.stall != nil || lacksVersion, open.stop == nil, open.undoing == nil else {
+            throw MeshError(
+                .conflict,
+                "run \(run.id) " + (open.undoing == nil ? "has neither failed nor stalled" : "is undoing its steps"),
+                hint: open.undoing == nil ? fork : "retry it when it has ended")
+        }
+        if let child = open.waits.values.compactMap(\.child).first {
+            throw MeshError(
+                .conflict, "run \(run.id) still waits for its child \(child)",
+                hint: "retry it when the child has ended, or cancel the child")
+        }
+    }
+
+    /// Leaves the new run, and the retries of its children, on hold.
+    private func start(_ copy: Copy, of history: RunHistory, _ plan: RetryPlan) async throws {
+        var request = try await self.request(toRetry: history)
+        (request.parent, request.lineage) = (copy.parent, copy.lineage)
+        var (fork, steps, children) = (RunFork(code: history.record.writer), plan.kept, [(Copy, RunHistory)]())
+        for var step in plan.children {
+            guard let id = step.start.child,
+                let child = try await self.actors.history(of: try await self.latest(of: id))
+            else { continue }
+            (step.start.copy, step.end) = (.exact, nil)
+            if child.status == .completed {
+                step.end = StepEnd(key: step.start.key, result: RawJSON(child.output ?? .null), at: child.end?.at ?? 0)
+            } else {
+                guard child.end != nil else {
+                    throw MeshError(
+                        .conflict, "run \(child.id), a child of \(history.id), has not ended", hint: "retry when it has"
+                    )
+                }
+                let parent = RunParent(
+                    run: copy.id, agent: history.agent, step: step.start.key, depth: (copy.parent?.depth ?? 0) + 1,
+                    gates: (copy.parent?.gates ?? []) + request.gates.map(\.path))
+                let retry = Copy(
+                    id: self.id(ofRetryOf: child.id), parent: parent,
+                    lineage: Lineage(forkedFrom: child.id, identity: child.identityForRetry), takesOver: true,
+                    acceptsChanges: copy.acceptsChanges)
+                fork.children.append(
+                    RunFork.Child(step: step.start.key, old: child.id, new: retry.id, progress: child.record.progress))
+                children.append((retry, child))
+                step.start.child = retry.id
+            }
+            steps.append(step)
+        }
+        request.fork = fork
+        let signals = plan.signals.isEmpty ? [] : [JSON.encode(SignalQueue(waiting: plan.signals))]
+        let (admission, _): (RunActor.Admission, _) = try await self.actors.call(
+            run: copy.id, .start(request), entries: signals)
+        guard admission != .backlogIsFull else { throw MeshError.backlogIsFull(history.agent, self.settings) }
+        try await self.write(steps.sorted { $0.index < $1.index }, of: history, to: copy)
+        for (retry, child) in children {
+            try await self.start(retry, of: child, try RetryPlan(child, from: nil, acceptsChanges: copy.acceptsChanges))
+        }
+    }
+
+    /// With the agent's current definition, which may have the fix.
+    private func request(toRetry history: RunHistory) async throws -> RunRequest {
+        let record = history.record
+        guard record.isDetached != true, record.keyMarker == nil else {
+            throw MeshError(
+                .conflict,
+                record.keyMarker == nil
+                    ? "run \(history.id) is a side branch of a flow, which keeps no definition to retry"
+                    : "run \(history.id) used its caller's provider key, which is not stored", hint: "start a new run")
+        }
+        let start = RunStart(
+            agent: record.agent, input: history.input, variables: history.variables, session: record.session)
+        var request = try self.engine.service(forOwnerOf: record).request(for: start)
+        (request.tags, request.budget) = (record.tags, record.budget ?? record.open?.budget)
+        (request.spent, request.watchers) = (record.open?.spent, record.open?.watchers ?? [])
+        request.attachments = try await self.copy(record.attachments)
+        return request
+    }
+
+    /// The new run may outlive this one, so it gets its own files.
+    private func copy(_ attachments: Attachments?) async throws -> Attachments? {
+        guard var files = attachments?.files else { return nil }
+        for index in files.indices { files[index].bytes = try await self.actors.bytes(of: files[index]) }
+        var copy = try await self.actors.store(files)
+        copy.earlier = attachments?.earlier
+        return copy
+    }
+
+    private func write(_ steps: [RunHistory.Step], of history: RunHistory, to copy: Copy) async throws {
+        var (lines, bytes, length) = ([[UInt8]](), 0, 1)
+        func flush() async throws {
+            _ = try await self.actors.call(
+                SystemPath.run(copy.id), RunActor.Command.copy(from: length), entries: lines, as: Ignored.self)
+            (lines, bytes, length) = ([], 0, length + lines.count)
+        }
+        for step in steps {
+            for line in try await self.entries(for: step, of: history, in: copy).map({ JSON.encode($0) }) {
+                if lines.count == Self.copyMax.count || bytes + line.count > Self.copyMax.bytes { try await flush() }
+                lines.append(line)
+                bytes += line.count
+            }
+        }
+        if !lines.isEmpty { try await flush() }
+    }
+
+    private func entries(for step: RunHistory.Step, of history: RunHistory, in copy: Copy) async throws
+        -> [JournalEntry]
+    {
+        var start = step.start
+        start.node = step.node
+        guard var end = step.end else { return [.began(start)] }
+        // The child, the cost and, for a fork, the effect belong to the earlier run.
+        (start.child, end.usage, end.model, end.firstItem) = (nil, nil, nil, nil)
+        if !copy.takesOver { end.undo = nil }
+        let attachments = try await self.copy(end.findings?.attachments)
+        end.findings?.attachments = attachments
+        let ended = JournalEntry.ended(try await self.actors.storing(end))
+        guard var question = history.question(at: start.key) else { return [.began(start), ended] }
+        (question.id, question.run) = (RunMachine.question(at: start.key, of: copy.id), copy.id)
+        return [.began(start), .asked(question), ended, .settled(questions: [question.id])]
+    }
+}
+
+extension RunHistory {
+    /// Nil if steps were undone: executing them again must have an effect.
+    fileprivate var identityForRetry: String? {
+        self.steps.values.contains { $0.start.kind == "undo" } ? nil : self.record.identity(of: self.id)
+    }
+}

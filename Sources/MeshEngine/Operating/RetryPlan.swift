@@ -1,0 +1,111 @@
+internal import MeshAPI
+internal import MeshCore
+
+/// Which steps of a run a retry copies. The others are executed again.
+struct RetryPlan {
+    /// In order. Their `copy` says how a replay treats them.
+    private(set) var kept: [RunHistory.Step] = []
+    /// Steps whose children are retried in turn, so that these keep their own steps.
+    private(set) var children: [RunHistory.Step] = []
+    /// The signals that the other steps had received.
+    private(set) var signals: [RunSignal] = []
+
+    init(_ history: RunHistory, from name: String?, acceptsChanges: Bool) throws(MeshError) {
+        let all = history.orderedSteps
+        let steps = all.filter { $0.start.key != WorkerFrame.body && !$0.start.key.hasPrefix(WorkerFrame.undoPrefix) }
+        // The last try of an undo says whether it worked.
+        let undone = Set(
+            all.filter { $0.start.kind == "undo" && $0.hasSucceeded }
+                .map { String(($0.start.of ?? $0.start.key).dropFirst(WorkerFrame.undoPrefix.count)) })
+        var marks = [StepStart.Copy?](repeating: .exact, count: steps.count)
+        var redone: Range<Int>?
+        if let name {
+            let cut = try Self.position(of: name, in: steps)
+            let key = steps[cut].start.key
+            for (index, other) in steps.map(\.start.key).enumerated()
+            where index >= cut || other.hasPrefix(key + "/") || key.hasPrefix(other + "/") {
+                marks[index] = nil
+            }
+        } else if let open = history.record.open {
+            let cut = acceptsChanges ? nil : steps.firstIndex { $0.start.key == open.stallStep }
+            if let cut { Self.redo(cut..<cut + 1, of: steps, in: &marks) }
+        } else if let failures = Self.failures(in: steps, before: history.end?.error) {
+            Self.redo(failures, of: steps, in: &marks)
+            redone = failures
+        }
+        var isAfterGap = false
+        for (index, step) in steps.enumerated() {
+            let isUndone = undone.contains(step.start.key) || step.start.of.map(undone.contains) == true
+            guard let mark = marks[index], step.end != nil, !isUndone else {
+                // A child behind a step that is executed again may not be called at all.
+                let isDue = index >= redone?.lowerBound ?? .max && (!isAfterGap || step.start.isBeside == true)
+                self.leaveOut(step, retriesChild: isDue)
+                isAfterGap = isAfterGap || step.start.kind != "timeout"
+                continue
+            }
+            var step = step
+            // What follows an undone step may have used its result.
+            let isSpare = mark == .spare || step.start.copy == .spare || isAfterGap && !undone.isEmpty
+            step.start.copy = isSpare ? .spare : acceptsChanges || step.start.copy == .loose ? .loose : .exact
+            self.kept.append(step)
+        }
+    }
+
+    private mutating func leaveOut(_ step: RunHistory.Step, retriesChild: Bool) {
+        if step.start.kind == "signal", step.hasSucceeded, let name = step.start.name {
+            self.signals.append(RunSignal(name: name, input: step.end?.result ?? RawJSON.null))
+        }
+        if retriesChild, step.start.child != nil, !step.hasSucceeded { self.children.append(step) }
+    }
+
+    /// Leaves out the steps in the range that did not succeed, and all that came of them. A step that only ran beside
+    /// them is kept in case the function asks for it again.
+    private static func redo(_ range: Range<Int>, of steps: [RunHistory.Step], in marks: inout [StepStart.Copy?]) {
+        let last = steps[range.upperBound - 1]
+        for (index, step) in steps.enumerated() {
+            let isOuter = last.start.key.hasPrefix(step.start.key + "/")
+            guard index >= range.lowerBound || isOuter else { continue }
+            let isAside = step.start.isBeside == true || !last.start.key.hasPrefix(StepKey.branch(of: step.start.key))
+            let isKept =
+                step.hasSucceeded && !isOuter && step.start.key != last.start.key && (isAside || range.contains(index))
+                && step.start.kind != "sleep" && !ReplayCheck.decisionKinds.contains(step.start.kind)
+            marks[index] = isKept ? .spare : nil
+        }
+    }
+
+    /// From the first to the last of the failures that have ended the run. Nil if it failed outside its steps.
+    private static func failures(in steps: [RunHistory.Step], before error: AgentError?) -> Range<Int>? {
+        func isSettled(_ step: RunHistory.Step) -> Bool {
+            step.hasSucceeded && step.start.isBeside != true && !["sleep", "timeout"].contains(step.start.kind)
+                && !ReplayCheck.decisionKinds.contains(step.start.kind)
+        }
+        let cause = steps.lastIndex { error != nil && $0.end?.error?.message == error?.message }
+        guard let last = cause ?? steps.lastIndex(where: { !$0.hasSucceeded }),
+            cause != nil || !steps[last...].contains(where: isSettled)
+        else { return nil }
+        var first = last
+        for index in (0..<last).reversed() {
+            let isInner = steps[index].start.key.hasPrefix(steps[last].start.key + "/")
+            if isSettled(steps[index]), steps[index + 1].start.isBeside != true, !isInner { break }
+            if !steps[index].hasSucceeded { first = index }
+        }
+        return first..<last + 1
+    }
+
+    private static func position(of name: String, in steps: [RunHistory.Step]) throws(MeshError) -> Int {
+        if let index = steps.firstIndex(where: { $0.start.key == name }) { return index }
+        let named = steps.indices.filter { steps[$0].start.name == name && steps[$0].start.of == nil }
+        if named.count == 1 { return named[0] }
+        let keys = (named.isEmpty ? Array(steps.indices) : named).map { steps[$0].start.key }
+        let list = keys.prefix(50).joined(separator: ", ") + (keys.count > 50 ? " and \(keys.count - 50) more" : "")
+        throw MeshError(
+            .invalidArgument,
+            named.isEmpty
+                ? "the run has no step '\(name.prefix(64))'" : "the run has several steps '\(name.prefix(64))'",
+            hint: keys.isEmpty ? "it has no steps at all" : "name one of: \(list)")
+    }
+}
+
+extension RunHistory.Step {
+    var hasSucceeded: Bool { self.end != nil && self.end?.error == nil }
+}

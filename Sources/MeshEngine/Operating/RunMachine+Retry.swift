@@ -1,0 +1,97 @@
+internal import MeshAPI
+internal import MeshCore
+internal import MeshWorkers
+
+/// What a retry starts with besides its request. A stored format, like `JournalEntry`.
+struct RunFork: Codable, Sendable {
+    /// A child of the earlier run, and its retry.
+    struct Child: Codable, Sendable {
+        var step: String
+        var old: String
+        var new: String
+        var progress: Int
+
+        private enum CodingKeys: String, CodingKey { case step, old, new, progress }
+    }
+
+    var code: WorkerVersion?
+    var children: [Child] = []
+
+    private enum CodingKeys: String, CodingKey { case code, children }
+}
+
+extension RunRecord {
+    /// Grows with every entry of the journal but those of attempts.
+    var progress: Int { self.journal.count - self.attempts }
+}
+
+// A retry is started on hold, gets its journal, and begins only when the earlier run hands over to it. So a retry that is
+// interrupted leaves the earlier run as it was, and of two retries only one begins.
+extension RunMachine {
+    private static let holdTimeout: UInt64 = 600_000
+    private static let returnedKey = "returned"
+
+    /// The turn's entry has the signals that it must receive again.
+    mutating func hold(for fork: RunFork) {
+        self.record.copiedCode = fork.code
+        self.record.open?.hold = fork
+        self.record.open?.isParked = true
+        for child in fork.children { self.record.open?.waits[child.step] = .child(child.new) }
+        self.turn.state[Self.returnedKey] = self.turn.entries.first
+        self.turn.setTimer("hold", after: Self.holdTimeout, RunActor.Command.discard)
+    }
+
+    mutating func copyEntries(from index: Int) throws(MeshError) {
+        guard self.record.open?.hold != nil, self.record.journal.count == index else { return }
+        for line in self.turn.entries {
+            guard let entry = try? JSON.decode(JournalEntry.self, from: line) else {
+                throw MeshError(.invalidArgument, "a copied entry cannot be read", accepted: .yes)
+            }
+            if case .ended(let end) = entry, end.undo == true { self.record.open?.hasUndo = true }
+            self.append(entry)
+        }
+    }
+
+    /// A run that is still open ends as canceled. Its steps are not undone, since the retry has them.
+    mutating func handOver(to retry: String, progress: Int) {
+        guard self.record.lineage?.next != retry else { return }
+        guard self.record.lineage?.next == nil, self.record.progress == progress, self.record.open?.claim == nil,
+            self.record.open?.stop == nil
+        else {
+            self.turn.tell(SystemPath.run(retry), RunActor.Command.discard)
+            return self.turn.reply(false)
+        }
+        self.setNext(retry)
+        self.finish(RunEnd(status: .canceled))
+        let signals = self.takeSignals()
+        self.turn.tell(SystemPath.run(retry), RunActor.Command.takeOver, entries: signals)
+    }
+
+    mutating func takeOver() {
+        guard let fork = self.record.open?.hold else { return }
+        self.record.open?.hold = nil
+        self.record.open?.isParked = false
+        self.turn.cancelTimer("hold")
+        for child in fork.children {
+            self.turn.tell(
+                SystemPath.run(child.old), RunActor.Command.handOver(to: child.new, progress: child.progress))
+        }
+        self.open()
+        self.adoptSignals(self.turn.state[Self.returnedKey])
+        self.turn.state[Self.returnedKey] = nil
+        if let stop = self.record.open?.stop { self.finish(stop) }
+    }
+
+    mutating func discard() throws(MeshError) {
+        guard let fork = self.record.open?.hold else { return }
+        for child in fork.children { self.turn.tell(SystemPath.run(child.new), RunActor.Command.discard) }
+        // Only a parent that was retried with it waits for this run. An earlier parent still waits for the earlier run.
+        if let parent = self.record.parent, self.record.lineage?.origin == nil {
+            let error = AgentError(.conflict, "the run of \(self.record.agent) was retried by someone else meanwhile")
+            self.tellParent(.waitEnded(StepEnd(key: parent.step, error: error)))
+        }
+        self.turn.cancelTimer("hold")
+        self.record.open = nil
+        try self.delete()
+    }
+}

@@ -1,0 +1,69 @@
+internal import MeshAPI
+internal import Synchronization
+
+// How an attempt compares its function with the journal.
+extension Attempt {
+    /// What the journal has under the step's key. Does not return if the code has diverged from the journal.
+    func knownStep(_ start: StepStart, prompt: String? = nil) async throws -> RunHistory.Step? {
+        let (known, stall, isReplaying) = self.state.withLock { state -> (RunHistory.Step?, RunStall?, Bool) in
+            guard let known = state.history.steps[start.key] else { return (nil, nil, state.replay != nil) }
+            switch StepMatch(start, prompt: prompt, with: known, in: state.history, check: state.replay) {
+            case .same:
+                state.replay?.match(known)
+                return (known, nil, state.held > 0)
+            case .replaces:
+                state.history.forget(start.key)
+                return (nil, nil, true)
+            case .differs(let stall): return (nil, stall, true)
+            }
+        }
+        if let stall { try await self.stall(stall) }
+        guard isReplaying, start.key != WorkerFrame.body, start.kind != ReplayCheck.patchKind else { return known }
+        guard known == nil else {
+            self.inbox.signal.fire()
+            return known
+        }
+        if let stall = try await self.awaitReplay(before: start) { try await self.stall(stall) }
+        self.state.withLock { $0.replay?.noteNewStep() }
+        return nil
+    }
+
+    /// Returns nil once the replay has asked for the steps that come before this one, or else why it has not.
+    func awaitReplay(before start: StepStart, atMost limit: Duration? = nil) async throws -> RunStall? {
+        guard self.state.withLock({ $0.replay?.patience(for: start) }) != nil else { return nil }
+        self.change { $0.held += 1 }
+        defer { self.change { $0.held -= 1 } }
+        let since = ContinuousClock.now
+        while true {
+            let version = self.inbox.signal.version
+            let outcome = self.state.withLock { state -> RunStall?? in
+                guard let replay = state.replay, let patience = replay.patience(for: start) else { return .some(nil) }
+                if let stall = state.stall { return stall }
+                let isOverdue = .now - max(since, replay.progress) >= min(patience, limit ?? patience)
+                return isOverdue ? .some(replay.stall(at: start)) : nil
+            }
+            if let outcome { return outcome }
+            guard !self.state.withLock({ $0.isOver }) else { throw CancellationError() }
+            try await self.inbox.signal.wait(after: version)
+        }
+    }
+
+    /// Whether the run takes the patch: true unless it has passed this place before. The answer is recorded.
+    func isPatched(_ key: String) async throws -> JSONValue {
+        let start = StepStart(key: key, kind: ReplayCheck.patchKind)
+        if let result = self.recordedResult(of: key) { return result }
+        // It has passed the place if its main branch has further steps. Other branches may only be behind.
+        var isNew = self.state.withLock { $0.replay?.patience(for: start) } != ReplayCheck.patience.own
+        if isNew { isNew = try await self.awaitReplay(before: start, atMost: ReplayCheck.patience.own) == nil }
+        guard self.record.open?.undoing == nil else { return false }
+        return try await self.execute(start, mode: .lazy) { [isNew] _ in .bool(isNew) }.result?.value ?? false
+    }
+
+    /// The first reason holds. The run parks once no step is executing.
+    func note(_ stall: RunStall) { self.change { $0.stall = $0.stall ?? stall } }
+
+    func stall(_ stall: RunStall) async throws -> Never {
+        self.note(stall)
+        try await self.suspend()
+    }
+}

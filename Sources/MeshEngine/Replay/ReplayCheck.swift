@@ -1,0 +1,135 @@
+internal import MeshAPI
+internal import MeshWorkers
+
+/// Follows a worker's replay, and says which recorded steps it must ask for before it may do anything new.
+///
+/// A step's branch is its key up to the last slash. With unchanged code only a step's own branch counts, and only if the
+/// function itself has made that branch: a library's tasks need not be the same in each execution. Changed code may
+/// also have moved a step to another branch, so then all branches count.
+struct ReplayCheck: Sendable {
+    /// How long a new step waits without progress, for its own branch and for the others.
+    static let patience = (own: Duration.seconds(2), others: Duration.seconds(10))
+    static let patchKind = "patch"
+    /// These record which branch has decided, and a replay executes only that one.
+    static let decisionKinds: Set<String> = ["race", "sequence", "zip"]
+
+    private struct Expected {
+        var start: StepStart
+        var index: Int
+        var hasEnded: Bool
+        /// It counts only in its own branch, which may have lost a race, or be inside a step that takes long to get there.
+        var isOptional: Bool
+    }
+
+    let isChanged: Bool
+    /// The steps that the replay has not asked for yet, by their branches and keys.
+    private var expected: [Substring: [String: Expected]] = [:]
+    /// The journal index of the latest step that it has asked for.
+    private var reached = 0
+    private(set) var progress = ContinuousClock.now
+
+    init(_ history: RunHistory, for code: WorkerVersion?) {
+        self.isChanged = code?.differs(from: history.record.writer) ?? false
+        for (key, step) in history.steps {
+            let outer = StepKey.outerKeys(of: key).compactMap { history.steps[$0] }
+            guard key != WorkerFrame.body, ![Self.patchKind, "timeout"].contains(step.start.kind),
+                step.end?.error != .canceled, step.start.copy ?? .exact == .exact, outer.allSatisfy({ $0.end == nil })
+            else { continue }
+            self.expected[StepKey.branch(of: key), default: [:]][key] = Expected(
+                start: step.start, index: step.index, hasEnded: step.end != nil, isOptional: !outer.isEmpty)
+        }
+    }
+
+    /// The function has taken a step, so it has accepted its input.
+    var hasMatched: Bool { self.reached > 0 }
+
+    mutating func noteNewStep() { self.reached = max(self.reached, 1) }
+
+    mutating func match(_ step: RunHistory.Step) {
+        let branch = StepKey.branch(of: step.start.key)
+        (self.reached, self.progress) = (max(self.reached, step.index), .now)
+        self.expected[branch]?[step.start.key] = nil
+        if self.expected[branch]?.isEmpty == true { self.expected[branch] = nil }
+        guard Self.decisionKinds.contains(step.start.kind) else { return }
+        // Python's branches may be calls that have their keys from the branch around them. Its decisions have a digest.
+        if step.start.digest != nil {
+            self.excuse { $0.index < step.index && StepKey.branch(of: $0.start.key) == branch }
+        }
+        for (inner, steps) in self.expected where inner != branch && inner.hasPrefix(branch) {
+            for (key, other) in steps where other.index < step.index { self.expected[inner]?[key]?.isOptional = true }
+        }
+    }
+
+    /// The function has read the step's result. Python goes on to ask for a decision once its branch has been replayed.
+    mutating func peek(at step: RunHistory.Step?) {
+        guard let step, step.end != nil, step.start.digest == nil || !Self.decisionKinds.contains(step.start.kind)
+        else { return }
+        self.match(step)
+    }
+
+    mutating func skip(prefix: String) {
+        self.progress = .now
+        self.excuse { $0.start.key.hasPrefix(prefix) }
+    }
+
+    private mutating func excuse(where isExcused: (Expected) -> Bool) {
+        self.expected = self.expected.compactMapValues { steps in
+            let rest = steps.filter { !isExcused($0.value) }
+            return rest.isEmpty ? nil : rest
+        }
+    }
+
+    /// How long the step may wait for the replay; nil if it need not. No step stands for the end of the function.
+    func patience(for step: StepStart?) -> Duration? {
+        if self.ownBlockers(of: step).first != nil { return Self.patience.own }
+        return self.otherBlockers(of: step).contains { _ in true } ? Self.patience.others : nil
+    }
+
+    /// Why the code cannot go on with this step, or end.
+    func stall(at step: StepStart?) -> RunStall? {
+        let own = self.ownBlockers(of: step).min { $0.index < $1.index }
+        guard let missed = own ?? self.otherBlockers(of: step).min(by: { $0.index < $1.index }) else { return nil }
+        let action = step.map { "takes the new step \($0.key)" } ?? "ends"
+        return RunStall(at: missed.start.key, "the code \(action) where the journal has step \(missed.start.key)")
+    }
+
+    private func ownBlockers(of step: StepStart?) -> AnyCollection<Expected> {
+        let key = step?.key ?? ""
+        // A recorded step is never executed, so nothing new belongs inside it.
+        let outer = StepKey.outerKeys(of: key).compactMap { self.expected[StepKey.branch(of: $0)]?[$0] }
+        if case let ended = outer.filter(\.hasEnded), !ended.isEmpty { return AnyCollection(ended) }
+        let branch = StepKey.branch(of: key)
+        guard let steps = self.expected[branch], self.isChanged || StepKey.isPlain(branch) else {
+            return AnyCollection([])
+        }
+        return AnyCollection(steps.values)
+    }
+
+    /// A branch that the replay has passed may have been canceled on the way, so it counts only for a step that has moved.
+    private func otherBlockers(of step: StepStart?) -> some Sequence<Expected> {
+        (self.isChanged ? self.expected : [:]).lazy.flatMap { branch, steps in
+            steps.values.lazy.filter { other in
+                !other.isOptional
+                    && (other.index > self.reached || (step?.key ?? "").hasPrefix(branch)
+                        || other.start.name == step?.name && other.start.digest == step?.digest)
+            }
+        }
+    }
+}
+
+/// The structure of the keys that the SDKs give their steps.
+enum StepKey {
+    static func branch(of key: String) -> Substring { key.lastIndex(of: "/").map { key[...$0] } ?? "" }
+
+    /// The keys that steps around this one would have.
+    static func outerKeys(of key: String) -> [String] {
+        key.utf8.indices.filter { key.utf8[$0] == UInt8(ascii: "/") }.map { String(key[..<$0]) }
+    }
+
+    /// The branch is made of the function's own tasks, races and sequences.
+    static func isPlain(_ branch: Substring) -> Bool {
+        branch.split(separator: "/").allSatisfy {
+            $0.allSatisfy(\.isNumber) || ReplayCheck.decisionKinds.contains(String($0.prefix { $0 != "#" }))
+        }
+    }
+}

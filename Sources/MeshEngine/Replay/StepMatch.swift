@@ -1,0 +1,90 @@
+internal import MeshAPI
+
+/// How the step that a function asks for compares with the one that the journal has under its key.
+enum StepMatch {
+    case same
+    /// The recorded step gives way, and the step is executed anew.
+    case replaces
+    case differs(RunStall)
+
+    /// - Parameter check: nil for an agent in the daemon. Its definition cannot change, but a release may reword its prompts.
+    init(_ start: StepStart, prompt: String?, with known: RunHistory.Step, in history: RunHistory, check: ReplayCheck?)
+    {
+        let (old, key, isChanged) = (known.start, start.key, check?.isChanged == true)
+        var reason: String?
+        if old.kind != start.kind || check != nil && old.name != start.name {
+            reason = "step \(key) was recorded as \(Self.title(old)), and is now \(Self.title(start))"
+        } else if check != nil, let prompt, let asked = history.question(at: key)?.prompt,
+            asked != prompt && (isChanged || Self.withoutTimes(asked) != Self.withoutTimes(prompt))
+        {
+            reason = "step \(key) asked \(Self.quoted(asked)), and now asks \(Self.quoted(prompt))"
+        } else if !Self.agree(old.digest, start.digest, isChanged: isChanged), old.copy != .loose || prompt != nil {
+            reason = "step \(key) was recorded with a different input"
+        }
+        guard let reason else {
+            self = .same
+            return
+        }
+        let givesWay = old.copy == .spare || old.copy == .loose && prompt != nil && old.kind == start.kind
+        self = givesWay ? .replaces : .differs(RunStall(at: key, reason))
+    }
+
+    /// A digest may have a second part, which covers values that unchanged code need not repeat, such as the time.
+    private static func agree(_ old: String?, _ new: String?, isChanged: Bool) -> Bool {
+        guard old != new else { return true }
+        guard let old = old?.split(separator: "."), let new = new?.split(separator: ".") else { return false }
+        return old.first == new.first && (!isChanged || old.count != new.count)
+    }
+
+    /// Unchanged code may quote the clock: a word with a date, a time of day or a timestamp.
+    private static func withoutTimes(_ prompt: String) -> [Substring] {
+        prompt.split(whereSeparator: \.isWhitespace).map { word in
+            let shape = String(word.map { $0.isASCII && $0.isNumber ? "0" : $0 })
+            return ["0:00", "0000-00-00", "0/00/00", "0/0/00", "0000000000.0"].contains(where: shape.contains)
+                ? "" : word
+        }
+    }
+
+    private static func title(_ step: StepStart) -> String { step.kind + (step.name.map { " '\($0)'" } ?? "") }
+
+    private static func quoted(_ prompt: String) -> String {
+        JSONValue.string(prompt.count > 120 ? prompt.prefix(120) + "..." : prompt).json
+    }
+}
+
+extension StepStart {
+    init(_ step: StepIdentity) {
+        self.init(key: step.key, kind: step.kind, name: step.name, digest: step.inputDigest)
+    }
+
+    init(_ frame: WorkerFrame.Step, key: String) {
+        self.init(
+            key: key, kind: String((frame.kind ?? "step").prefix(64)), name: frame.name.map { String($0.prefix(128)) },
+            digest: frame.digest.map { String($0.prefix(64)) }, values: frame.values,
+            of: frame.of.map { String($0.prefix(WorkerFrame.keyBytesMax)) }, undo: frame.undo == true ? true : nil)
+    }
+
+    /// Nil for a request that is not checked against the journal.
+    init?(_ request: WorkerFrame.Request, key: String) {
+        switch request {
+        case .call(let call):
+            self.init(StepIdentity(key: key, kind: "agent", name: call.agent, input: call.input ?? .null))
+        case .sleep: self.init(key: key, kind: "sleep")
+        case .ask(let ask): self.init(StepIdentity(key: key, kind: "question", name: nil, input: ask.schema ?? [:]))
+        case .receive(let receive): self.init(key: key, kind: "signal", name: receive.name)
+        default: return nil
+        }
+    }
+}
+
+extension ReplayCheck {
+    /// Why the run must not end as the worker says.
+    func stall(atEnd error: FrameFailure?) -> RunStall? {
+        if self.isChanged, let error, error.error.has(.invalidInput), !self.hasMatched {
+            return RunStall(at: nil, "its input no longer fits: \(error.message.prefix(400))")
+        }
+        guard var stall = self.stall(at: nil) else { return nil }
+        if let error { stall.reason += ", with the error: \(error.message.prefix(400))" }
+        return stall
+    }
+}

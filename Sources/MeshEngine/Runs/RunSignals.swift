@@ -1,0 +1,150 @@
+public import MeshAPI
+internal import MeshCore
+
+/// A message to a run. A stored format, like `JournalEntry`.
+struct RunSignal: Codable, Sendable {
+    static let bytesMax = 64 << 10
+
+    var name: String
+    var input: RawJSON
+
+    private enum CodingKeys: String, CodingKey { case name, input }
+
+    static func check(name: String) throws(MeshError) {
+        guard 1...128 ~= name.utf8.count, !name.unicodeScalars.contains(where: { $0.value < 0x20 || $0 == "/" }) else {
+            throw MeshError(
+                .invalidArgument, "'\(name.prefix(64))' is not a valid name for a signal",
+                hint: "use 1 to 128 bytes without '/' and control characters")
+        }
+    }
+}
+
+/// The signals that a run has not received yet. They are stored beside its record.
+struct SignalQueue: Codable, Sendable {
+    static let key = "signals"
+    static let countMax = 1_000
+    static let bytesMax = 512 << 10
+
+    var waiting: [RunSignal] = []
+    /// Of the latest signals: a digest of the idempotency key, a space, and one of the signal.
+    var tokens: [String] = []
+
+    private enum CodingKeys: String, CodingKey { case waiting, tokens }
+}
+
+enum SignalReceipt: Codable, Sendable {
+    case stored
+    case moved(to: String)
+    case ended(RunStatus)
+    case full
+    case noRun
+}
+
+extension RunMachine {
+    private var signals: SignalQueue { (try? self.turn.load(SignalQueue.key)) ?? SignalQueue() }
+
+    mutating func receive(_ signal: RunSignal, token: String) throws(MeshError) {
+        var queue = self.signals
+        if let known = queue.tokens.first(where: { $0.hasPrefix(token.prefix { $0 != " " }) }) {
+            guard known == token else {
+                throw MeshError(
+                    .conflict, "this idempotency key belongs to a signal with another input",
+                    hint: "use a new key for a new signal")
+            }
+            return self.turn.reply(SignalReceipt.stored)
+        }
+        if let successor = self.record.lineage?.successor { return self.turn.reply(SignalReceipt.moved(to: successor)) }
+        guard let open = self.record.open, open.stop == nil, open.undoing == nil else {
+            let status = (self.record.open?.stop ?? self.record.open?.undoing)?.status ?? self.record.status
+            return self.turn.reply(SignalReceipt.ended(status))
+        }
+        queue.waiting.append(signal)
+        // A signal that the run waits for always fits, or others could block it for ever.
+        guard
+            open.receivers?.contains(where: { $0.name == signal.name }) == true
+                || queue.waiting.count <= SignalQueue.countMax
+                    && queue.waiting.reduce(0, { $0 + $1.name.utf8.count + $1.input.bytes.count })
+                        <= SignalQueue.bytesMax
+        else { return self.turn.reply(SignalReceipt.full) }
+        queue.tokens = (queue.tokens + [token]).suffix(SignalQueue.countMax)
+        self.turn.store(queue, as: SignalQueue.key)
+        self.deliverSignals()
+        self.turn.reply(SignalReceipt.stored)
+    }
+
+    mutating func addReceiver(_ key: String, of name: String, timeout: UInt64?) {
+        let receivers = (self.record.open?.receivers ?? []) + [RunRecord.Receiver(key: key, name: name)]
+        self.record.open?.receivers = receivers
+        guard let timeout else { return }
+        let error = AgentError(
+            .signalTimeout, "the signal \(name) did not come within \(Duration.milliseconds(timeout))")
+        self.turn.setTimer(
+            Self.timer(ofSleep: key), after: timeout, RunActor.Command.waitEnded(StepEnd(key: key, error: error)))
+    }
+
+    mutating func removeReceiver(_ key: String) {
+        guard let rest = self.record.open?.receivers?.filter({ $0.key != key }) else { return }
+        self.record.open?.receivers = rest.isEmpty ? nil : rest
+    }
+
+    mutating func deliverSignals() {
+        var queue = self.signals
+        for receiver in self.record.open?.receivers ?? [] {
+            guard let index = queue.waiting.firstIndex(where: { $0.name == receiver.name }) else { continue }
+            let signal = queue.waiting.remove(at: index)
+            self.turn.store(queue, as: SignalQueue.key)
+            self.turn.cancelTimer(Self.timer(ofSleep: receiver.key))
+            self.endWait(StepEnd(key: receiver.key, result: signal.input))
+        }
+    }
+
+    /// The entry of a message to the run's successor.
+    mutating func takeSignals() -> [[UInt8]] {
+        guard let bytes = self.turn.state[SignalQueue.key] else { return [] }
+        self.turn.state[SignalQueue.key] = nil
+        return [bytes]
+    }
+
+    /// They go before those that the run has.
+    mutating func adoptSignals(_ bytes: [UInt8]?) {
+        guard var queue = bytes.flatMap({ try? JSON.decode(SignalQueue.self, from: $0) }) else { return }
+        let own = self.signals
+        (queue.waiting, queue.tokens) = (queue.waiting + own.waiting, queue.tokens + own.tokens)
+        self.turn.store(queue, as: SignalQueue.key)
+    }
+}
+
+extension AgentService {
+    /// Returns once the signal is durable, with the id of the run that has it: this one, or its successor.
+    public func signal(_ id: String, name: String, input: JSONValue, idempotencyKey: String? = nil) async throws
+        -> String
+    {
+        try self.caller.checkMayChange()
+        try RunSignal.check(name: name)
+        try self.engine.checkUpgraded(for: "signals")
+        let signal = RunSignal(name: name, input: RawJSON(input))
+        guard input.depth <= AgentLimits.valueDepthMax, signal.input.bytes.count <= RunSignal.bytesMax else {
+            throw MeshError(
+                .tooLarge, "a signal has at most \(RunSignal.bytesMax >> 10) KiB",
+                hint: "store the value as an artifact, and send its key")
+        }
+        guard try await self.record(of: id) != nil else { throw MeshError.noRun(id) }
+        let token = "\(digest(name, idempotencyKey ?? randomID()).prefix(16)) \(digest(input.canonical).prefix(8))"
+        var target = id
+        for _ in 0..<Lineage.hopsMax {
+            let command = RunActor.Command.signal(signal, token: token)
+            switch try await self.actors.call(SystemPath.run(target), command, as: SignalReceipt.self).answer {
+            case .stored: return target
+            case .moved: target = try await self.latest(of: target)
+            case .noRun: throw MeshError.noRun(target)
+            case .ended(let status):
+                throw MeshError(.conflict, "run \(target) has ended (\(status.rawValue)), and takes no signal")
+            case .full:
+                throw MeshError(
+                    .overloaded, "run \(target) has as many waiting signals as it can hold (1,000, or 512 KiB)",
+                    hint: "send it again when the run has received some", retryAfter: .seconds(5))
+            }
+        }
+        throw Lineage.tooFast(id)
+    }
+}

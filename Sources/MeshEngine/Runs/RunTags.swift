@@ -1,0 +1,48 @@
+internal import MeshAPI
+internal import MeshCore
+
+/// What a caller says about a run besides its input. Children inherit it. A stored format, like `JournalEntry`.
+struct RunTags: Codable, Equatable, Sendable {
+    private static let labelsMax = 16
+    private static let textBytesMax = 256
+    private static let priorities = -1_000...1_000
+
+    var labels: [String: String]?
+    var priority: Int?
+    var user: String?
+
+    private enum CodingKeys: String, CodingKey { case labels, priority, user }
+
+    /// Nil if the call has none.
+    static func of(_ start: RunStart) throws(MeshError) -> RunTags? {
+        try Self.check(start.labels)
+        guard Self.priorities.contains(start.priority) else {
+            throw MeshError(.invalidArgument, "'priority' is a whole number from -1000 to 1000")
+        }
+        guard 1...Self.textBytesMax ~= start.user?.utf8.count ?? 1 else {
+            throw MeshError(.invalidArgument, "'user' has 1 to \(Self.textBytesMax) bytes")
+        }
+        let tags = RunTags(
+            labels: start.labels.isEmpty ? nil : start.labels, priority: start.priority == 0 ? nil : start.priority,
+            user: start.user)
+        return tags == RunTags() ? nil : tags
+    }
+
+    static func check(_ labels: [String: String]) throws(MeshError) {
+        guard labels.count <= Self.labelsMax else {
+            throw MeshError(.invalidArgument, "a run has at most \(Self.labelsMax) labels, not \(labels.count)")
+        }
+        for (name, value) in labels.sorted(by: { $0.key < $1.key }) {
+            guard 1...63 ~= name.utf8.count,
+                name.allSatisfy({ $0.isASCII && ($0.isLetter || $0.isNumber || "_.-/".contains($0)) })
+            else {
+                throw MeshError(
+                    .invalidArgument, "'\(name.prefix(64))' is not a valid name for a label",
+                    hint: "use 1 to 63 letters, digits and '_.-/'")
+            }
+            guard value.utf8.count <= Self.textBytesMax else {
+                throw MeshError(.invalidArgument, "the label '\(name)' has more than \(Self.textBytesMax) bytes")
+            }
+        }
+    }
+}

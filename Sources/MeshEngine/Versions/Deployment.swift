@@ -1,0 +1,45 @@
+internal import MeshAPI
+internal import MeshWorkers
+
+/// What an agent's stored contract says about its versions.
+struct Deployment: Sendable {
+    /// Of the contract itself.
+    var code: WorkerVersion
+    /// The given versions, in the order in which the mesh first saw them.
+    var seen: [String]
+    var pinned: String?
+    /// A run waits for a worker of its version.
+    var waits: Bool
+
+    /// The given version that gets new runs. Nil if none is attached.
+    func current(among attached: [WorkerVersion]) -> String? {
+        let given = attached.compactMap(\.version)
+        return self.pinned.flatMap { given.contains($0) ? $0 : nil } ?? self.seen.last(where: given.contains)
+            ?? given.max()
+    }
+}
+
+extension Engine {
+    func deployment(of agent: String) -> Deployment? {
+        self.mesh.definition(named: AgentCatalog.key(of: agent)).flatMap(StoredAgent.init)
+            .flatMap { try? self.catalog.load($0) }?.deployment
+    }
+
+    /// The workers that may execute a run now.
+    func route(of agent: String, _ need: RunWork.Need?) -> AgentRoute {
+        var route = AgentRoute(agent)
+        let (attached, need) = (self.workers?.versions(of: agent) ?? [], need ?? RunWork.Need())
+        route.suspicion = need.suspicion ?? 0
+        if let version = need.version,
+            attached.contains(where: { $0.name == version }) || need.waits == true
+                || need.hasBegun == true && self.deployment(of: agent)?.waits == true
+        {
+            (route.version, route.isShared) = (version, need.hasBegun != true)
+        } else if attached.contains(where: { $0.version != nil }) {
+            (route.version, route.isShared) = (self.deployment(of: agent)?.current(among: attached), true)
+        }
+        return route
+    }
+
+    func route(for request: RunRequest) -> AgentRoute { self.route(of: request.agent, request.need) }
+}

@@ -1,0 +1,69 @@
+internal import HTTPTypes
+internal import HummingbirdCore
+internal import MeshAPI
+internal import MeshAgents
+internal import MeshCore
+
+// Retries, signals and bulk commands.
+extension RunRoutes {
+    func registerOperating(in routes: inout Routes) {
+        let options: Route.Options = [.body, .uninterrupted]
+        routes.add(.post, "/v1/runs/{id}/retry", label: "retry", access: .invoke, options: options, on: self.engine) {
+            try await self.retry($0)
+        }
+        routes.add(
+            .post, "/v1/runs/{id}/signals/{name}", label: "signals", access: .invoke, options: options, on: self.engine
+        ) {
+            try await self.signal($0)
+        }
+        for action in BulkCommand.Action.allCases {
+            let accepted = RunQuery.filters + ["dry_run"] + (action == .retry ? ["accept_changes"] : [])
+            routes.add(
+                .post, "/v1/runs/\(action.rawValue)", label: "bulk", access: .invoke, query: accepted, options: options,
+                on: self.engine
+            ) {
+                try await self.perform(action, RunQuery(bulk: $0, accepted: accepted), for: $0)
+            }
+        }
+    }
+
+    private func retry(_ request: RoutedRequest) async throws -> Response {
+        let body = try request.fields(["from", "accept_changes"], example: #"{"from": "pay#0"}"#)
+        let (step, accepts) = (body["from"] ?? .null, body["accept_changes"] ?? .null)
+        guard step == .null || step.string != nil, [.null, true, false].contains(accepts) else {
+            throw MeshError(.invalidArgument, "'from' is the key of a step, and 'accept_changes' is true or false")
+        }
+        let service = request.agents(self.engine)
+        let id = try await service.retry(request.runID(self.engine), from: step.string, acceptsChanges: accepts == true)
+        return .json(try await service.run(id).view, status: .accepted, headers: [.location: "/v1/runs/\(id)"])
+    }
+
+    private func signal(_ request: RoutedRequest) async throws -> Response {
+        let input = try request.fields(["input"], example: #"{"input": {"paid": 20}}"#)["input"] ?? .null
+        let run = try await request.agents(self.engine).signal(
+            request.runID(self.engine), name: request["name"], input: input, idempotencyKey: request.idempotencyKey())
+        return .json(["run": run, "name": request["name"]], status: .accepted)
+    }
+
+    private func perform(_ action: BulkCommand.Action, _ query: RunQuery, for request: RoutedRequest) async throws
+        -> Response
+    {
+        var command = try BulkCommand(action, query.filter())
+        command.isDryRun = try query.flag("dry_run") == true
+        command.acceptsChanges = try query.flag("accept_changes") == true
+        let service = request.agents(self.engine)
+        guard request.headers[.accept]?.contains(EventStream.contentType) == true else {
+            return .json(try await service.perform(command) { _, _ in })
+        }
+        return .eventStream { [command] stream in
+            do {
+                let outcome = try await service.perform(command) {
+                    try await stream.send("progress", json: ["done": $0, "total": $1])
+                }
+                try await stream.send("done", json: outcome)
+            } catch {
+                try await stream.send("error", json: ["error": AgentError(wrapping: error)])
+            }
+        }
+    }
+}

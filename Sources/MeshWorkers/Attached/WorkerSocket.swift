@@ -1,0 +1,72 @@
+public import MeshAPI
+
+/// The WebSocket of a worker.
+public protocol WorkerSocket: Sendable {
+    /// Waits for messages. None means that the connection has ended.
+    func receive() async throws -> [[UInt8]]
+    func send(_ message: [UInt8]) async throws
+    var pulse: SocketPulse { get }
+}
+
+extension WorkerSocket {
+    public var pulse: SocketPulse { SocketPulse() }
+}
+
+/// How a peer answers the ping that it gets every second.
+public struct SocketPulse: Sendable {
+    public var hasEverAnswered = false
+    /// The pings since the peer last sent anything, and when the first of them was sent.
+    public var unanswered = 0
+    public var silentSince: ContinuousClock.Instant?
+
+    public init() {}
+}
+
+/// A worker's first frame.
+public struct WorkerHello: Decodable, Sendable {
+    public var instance: String
+    public var worker: String?
+    public var slots: Int?
+    public var agents: [JSONValue]?
+    public var actors: [JSONValue]?
+    public var inactive: [String]?
+
+    var versions: [String: WorkerVersion] {
+        let pairs = (self.agents ?? []).map {
+            ($0["name"]?.string ?? "", WorkerVersion(sent: $0["version"]?.string, source: $0["source"]?.string))
+        }
+        return Dictionary(pairs) { $1 }
+    }
+}
+
+/// A worker that has connected to have its code checked. It is not attached, and gets no work from others.
+public struct CheckedWorker: Sendable {
+    public let hello: WorkerHello
+    let connection: WorkerConnection
+
+    /// Nil if the worker has gone.
+    public func open(_ agent: String) -> WorkerLease? { self.connection.open(.agent(agent)).map(WorkerLease.init) }
+
+    /// Sends a frame that belongs to no execution.
+    public func send(_ frame: JSONValue) async throws { try await self.connection.outgoing.send(JSON.encode(frame)) }
+}
+
+extension WorkerHub {
+    /// Serves one worker until its connection ends (docs/reference/worker-protocol.md).
+    ///
+    /// - Parameters:
+    ///   - isRestricted: the worker's actors may send no message to a path below `/meshnode/`.
+    ///   - register: checks and stores the contracts.
+    public func serve(
+        _ socket: any WorkerSocket, isRestricted: Bool = false,
+        register: @escaping @Sendable (WorkerHello) async throws -> Void
+    ) async {
+        await WorkerConnection(hub: self, socket: socket, isRestricted: isRestricted).run(.attach(register))
+    }
+
+    /// Calls `check` once the worker has greeted, and then closes the connection.
+    public func serve(_ socket: any WorkerSocket, check: @escaping @Sendable (CheckedWorker) async throws -> Void) async
+    {
+        await WorkerConnection(hub: self, socket: socket, isRestricted: true).run(.check(check))
+    }
+}
