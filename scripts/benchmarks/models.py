@@ -7,6 +7,7 @@ import argparse
 import contextlib
 import http.client
 import json
+import math
 import random
 import statistics
 import sys
@@ -31,6 +32,8 @@ class Reply:
     text: str
     # The tokens of the prompt that were not in the engine's cache.
     evaluated: int
+    # The time that the engine itself reports for them.
+    prompt_ms: float
 
 
 @dataclass(frozen=True)
@@ -42,7 +45,7 @@ class Endpoint:
         body = {"model": NAME, "messages": messages, "stream": True, "temperature": 0, "ignore_eos": True}
         headers = {"Authorization": f"Bearer {self.token}", "Content-Type": "application/json"}
         pieces: list[tuple[float, str]] = []
-        evaluated = 0
+        timings = {"prompt_n": 0, "prompt_ms": 0.0}
         with contextlib.closing(http.client.HTTPConnection(self.address, timeout=600)) as connection:
             connection.connect()
             began = time.perf_counter()
@@ -52,14 +55,15 @@ class Endpoint:
             response = connection.getresponse()
             for line in response:
                 chunk = json.loads(line[6:]) if line.startswith(b"data: {") else {}
-                evaluated = chunk.get("timings", {}).get("prompt_n", evaluated)
+                timings = chunk.get("timings", timings)
                 choices = chunk.get("choices")
                 if choices and (text := choices[0]["delta"].get("content")):
                     pieces.append((time.perf_counter(), text))
         if len(pieces) < 2:
             raise Failure(f"{self.address} answered {response.status} with {len(pieces)} tokens")
         speed = (len(pieces) - 1) / (pieces[-1][0] - pieces[0][0])
-        return Reply((pieces[0][0] - began) * 1000, speed, "".join(text for _, text in pieces), evaluated)
+        answer = "".join(text for _, text in pieces)
+        return Reply((pieces[0][0] - began) * 1000, speed, answer, int(timings["prompt_n"]), timings["prompt_ms"])
 
 
 class Bench:
@@ -150,11 +154,13 @@ def affinity(bench: Bench, options: Any) -> bool:
     The target is for the mean. Round robin, too, then finds most conversations cached, so both medians are cache hits.
     """
     slots = max(1, options.conversations * 2 // 3)
+    # A word is one token, and the chat template, the question and the answer of a turn are fewer than 64.
+    context = 256 * math.ceil((options.words + 64 * (options.turns + 1)) / 256)
     cache = [
         "--parallel",
         str(slots),
         "--ctx-size",
-        str(slots * 1024),
+        str(slots * context),
         "--cache-ram",
         "0",
         "--slot-prompt-similarity",
@@ -171,10 +177,13 @@ def affinity(bench: Bench, options: Any) -> bool:
             f"turns that missed the cache, {way}", sum(r.evaluated > options.words for r in replies), f"of {len(times)}"
         )
         report(f"prompt tokens evaluated, {way}", sum(reply.evaluated for reply in replies), "")
+        report(f"the engine's prompt time, {way} (mean)", statistics.mean(r.prompt_ms for r in replies), "ms")
         report(f"first token, {way} (p50)", statistics.median(times), "ms")
         report(f"first token, {way} (mean)", statistics.mean(times), "ms")
+    prompt_share = 100 * sum(reply.prompt_ms for reply in routed) / sum(reply.prompt_ms for reply in in_turn)
+    report("the mesh's prompt time as a share of round robin's", prompt_share, "%")
     share = 100 * sum(reply.first_token_ms for reply in routed) / sum(reply.first_token_ms for reply in in_turn)
-    return report("the mesh's mean time as a share of round robin's", share, "%", "at most 50 %", share <= 50)
+    return report("the mesh's time to the first token, of round robin's", share, "%", "at most 50 %", share <= 50)
 
 
 def main() -> int:
