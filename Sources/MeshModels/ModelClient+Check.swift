@@ -1,4 +1,5 @@
 public import MeshAPI
+internal import MeshCore
 internal import MeshSupport
 
 /// The outcome of one small call to a model.
@@ -11,10 +12,38 @@ public struct ModelCheck: Codable, Sendable {
     public var milliseconds = 0
     /// Why the agent cannot work with this model.
     public var error: AgentError?
+    /// Of an embedding model: what it has searched, such as a RAG pipeline.
+    public var searched: String?
+    public var warning: String?
 
     private enum CodingKeys: String, CodingKey {
-        case provider, model, endpoint, milliseconds, error
+        case provider, model, endpoint, milliseconds, error, searched, warning
         case calledTool = "called_tool"
+    }
+}
+
+extension ModelCheck {
+    /// `search` returns a warning, if it has one.
+    package static func of(
+        _ embeddings: EmbeddingSpec?, searching subject: String,
+        _ search: @escaping @Sendable () async throws -> String?
+    ) async -> ModelCheck {
+        var check = ModelCheck(
+            provider: embeddings?.providerName ?? "", model: embeddings?.model ?? "",
+            endpoint: embeddings?.endpoint?.description, searched: subject)
+        let began = ContinuousClock.now
+        do { check.warning = try await withTimeout(ModelClient.checkTimeout) { try await search() } } catch is TimedOut
+        {
+            check.error = AgentError(
+                .embeddingFailed, "the search of \(subject) did not finish within \(ModelClient.checkTimeout)",
+                hint: "check the load of the embedding model's server")
+        } catch let error as MeshError {
+            check.error = AgentError(error.code.rawValue, error.message, hint: error.hint)
+        } catch {
+            check.error = error as? AgentError ?? AgentError(.embeddingFailed, "\(error)")
+        }
+        check.milliseconds = Int((ContinuousClock.now - began) / .milliseconds(1))
+        return check
     }
 }
 
@@ -51,8 +80,10 @@ extension ModelClient {
             provider: candidate.providerName, model: candidate.model, endpoint: candidate.endpoint?.description)
         do {
             let reply = try await withTimeout(Self.checkTimeout) { try await Self.ask(model, needsTools: needsTools) }
-            check.calledTool = reply.toolCalls.contains { $0.name == Self.probe.name && $0.argumentObject != nil }
-            if needsTools, !check.calledTool { check.error = Self.missingCall(in: reply, from: candidate) }
+            check.calledTool = Self.callsProbe(reply)
+            if !check.calledTool, needsTools || reply.text.allSatisfy(\.isWhitespace) {
+                check.error = Self.fault(of: reply, from: candidate, needsTools: needsTools)
+            }
         } catch {
             check.error =
                 error as? AgentError
@@ -64,21 +95,31 @@ extension ModelClient {
         return check
     }
 
-    private static func ask(_ model: any ChatModel, needsTools: Bool) async throws -> ChatReply {
-        let question = [ChatMessage(.user, "What is the weather in Paris? Use the tool get_weather.")]
-        do { return try await model.chat(ChatRequest(messages: question, tools: [self.probe])) { _ in } } catch let
-            error
-            as AgentError where !needsTools && error.has(.modelRequestRejected)
-        {
-            return try await model.chat(ChatRequest(messages: [ChatMessage(.user, "Say hello.")])) { _ in }
-        }
+    private static func callsProbe(_ reply: ChatReply) -> Bool {
+        reply.toolCalls.contains { $0.name == self.probe.name && $0.argumentObject != nil }
     }
 
-    private static func missingCall(in reply: ChatReply, from candidate: ModelCandidate) -> AgentError {
+    /// A model that needs no tools and cannot use them is asked again without.
+    private static func ask(_ model: any ChatModel, needsTools: Bool) async throws -> ChatReply {
+        let question = [ChatMessage(.user, "What is the weather in Paris? Use the tool get_weather.")]
+        do {
+            let reply = try await model.chat(ChatRequest(messages: question, tools: [self.probe])) { _ in }
+            if needsTools || self.callsProbe(reply) || !reply.text.allSatisfy(\.isWhitespace) { return reply }
+        } catch let error as AgentError where !needsTools && error.has(.modelRequestRejected) {}
+        return try await model.chat(ChatRequest(messages: [ChatMessage(.user, "Say hello.")])) { _ in }
+    }
+
+    private static func fault(of reply: ChatReply, from candidate: ModelCandidate, needsTools: Bool) -> AgentError {
         guard !reply.isTruncated else {
             return AgentError(
-                .modelTruncated, "\(candidate.label) reached its token limit before it called the tool",
+                .modelTruncated,
+                "\(candidate.label) reached its token limit before it \(needsTools ? "called the tool" : "answered")",
                 hint: "raise the model's max_tokens")
+        }
+        guard needsTools else {
+            return AgentError(
+                .modelInvalidResponse, "\(candidate.label) gave an empty answer",
+                hint: "check the model's chat template, and the server's log")
         }
         let said = reply.toolCalls.first.map { "\($0.name)(\($0.arguments))" } ?? reply.text
         return AgentError(

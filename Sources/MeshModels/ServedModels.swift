@@ -3,6 +3,9 @@ public protocol ServedModels: Sendable {
     /// Sorted.
     var names: [String] { get }
 
+    /// The model's engine is Ollama, which also takes `/api/chat`.
+    func isOllama(_ model: String) -> Bool
+
     /// Posts a request of the OpenAI API to a replica of a model, and lends the engine's response to `read`.
     ///
     /// It waits for a cold start, and tries another replica if one fails before its first bytes. The generation stops
@@ -10,11 +13,15 @@ public protocol ServedModels: Sendable {
     /// `retryAfter` for a full queue, and `unavailable` with the reason why no replica runs.
     ///
     /// - Parameters:
-    ///   - path: `/v1/chat/completions` or `/v1/embeddings`.
+    ///   - path: `/v1/chat/completions`, `/v1/embeddings` or `/api/chat`.
     ///   - body: JSON whose `model` is `model`.
     func post(
         _ path: String, body: [UInt8], to model: String, read: (ServedResponse) async throws -> Void
     ) async throws
+}
+
+extension ServedModels {
+    public func isOllama(_ model: String) -> Bool { false }
 }
 
 /// An engine's HTTP response.

@@ -206,6 +206,8 @@ extension ServingService: ServedModels {
         self.mesh.definitions(ofKind: Deployment.Kind.model.rawValue).map { ActorDefinition.name(inKey: $0.name) }
     }
 
+    public func isOllama(_ model: String) -> Bool { (try? self.catalog.model(model))?.options.engine == .ollama }
+
     public func post(
         _ path: String, body: [UInt8], to model: String, read: (ServedResponse) async throws -> Void
     ) async throws {

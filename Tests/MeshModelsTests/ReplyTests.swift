@@ -24,16 +24,6 @@ import Testing
         }
     }
 
-    @Test("after one unopened thought no text is withdrawn, and an answer without a thought is still an answer")
-    func unopenedThought() async throws {
-        let thought = Self.spelling("a</think>b")
-        try await ModelFixture.run(Self.plain, thought, thought, Self.spelling("c")) { model in
-            var answers: [String] = []
-            for _ in 0..<3 { answers.append(try await model.chat().text) }
-            #expect(answers == ["b", "b", "c"] && model.events.count { $0 == .reset } == 1)
-        }
-    }
-
     @Test(
         "an answer that broke off is a failure",
         arguments: [

@@ -1,5 +1,6 @@
 """Served models on real Ollama, and embeddings on llama.cpp and ONNX Runtime. The GPUs are stand-ins."""
 
+import json
 import unittest
 from pathlib import Path
 
@@ -45,6 +46,22 @@ class OllamaContext(ServingCase):
         (loaded,) = httpx.get(f"http://{address}/api/ps", trust_env=False).json()["models"]
         # Ollama's default is 4,096.
         self.assertEqual(loaded["context_length"], 8192)
+
+    def test_an_agent_learns_of_an_overflow_also_through_chat_completions(self):
+        program = real_model.find_ollama() or self.skipTest("there is neither ollama nor a conda client")
+        source = str(real_model.model_file(real_model.SMALL))
+        self.deploy("plain", engine="ollama", program=program, source=source, env={"OLLAMA_CONTEXT_LENGTH": "256"})
+        self.wait_ready("plain")
+        variables = Path(f"/proc/{self.programs()[0]}/environ").read_text().split("\0")
+        (address,) = (each.partition("=")[2] for each in variables if each.startswith("OLLAMA_HOST="))
+        servers = {"mesh": {}, "openai_compat": {"endpoint": f"http://{address}/v1"}}
+        for provider, fields in servers.items():
+            primary = {"provider": provider, "model": "plain", "max_tokens": 4, **fields}
+            agent = {"apiVersion": "meshnode/v1", "kind": "Agent", "metadata": {"name": provider}}
+            document = json.dumps({**agent, "spec": {"model": {"primary": primary}}})
+            self.succeed(self.node.command("apply", "-f", "-", input=document))
+            self.refuse(self.node.command("run", provider, "river stone " * 300), 1, "exceeds the model's context")
+            self.assertTrue(self.succeed(self.node.command("run", provider, "One, two,")).stdout.strip())
 
 
 class Embeddings(ServingCase):

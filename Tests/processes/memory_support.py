@@ -36,8 +36,8 @@ class MemoryCase(AgentCase):
     def embeddings(self, provider="openai_compat"):
         return {"provider": provider, "endpoint": self.webhook(embed).url, "model": "words"}
 
-    def pipeline(self, **spec):
-        name = f"docs_{next(NUMBERS)}"
+    def pipeline(self, name=None, **spec):
+        name = name or f"docs_{next(NUMBERS)}"
         spec = {"embeddings": self.embeddings(), **spec}
         document = {"apiVersion": "meshnode/v1", "kind": "RAGPipeline", "metadata": {"name": name}, "spec": spec}
         self.request("POST", "/v1/definitions", document)
@@ -90,3 +90,12 @@ class MemoryCase(AgentCase):
         self.request("DELETE", f"/v1/memory/{agent}/semantic", status=204)
         self.assertEqual(self.get(f"/v1/memory/{agent}/semantic?query=frogs")["results"], [])
         self.assertEqual([each["source"] for each in self.search(name, "red")], ["b.md"])
+
+        spec = {"vector_store": store, "embeddings": {**self.embeddings(), "model": "other"}}
+        self.pipeline(name, **spec)
+        error = self.request("POST", "/v1/rag/query", {"pipeline": name, "query": "frogs"}, status=502)["error"]
+        self.assertIn("holds vectors of 'words'", error["message"])
+        self.assertIn(f"meshnode rag remove {name} --all", error["hint"])
+        self.ingest(name, "b.md", "green frogs jump")
+        self.assertEqual([each["source"] for each in self.search(name, "frogs")], ["b.md"])
+        self.assertEqual([self.ingest(name, "b.md", "")["changed"] for _ in range(2)], [True, False])

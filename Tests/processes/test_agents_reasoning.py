@@ -4,7 +4,8 @@ import json
 import unittest
 
 from agent_support import AgentCase, webhook_tool
-from provider_replies import NEEDS_RESPONSES, SIGNATURE, chat, claude, refusal, responses, stream
+from document_support import PNG_URL
+from provider_replies import NEEDS_RESPONSES, SIGNATURE, chat, claude, completion, refusal, responses, stream
 from scripted import Call, Request, Status
 
 CLAUDE = {"provider": "anthropic"}
@@ -38,6 +39,56 @@ class Reasoning(AgentCase):
         events = list(self.stream(f"/v1/agents/{agent}/run", {"input": "Who?"}))
         self.assertEqual(events[-1].data["output"], "Ask Ann.")
         self.assertNotIn("example.com", json.dumps([event.data for event in events]))
+
+    def test_a_closing_tag_is_reasoning_only_where_a_template_puts_it(self) -> None:
+        mentions = ["It ends with</think>, always.", "It ends with\n</think> and a line.", "```\na\n</think>\n```"]
+        thought, cut = ["Hm.\n</think>\n\nYes."], stream(completion({"content": "It is"}, finish="length"))
+        agent = self.agent(self.model(*([text] for text in mentions), thought, thought, cut))
+        self.assertEqual([self.ask(agent)["output"] for _ in mentions], mentions)
+        self.assertEqual(self.ask(agent, "Write </think> on a line.")["output"], thought[0])
+        run = self.ask(agent)
+        self.assertEqual(run["output"], "Yes.")
+        self.assertIn("taken as reasoning", run["steps"][0]["warnings"][0])
+        self.assertEqual(self.ask(agent)["output"], "It is")
+
+    def test_an_error_is_about_the_files_only_if_it_says_so(self) -> None:
+        for status, message, code in [
+            (500, "too many open files", "model_provider_unavailable"),
+            (500, "cannot write the image to the cache", "model_provider_unavailable"),
+            (400, "unknown revision; see the documentation", "model_request_rejected"),
+            (500, "image input is not supported", "model_unsupported_input"),
+            (400, "Files are not allowed", "model_unsupported_input"),
+        ]:
+            agent = self.agent(self.model([Status(status, {"error": message})]), primary={"max_retries": 0})
+            self.assertEqual(self.ask(agent, status="failed", files=[{"data": PNG_URL}])["error"]["code"], code)
+
+    def test_ollama_s_chat_completions_are_left_for_its_own_api(self) -> None:
+        dropped = stream([{**event, "system_fingerprint": "fp_ollama"} for event in chat("What question?")])
+        native = [Status(200, {"message": {"content": "Shipped."}, "done": True})]
+        overflow = [Status(400, {"error": "the input length exceeds the context length"})]
+        model = self.model(dropped, native, overflow)
+        agent = self.agent(model, primary={"parameters": {"stop": "END", "reasoning_effort": "none"}})
+        self.assertEqual(self.ask(agent)["output"], "Shipped.")
+        self.assertEqual(self.ask(agent, status="failed")["error"]["code"], "model_context_length")
+        self.assertEqual([each.path for each in model.requests], ["/v1/chat/completions", "/api/chat", "/api/chat"])
+        sent = model.requests[1].body
+        self.assertEqual((sent["truncate"], sent["think"], sent["options"]), (False, False, {"stop": ["END"]}))
+
+        proxy = self.model(dropped, [Status(404)], dropped)
+        agent = self.agent(proxy)
+        for _ in range(2):
+            self.assertIn("drop what exceeds the context", self.ask(agent)["steps"][0]["warnings"][0])
+        self.assertEqual(len(proxy.requests), 4)
+
+    def test_a_pipe_gets_no_withdrawn_text_and_a_cut_call_is_no_cut_answer(self) -> None:
+        withdrawn = stream(claude("It is lost")[:-2])
+        model = self.model(stream(claude(None, "max_tokens")), withdrawn, stream(claude("It is here.")))
+        result = self.succeed(
+            self.node.command("run", self.agent(model, primary=CLAUDE, tools=[webhook_tool(model)]), "hi")
+        )
+        self.assertEqual(result.stdout, "It is here.\n")
+        self.assertIn("the call of lookup was cut off", result.stderr)
+        self.assertNotIn("the answer was cut", result.stderr)
 
     def test_a_refusal_is_learned_once_and_a_dropped_parameter_is_a_warning(self) -> None:
         no_temperature = refusal("Unsupported parameter: 'temperature' is not supported.", param="temperature")

@@ -3,6 +3,7 @@
 import base64
 import json
 import re
+import shutil
 import subprocess
 import sys
 import tempfile
@@ -84,6 +85,51 @@ class Documents(MemoryCase):
         page = self.get(f"/v1/rag/pipelines/{name}/documents?limit=1")
         self.assertEqual((len(page["documents"]), page["next"]), (1, "faq"))
 
+    def test_sync_removes_only_the_deleted_files_of_its_directory(self) -> None:
+        files = dict.fromkeys(["kb/a.md", "kb/old/b.md", "kb/old/c.md", "kb2/d.md"], b"text")
+        name, root = self.pipeline(), self.directory(files)
+        self.rag(root, "ingest", name, "kb", "kb2")
+        foreign = f"/v1/rag/pipelines/{name}/documents?source=kb/e.md&path=/elsewhere/kb/e.md"
+        self.assertEqual(self.node.request("PUT", foreign, b"theirs").status, 200)
+        (root / "kb/e.md").write_text("ours")
+        shutil.rmtree(root / "kb/old")
+        shutil.rmtree(root / "kb2")
+        report = json.loads(self.rag(root, "sync", name, "kb", "-o", "json").stdout)
+        self.assertEqual(report["removed"], ["kb/old/b.md", "kb/old/c.md"])
+        kept = {"kb/a.md": "text", "kb2/d.md": "text", "kb/e.md": "theirs", f"{root}/kb/e.md": "ours"}
+        self.assertEqual(self.stored(name), kept)
+
+    def test_sync_says_what_it_leaves_out_and_what_it_keeps(self) -> None:
+        files = {"b.md": b"new", "b.md~": b"old", "empty.md": b"", "p.pdf": pdf("Seven years.")}
+        name, root = self.pipeline(), self.directory(files)
+        (root / "a.md").symlink_to("b.md")
+        self.assertRegex(
+            self.rag(root, "sync", name, ".").stderr, "(?s)a.md: skipped: .*link.*b.md~: skipped: .*backup"
+        )
+        (root / "p.pdf").write_bytes(b"%PDF-1.4 broken")
+        result = self.rag(root, "sync", name, ".", status=1)
+        self.assertEqual(result.stdout, "0 ingested, 2 unchanged, 0 removed, 2 skipped, 1 failed.\n")
+        self.assertRegex(result.stderr, "p.pdf: failed: .*keeps its earlier version")
+        (root / "b.md").write_bytes(b"")
+        self.assertIn("b.md: empty; its passages were removed", self.rag(root, "ingest", name, "b.md").stderr)
+        self.assertEqual(self.stored(name), {"./p.pdf": "Seven years."})
+
+    def test_mistakes_on_the_command_line_are_named(self) -> None:
+        name, _, root = self.pipeline(), self.pipeline(), self.directory({"empty.txt": b""})
+        for expected, arguments in {
+            "there is no directory gone": ["sync", name, "gone"],
+            "empty.txt is not a directory": ["sync", name, "empty.txt"],
+            "name one first": ["query", "Why?"],
+            "give a pipeline, and then": ["remove", "a.md"],
+        }.items():
+            self.assertIn(expected, self.rag(root, *arguments, status=2).stderr)
+        self.assertIn("has no documents", self.rag(root, "query", name, "Why?").stderr)
+        agent = self.agent(self.model(["ok"]), knowledge={"pipeline": name})
+        self.assertIn("has no documents", self.succeed(self.node.command("run", agent, "Why?")).stderr)
+        self.assertIn(
+            "'empty.txt' is empty", self.node.command("run", agent, "hi", "--file", root / "empty.txt").stderr
+        )
+
     def test_a_run_lists_its_sources(self) -> None:
         name, root = self.pipeline(retrieval={"top_k": 1}), self.directory({"a.pdf": pdf("Seven years.")})
         self.ingest(name, "frogs.md", "green frogs")
@@ -124,6 +170,16 @@ class Documents(MemoryCase):
         with SyncClient(data=self.node.data) as client:
             client.call(agent, "And these?", session="s", files=[root / "photo", InputFile("copy.png", PNG)])
         self.assertEqual([self.images(each) for each in model.requests], [[PNG_URL], [PNG_URL] * 3])
+
+    def test_the_content_of_an_image_decides_its_type(self) -> None:
+        model = self.model(["Seen."])
+        images = {"png": PNG, "jpeg": b"\xff\xd8\xff\xe0", "gif": b"GIF89a", "webp": b"RIFF\0\0\0\0WEBPVP8 "}
+        encoded = {f"image/{kind}": base64.b64encode(content).decode() for kind, content in images.items()}
+        labels: list[dict[str, str]] = [{}, {"name": "a.png"}, {"media_type": "image/png"}]
+        self.ask(self.agent(model), files=[{"data": data, **label} for label in labels for data in encoded.values()])
+        self.assertEqual(
+            self.images(model.requests[0]), [f"data:{kind};base64,{data}" for kind, data in encoded.items()] * 3
+        )
 
     def test_bad_files_are_refused(self) -> None:
         agent, key = self.agent(self.model(["Seen."])), {"Idempotency-Key": "k"}

@@ -2,6 +2,7 @@
 
 import base64
 import json
+import re
 import sys
 import unittest
 from collections.abc import Callable
@@ -9,6 +10,7 @@ from typing import Any
 
 from agent_support import API_KEY, webhook_tool
 from memory_support import MemoryCase
+from provider_replies import completion, stream
 from scripted import Call, Status
 from service_mocks import Request, Service, mcp
 
@@ -143,8 +145,31 @@ class OutsideServices(MemoryCase):
             return self.use(self.agent_with(tool), "show")
 
         self.assertEqual(result("${MODEL_KEY} ${UNSET_ONE:-none} $${A} ${b}"), f"{API_KEY} none ${{A}} ${{b}}")
-        server = {"name": "server", "type": "mcp_stdio", "command": ["true"], "environment": {"A": "${UNSET_ONE}"}}
-        self.assertIn("variable UNSET_ONE", self.ask(self.agent_with(server), status="failed")["error"]["message"])
+        self.assertEqual(result("${UNSET_ONE} ${MESHNODE_TOKEN}"), "${UNSET_ONE} ${MESHNODE_TOKEN}")
+
+    def test_headers_get_their_variables_and_an_echo_of_them_is_redacted(self) -> None:
+        headers = {"X-Secret": "key=${MODEL_KEY}", "X-Text": "${UNSET_ONE}"}
+        hook = self.webhook(*([Status(status, f"got {API_KEY}")] for status in (200, 403)))
+        tool = webhook_tool(hook, headers=headers)
+        applied = self.node.command("apply", "-f", "-", "--dry-run", input=self.definition("a", hook, tools=[tool]))
+        self.assertIn("'lookup' gets the text ${UNSET_ONE}", self.succeed(applied).stderr)
+        echo = {"content": [{"type": "text", "text": f"got {API_KEY}"}]}
+        agent = self.agent_with(tool, self.server(lambda request: mcp(request, result=echo), headers=headers))
+        for name in "lookup", "lookup", "look":
+            self.assertIn("got [redacted]", self.use(agent, name, order=1))
+        for request in hook.requests[0], self.service.requests[-1]:
+            self.assertEqual([request.headers[name] for name in headers], [f"key={API_KEY}", "${UNSET_ONE}"])
+
+    def test_a_server_gets_its_own_names_of_parameters(self) -> None:
+        names = ["filter[id]", "page size", "x" * 80, "plain"]
+        schema = {"properties": {name: {"type": "integer"} for name in names}, "required": names}
+        agent = self.agent_with(self.server(lambda request: mcp(request, {"find": schema})))
+        self.assertIn("invalid", self.use(agent, "find"))
+        shown = self.offered()["find"]["required"]
+        self.assertEqual([bool(re.fullmatch(r"[\w.-]{1,64}", name)) for name in shown], [True] * 4)
+        arguments = {name: number for number, name in enumerate(shown)}
+        received = json.loads(self.use(agent, "find", **arguments))
+        self.assertEqual(received, ["find", {name: number for number, name in enumerate(names)}])
 
     def test_embeddings_wait_as_long_as_they_are_told(self) -> None:
         vectors = [Status(200, {"data": [{"embedding": [1, 2]}]})]
@@ -178,6 +203,22 @@ class OutsideServices(MemoryCase):
         self.assertEqual(result.returncode, 1)
         self.assertRegex(result.stdout, "(?s)no valid tool call.*It is sunny.*HTTP 401: bad key.*fix: .*MODEL_KEY")
         self.assertIn("nobody", self.node.command("models", "check", "nobody").stderr)
+
+    def test_models_check_wants_an_answer_and_searches_the_pipelines(self) -> None:
+        silent = self.agent(self.model(stream(completion({"content": ""}, finish="length"))))
+        self.assertIn("token limit before it answered", self.node.command("models", "check", silent).stdout)
+        server = self.webhook([Status(401, {"error": "bad key"})])
+        locked = {"provider": "openai_compat", "endpoint": server.url, "model": "m", "api_key_env": "MODEL_KEY"}
+        empty, model = self.pipeline(), self.model([Call("get_weather", {"city": "Paris"})])
+        result = self.succeed(self.node.command("models", "check", self.agent(model, knowledge={"pipeline": empty})))
+        self.assertRegex(result.stdout, f"ok .* searched the RAG pipeline '{empty}'.*\n +warning: .* has no documents")
+        tools = [{"name": "docs", "type": "rag", "pipeline": "gone"}]
+        agent = self.agent(model, tools=tools, memory={"semantic": {"embeddings": locked}})
+        result = self.node.command("models", "check", agent)
+        self.assertEqual(result.returncode, 1)
+        self.assertRegex(
+            result.stdout, "(?s)no RAG pipeline 'gone'.*HTTP 401: bad key.*fix: check the key in .*MODEL_KEY"
+        )
 
 
 if __name__ == "__main__":

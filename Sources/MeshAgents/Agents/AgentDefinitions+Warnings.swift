@@ -22,6 +22,7 @@ extension AgentDefinitions {
                 warnings.append("its chain is deeper than spec.chain.max_depth, and runs to its end all the same")
             }
             warnings += spec?.referenceWarnings(among: known) ?? flow?.toolWarnings ?? []
+            warnings += (json["spec"]?["tools"]?.array ?? []).flatMap(VariableExpansion.warnings)
             if let pipeline = try? RAGSpec.read(definition) {
                 warnings += pipeline.embeddings.references.warnings(among: known)
             }

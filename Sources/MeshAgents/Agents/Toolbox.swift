@@ -42,7 +42,7 @@ struct Toolbox: Sendable {
     func perform(_ call: ToolCall, key: String, in run: RunContext) async throws -> String {
         let call = self.unwrapped(call)
         let checked: (tool: ToolSpec, arguments: JSONValue)
-        do { checked = try self.check(call) } catch {
+        do { checked = try self.check(call, key: key, in: run) } catch {
             // A step, so that the refusal shows in the run.
             return try await run.step("tool", name: String(call.name.prefix(64)), key: key) { _ -> String in throw error
             }.value
@@ -119,7 +119,9 @@ struct Toolbox: Sendable {
         throw AgentError(.rejected, "\(answer.by ?? "a person") rejected the call of \(tool.name)\(reason)")
     }
 
-    private func check(_ call: ToolCall) throws(AgentError) -> (tool: ToolSpec, arguments: JSONValue) {
+    private func check(_ call: ToolCall, key: String, in run: RunContext) throws(AgentError) -> (
+        tool: ToolSpec, arguments: JSONValue
+    ) {
         guard let tool = self.tools.first(where: { $0.name == call.name }) else {
             let names = self.permitted.map(\.name).joined(separator: ", ")
             throw AgentError(
@@ -140,7 +142,8 @@ struct Toolbox: Sendable {
         else {
             throw AgentError(.invalidArguments, "the arguments of \(tool.name) are not valid JSON")
         }
-        try tool.check(arguments)
+        // A built-in's schema may have become stricter since the call was recorded, and a refusal would stall the replay.
+        do { try tool.check(arguments) } catch { guard run.hasAccepted(toolCall: key) else { throw error } }
         return (tool, arguments)
     }
 

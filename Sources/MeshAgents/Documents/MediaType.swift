@@ -56,7 +56,9 @@ extension ChatFile {
         guard let decoded = Data(base64Encoded: encoded) ?? Data(base64Encoded: encoded.filter { $0 > 0x20 }) else {
             throw MeshError(.invalidArgument, "its data is not base64", hint: "send the file's bytes, not its address")
         }
-        guard !decoded.isEmpty else { throw MeshError(.invalidArgument, "it is empty") }
+        guard !decoded.isEmpty else {
+            throw MeshError(.invalidArgument, (name.map { "'\($0.prefix(Self.nameBytesMax))'" } ?? "it") + " is empty")
+        }
         guard name.map({ 1...Self.nameBytesMax ~= $0.utf8.count }) ?? true else {
             throw MeshError(.invalidArgument, "its name must have 1 to \(Self.nameBytesMax) bytes")
         }

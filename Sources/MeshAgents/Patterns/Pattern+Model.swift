@@ -45,7 +45,8 @@ extension Pattern {
                         "\(reply.provider) model '\(reply.model)' reached its token limit before it answered",
                         hint: "raise the model's max_tokens, or its context if the conversation nearly fills that")
                 }
-                step.progress(["truncated": true])
+                // A call that was cut off is no answer, and fails in its own step.
+                if reply.toolCalls.isEmpty { step.progress(["truncated": true]) }
             }
             // Later requests embed the arguments, and JSON that is nested hundreds of levels deep cannot be encoded.
             let calls = reply.toolCalls.map { call in

@@ -1,5 +1,6 @@
 public import MeshAPI
 internal import MeshCore
+internal import MeshModels
 
 /// A RAG pipeline: it cuts documents into passages, stores their vectors, and finds the passages for a question.
 public struct RAGPipeline: Sendable {
@@ -70,9 +71,11 @@ public struct RAGPipeline: Sendable {
 
     /// The best first. `limit` replaces `retrieval.top_k`.
     public func query(_ text: String, limit: Int?) async throws -> [Passage] {
-        var passages = try await self.collection.search(text, scope: nil, limit: limit ?? self.spec.results).filter {
-            $0.score >= self.spec.threshold
+        let found = try await self.collection.search(text, scope: nil, limit: limit ?? self.spec.results)
+        if found.isEmpty, !text.allSatisfy(\.isWhitespace) {
+            StepActivity.current?.warn(Self.warning(ofEmpty: self.spec.name))
         }
+        var passages = found.filter { $0.score >= self.spec.threshold }
         for index in passages.indices { passages[index].metadata[RAGDocument.pathKey] = nil }
         StepFindings.current?.add(
             passages.map {
@@ -81,6 +84,10 @@ public struct RAGPipeline: Sendable {
                     score: $0.score)
             })
         return passages
+    }
+
+    public static func warning(ofEmpty pipeline: String) -> String {
+        "the RAG pipeline '\(pipeline)' has no documents; add some with 'meshnode rag sync \(pipeline) DIRECTORY'"
     }
 
     /// Removes one document, or all.

@@ -38,12 +38,8 @@ struct ExecTool: ExternalTool {
         _ arguments: JSONValue, idempotencyKey: String, timeout: Duration, using environment: ToolEnvironment
     ) async throws -> String {
         let subject = "the program '\(self.exec.command[0])'"
-        let expanded: ActorDefinition.Exec
-        do { expanded = try self.exec.expandingVariables() } catch {
-            throw AgentError(error.code, "\(subject) \(error.message)", hint: error.hint)
-        }
         return try await ToolLimits.run(subject, within: timeout) {
-            var exec = expanded
+            var exec = self.exec.expandingVariables()
             exec.environment.append(Label(Self.keyVariable, idempotencyKey))
             if let trace = StepActivity.current?.traceparent { exec.environment.append(Label("TRACEPARENT", trace)) }
             try await environment.programs.acquire()

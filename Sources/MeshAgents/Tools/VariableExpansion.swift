@@ -1,53 +1,75 @@
 internal import FoundationEssentials
 internal import MeshAPI
 internal import MeshCore
+internal import MeshModels
 
-extension String {
-    /// Replaces `${NAME}` and `${NAME:-DEFAULT}` by a variable of the daemon, and `$${` by `${`. Names are in capitals.
-    ///
-    /// The error's message lacks its subject.
-    func expandingVariables() throws(AgentError) -> String {
-        var (result, rest) = ("", self[...])
+/// A text in which `${NAME}` and `${NAME:-DEFAULT}` were replaced by variables of the daemon, and `$${` by `${`.
+///
+/// Names are in capitals. A name that is not set stays as it is written, since earlier releases replaced nothing.
+struct VariableExpansion {
+    private static let secretsOfMesh = ["MESHNODE_TOKEN", "MESHNODE_ADMIN_TOKEN"]
+
+    private(set) var text = ""
+    /// What the variables have contributed, without surrounding white space.
+    private(set) var values: [String] = []
+    /// About the names that stay. They lack their subject.
+    private(set) var warnings: [String] = []
+
+    init(_ written: String) {
+        var rest = written[...]
         while let start = rest.firstRange(of: "${"), let end = rest[start.upperBound...].firstIndex(of: "}") {
             let (before, inner) = (rest[..<start.lowerBound], rest[start.upperBound..<end])
-            let parts = inner.split(separator: ":-", maxSplits: 1, omittingEmptySubsequences: false)
-            let name = String(parts[0])
+            let value = before.hasSuffix("$") ? "{\(inner)}" : self.value(of: inner) ?? "${\(inner)}"
+            self.text += before + value
             rest = rest[end...].dropFirst()
-            if before.hasSuffix("$") {
-                result += "\(before){\(inner)}"
-            } else if name.isIdentifier(bytesMax: 128, punctuation: "_"), name == name.uppercased() {
-                result += "\(before)\(try Self.variable(name, default: parts.dropFirst().first))"
-            } else {
-                result += "\(before)${\(inner)}"
-            }
         }
-        return result + rest
+        self.text += rest
     }
 
-    private static func variable(_ name: String, default fallback: Substring?) throws(AgentError) -> String {
-        guard !["MESHNODE_TOKEN", "MESHNODE_ADMIN_TOKEN"].contains(name) else {
-            throw AgentError(
-                .toolAPIKeyMissing, "must not be given \(name), a secret of the mesh", hint: "use an API key")
+    private mutating func value(of reference: Substring) -> String? {
+        let parts = reference.split(separator: ":-", maxSplits: 1, omittingEmptySubsequences: false)
+        let name = String(parts[0])
+        guard name.isIdentifier(bytesMax: 128, punctuation: "_"), name == name.uppercased() else { return nil }
+        guard !Self.secretsOfMesh.contains(name) else {
+            self.warnings.append("gets the text ${\(name)}, since that is a secret of the mesh; use an API key")
+            return nil
         }
         let value = ProcessInfo.processInfo.environment[name]
-        if let fallback, value?.isEmpty != false { return String(fallback) }
+        if parts.count == 2, value?.isEmpty != false { return String(parts[1]) }
         guard let value else {
-            throw AgentError(
-                .toolAPIKeyMissing, "needs the variable \(name), which is not set on this node",
-                hint: "provide it to the daemon of every node that may run the agent, or write $${\(name)} for the text"
-            )
+            self.warnings.append(
+                "gets the text ${\(name)}, since the variable \(name) is not set on this node; "
+                    + "provide it to the daemon, or write $${\(name)} for the text")
+            return nil
         }
+        var trimmed = value.drop(while: \.isWhitespace)
+        while trimmed.last?.isWhitespace == true { trimmed.removeLast() }
+        self.values.append(String(trimmed))
         return value
+    }
+
+    /// For an entry of `spec.tools`.
+    static func warnings(ofTool tool: JSONValue) -> [String] {
+        let texts = ["environment", "headers"].flatMap { (tool[$0]?.object?.dictionary ?? [:]).values }
+        return Set(texts.flatMap { VariableExpansion($0.text).warnings }).sorted().map {
+            "the tool '\(tool["name"]?.text ?? "")' \($0)"
+        }
+    }
+}
+
+extension String {
+    /// The step that is executing gets the warnings.
+    func expandingVariables() -> VariableExpansion {
+        let expansion = VariableExpansion(self)
+        for warning in expansion.warnings { StepActivity.current?.warn("the tool \(warning)") }
+        return expansion
     }
 }
 
 extension ActorDefinition.Exec {
-    func expandingVariables() throws(AgentError) -> Self {
+    func expandingVariables() -> Self {
         var exec = self
-        exec.environment = []
-        for label in self.environment {
-            exec.environment.append(Label(label.key, try label.value.expandingVariables()))
-        }
+        exec.environment = self.environment.map { Label($0.key, $0.value.expandingVariables().text) }
         return exec
     }
 }

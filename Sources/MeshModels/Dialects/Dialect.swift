@@ -7,8 +7,6 @@ struct Dialect: Sendable {
     var omitted: Set<String> = []
     /// Its limit on output, if that is below the provider's default.
     var tokensMax: Int?
-    /// Its chat template opens `<think>`, so its answers only close it.
-    var startsInThought = false
 }
 
 /// Keeps what refusals have taught about one model, so that a node is refused once and not in every call.
@@ -25,12 +23,9 @@ final class DialectMemory: Sendable {
     /// Call it only after an answer: a change that did not help must not affect other requests.
     func keep(_ learned: Dialect) {
         self.dialect.withLock { dialect in
-            for sign in Quirk.signs where sign.isLasting && learned.quirks.contains(sign.quirk) {
-                dialect.quirks.insert(sign.quirk)
-            }
+            dialect.quirks.formUnion(learned.quirks.intersection(Quirk.lasting))
             dialect.omitted.formUnion(learned.omitted)
             dialect.tokensMax = learned.tokensMax ?? dialect.tokensMax
-            dialect.startsInThought = learned.startsInThought
         }
     }
 }

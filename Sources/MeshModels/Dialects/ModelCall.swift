@@ -11,11 +11,14 @@ struct ModelCall: Sendable {
         let body: [String: JSONValue]
         /// Names the model and its API in `Reasoning`.
         let origin: String
-        let startsInThought: Bool
+        let messages: [ChatMessage]
+        /// If Ollama answers, the request is sent again to its own API.
+        let avoidsOllama: Bool
         /// What the request lacks of the definition or the conversation.
         let warnings: [String]
+
         /// The images, documents and recordings in the body.
-        let files: [ChatFile]
+        var files: [ChatFile] { self.messages.flatMap { $0.files ?? [] } }
     }
 
     private static let correctionsMax = 2
@@ -38,21 +41,31 @@ struct ModelCall: Sendable {
     /// Throws if the model cannot take a file of the last user's message.
     func request() throws(AgentError) -> Request {
         var (provider, endpoint) = (self.candidate.provider, self.candidate.endpoint)
-        if self.dialect.quirks.contains(.responsesAPI), let chat = provider as? OpenAIProvider, let url = endpoint {
+        var warnings: [String] = []
+        var parameters = self.parameters(warnings: &warnings)
+        let quirks = self.dialect.quirks
+        if quirks.contains(.ollamaBehindProxy) {
+            warnings.append(
+                "\(self.candidate.label) is Ollama, whose chat completions drop what exceeds the context without "
+                    + "an error; let the node reach its /api/chat")
+        } else if quirks.contains(.ollamaAPI) {
+            (provider, parameters) = (OllamaProvider(), OllamaProvider.parameters(fromOpenAI: parameters))
+            endpoint = endpoint.map {
+                $0.replacingPath(provider.chatPath(below: String($0.directory.dropLast("/chat/completions".count))))
+            }
+        }
+        if quirks.contains(.responsesAPI), let chat = provider as? OpenAIProvider, let url = endpoint {
             provider = ResponsesProvider(server: chat)
             endpoint = ResponsesProvider.endpoint(beside: url)
         }
         let place = "\(endpoint?.description ?? "") \(self.candidate.model)"
         let origin = String(sipHash24(place.utf8, key: (0, 0)), radix: 16)
-        var (chat, warnings) = (self.chat, [String]())
+        var chat = self.chat
         chat.messages = try self.messages(for: provider, origin: origin, warnings: &warnings)
-        let body = provider.body(
-            of: chat, model: self.candidate.model, parameters: self.parameters(warnings: &warnings),
-            quirks: self.dialect.quirks)
+        let body = provider.body(of: chat, model: self.candidate.model, parameters: parameters, quirks: quirks)
         return Request(
-            provider: provider, endpoint: endpoint, body: body, origin: origin,
-            startsInThought: self.dialect.startsInThought, warnings: warnings,
-            files: chat.messages.flatMap { $0.files ?? [] })
+            provider: provider, endpoint: endpoint, body: body, origin: origin, messages: chat.messages,
+            avoidsOllama: endpoint != nil && !quirks.contains(.ollamaBehindProxy), warnings: warnings)
     }
 
     /// A null removes a field from the body.
@@ -106,6 +119,13 @@ struct ModelCall: Sendable {
 
     /// The request to send instead of the one that failed. Nil if the failure asks for no change.
     mutating func request(after failure: ModelFailure, of sent: Request) throws(AgentError) -> Request? {
+        if case .ollama = failure { return try self.request(with: .ollamaAPI) }
+        // Once Ollama's own API has answered, its errors are real.
+        if sent.endpoint != nil, sent.provider is OllamaProvider, self.dialect.quirks.contains(.ollamaAPI),
+            !self.candidate.dialect.current.quirks.contains(.ollamaAPI), failure.lacksAPI
+        {
+            return try self.request(with: .ollamaBehindProxy)
+        }
         guard let error = failure.refusal else { return nil }
         if error.isInvalidCall {
             guard self.corrections < Self.correctionsMax else { return nil }
@@ -120,8 +140,14 @@ struct ModelCall: Sendable {
             self = changed
             return request
         }
-        guard !sent.files.isEmpty, !error.isContextLength, error.mentions(anyOf: Wording.files) else { return nil }
+        guard !sent.files.isEmpty, failure.refusesFiles else { return nil }
+        if let request = try? self.request(with: .textOnly) { return request }
         throw self.unsupported(sent.files, because: error.message)
+    }
+
+    mutating func request(with quirk: Quirk) throws(AgentError) -> Request {
+        self.dialect.quirks.insert(quirk)
+        return try self.request()
     }
 
     /// What the refusal may ask for, the most likely first.

@@ -2,6 +2,10 @@
 enum Quirk: Sendable {
     /// Requests go to the Responses API instead of chat completions.
     case responsesAPI
+    /// The server is Ollama, and requests go to its own API. Its chat completions drop what exceeds the context.
+    case ollamaAPI
+    /// It is, but only its chat completions can be reached.
+    case ollamaBehindProxy
     /// `max_tokens` is sent as `max_completion_tokens`, or the other way around.
     case otherLimitName
     /// The ids of tool calls are nine letters and digits.
@@ -69,6 +73,8 @@ extension Quirk {
         Sign(
             quirk: .reasoningRefused,
             phrases: ["reasoning_content", "reasoning_details", "'reasoning'", "\"reasoning\"", ".reasoning"]),
-        Sign(quirk: .textOnly, phrases: Wording.files, isLasting: false),
     ]
+
+    /// These hold for all requests to a model.
+    static let lasting = Set(signs.filter(\.isLasting).map(\.quirk) + [.ollamaAPI, .ollamaBehindProxy])
 }

@@ -21,10 +21,13 @@ enum Wording {
         "unsupported", "not support", "deprecated", "unknown", "unrecognized", "not permitted", "not allowed",
         "not enabled", "cannot both", "may only be", "only 1 is allowed", "must be unset",
     ]
-    static let files = [
-        "image", "vision", "multimodal", "multi-modal", "audio", "pdf", "file", "document", "content part",
-        "content type", "must be a string",
-    ]
+    /// Whole words. Servers also use those of `files` for their own files, such as a model's weights.
+    static let media = ["image", "vision", "multimodal", "modal", "audio", "pdf"]
+    static let files = ["file", "document"]
+    /// The server takes only text as a message's content.
+    static let textContent = ["content part", "content type", "must be a string"]
+    /// With a word of `media`, in an error that does not blame the request by its status.
+    static let lacking = ["support", "missing data required"]
     /// A wait follows.
     static let waits = ["retrydelay", "retry in", "retry after", "try again in", "try again after", "retry_after"]
 

@@ -7,6 +7,7 @@ public struct EmbeddingSpec: Sendable, Decodable {
 
     private static let openAIProviders = ["azure", "azure_openai", "llamacpp", "openai", "openai_compat", "vllm"]
 
+    let providerName: String
     public let model: String
     /// The length that the model's vectors must have, if the definition states it.
     let dimension: Int?
@@ -25,6 +26,7 @@ public struct EmbeddingSpec: Sendable, Decodable {
                 "provider", among: Self.openAIProviders + Providers.served + ["hf", "ollama"],
                 unsupported: ["sentence_transformer"]) ?? "ollama"
         let provider = Providers.all[name]
+        self.providerName = name
         self.format = name == "ollama" ? .ollama : name == "hf" ? .textEmbeddingsInference : .openAI
         let defaultModel = ["ollama": "nomic-embed-text", "hf": "default", "llamacpp": "default"][name]
         self.model = try fields.optional("model") ?? defaultModel ?? fields.required("model")

@@ -41,10 +41,7 @@ extension ModelClient {
                 let error = ServerError(body: answer.body, key: key)
                 asked = answer.retryAfter ?? error.retryAfter
                 cause = "HTTP \(answer.status)\(asked.map { " (it asks to wait for \($0))" } ?? ""): \(error.message)"
-                hint =
-                    answer.status == 429
-                    ? "check the account's quota, try again later, or raise embeddings.max_retries"
-                    : "check that the server has this model, that it makes embeddings, and that the text fits it"
+                hint = Self.hint(forStatus: answer.status, spec)
                 isTransient = ModelFailure.status(answer.status, error, retryAfter: asked).isTransient
             } catch is TimedOut {
                 (cause, hint, isTransient) = ("no answer within \(spec.timeout)", "raise embeddings.timeout", false)
@@ -62,6 +59,17 @@ extension ModelClient {
             }
             try await Task.sleep(for: wait)
             retries += 1
+        }
+    }
+
+    private static func hint(forStatus status: UInt, _ spec: EmbeddingSpec) -> String {
+        switch status {
+        case 300..<400: "redirects are not followed; set embeddings.endpoint to the final URL"
+        case 401, 403:
+            spec.keySource.map { "check the key in \($0)" }
+                ?? "name a key with embeddings.api_key_env or embeddings.api_key_file"
+        case 429: "check the account's quota, try again later, or raise embeddings.max_retries"
+        default: "check that the server has this model, that it makes embeddings, and that the text fits it"
         }
     }
 

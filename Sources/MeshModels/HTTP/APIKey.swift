@@ -83,7 +83,17 @@ public struct APIKey: Hashable, Sendable, CustomStringConvertible {
         }
     }
 
+    /// Shorter texts also occur by chance, and replacing them would damage a response.
+    private static let secretBytesMin = 8
+
     let value: String
+    /// The request's other secrets, which `redact` replaces too.
+    private var others: [String] = []
+
+    init(value: String) { self.value = value }
+
+    public static func == (left: APIKey, right: APIKey) -> Bool { left.value == right.value }
+    public func hash(into hasher: inout Hasher) { hasher.combine(self.value) }
 
     public var description: String { "[redacted]" }
 
@@ -93,7 +103,13 @@ public struct APIKey: Hashable, Sendable, CustomStringConvertible {
     /// Replaces the key in a server's text. With `parts`, also every run of 8 or more of its characters, because
     /// error messages quote keys shortened or escaped.
     public func redact(_ bytes: [UInt8], parts: Bool) -> [UInt8] {
-        let key = Array(self.value.utf8)
+        // The longest first, since one may contain another.
+        (self.others + [self.value]).map { Array($0.utf8) }.sorted { $0.count > $1.count }.reduce(bytes) {
+            self.replacing($1, in: $0, parts: parts)
+        }
+    }
+
+    private func replacing(_ key: [UInt8], in bytes: [UInt8], parts: Bool) -> [UInt8] {
         let width = parts ? min(8, key.count) : key.count
         let windows = Set((0...key.count - width).map { key[$0..<$0 + width] })
         let starts = Set(windows.compactMap(\.first))
@@ -110,6 +126,14 @@ public struct APIKey: Hashable, Sendable, CustomStringConvertible {
 }
 
 extension APIKey {
+    /// What to remove from the response to a request that has carried `key` and these values.
+    package static func hiding(_ values: [String], beside key: APIKey?) -> APIKey? {
+        let secrets = values.filter { $0.utf8.count >= self.secretBytesMin }
+        var key = key ?? secrets.first.map { APIKey(value: $0) }
+        key?.others = secrets
+        return key
+    }
+
     /// A token that a server has issued. Nil if it cannot stand in a header.
     package init?(token: String) {
         guard !token.isEmpty, token.utf8.allSatisfy({ (0x21..<0x7F).contains($0) }) else { return nil }

@@ -16,6 +16,8 @@ enum ModelFailure: Error {
     case malformed(String)
     case tooLarge(String)
     case filtered
+    /// The chat completion comes from Ollama, and was abandoned for Ollama's own API.
+    case ollama
 
     /// Whether the same request may succeed later.
     var isTransient: Bool {
@@ -25,7 +27,7 @@ enum ModelFailure: Error {
         case .status(let status, let error, _): Self.isTransient(status, error)
         case .reported(let error): Self.isTransient(error.status ?? 500, error)
         case .mesh(let error): ![.notFound, .invalidArgument, .tooLarge].contains(error.code)
-        case .tooLarge, .filtered: false
+        case .tooLarge, .filtered, .ollama: false
         }
     }
 
@@ -35,6 +37,21 @@ enum ModelFailure: Error {
         case .status(let status, let error, _) where [400, 404, 415, 422, 500].contains(status): error
         case .reported(let error) where [400, 422].contains(error.status ?? 0) || error.isInvalidCall: error
         default: nil
+        }
+    }
+
+    var refusesFiles: Bool {
+        guard let error = self.refusal, !error.isContextLength else { return false }
+        let status: UInt = if case .status(let status, _, _) = self { status } else { 400 }
+        return error.refusesFiles(status: status)
+    }
+
+    /// The server does not offer the API that the request was written for.
+    var lacksAPI: Bool {
+        switch self {
+        case .status(let status, let error, _): (300..<500).contains(status) && status != 429 && !error.isAboutRequest
+        case .malformed: true
+        default: false
         }
     }
 
@@ -95,7 +112,7 @@ enum ModelFailure: Error {
                 default: .modelProviderUnavailable
                 }
             return AgentError(code, error.message, hint: error.hint)
-        case .interrupted:
+        case .interrupted, .ollama:
             return AgentError(.modelStreamInterrupted, "the response ended before the answer did", hint: checkLog)
         case .malformed(let text):
             return AgentError(

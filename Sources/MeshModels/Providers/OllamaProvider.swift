@@ -43,6 +43,21 @@ struct OllamaProvider: Provider {
         return body
     }
 
+    /// The parameters of a chat completion under Ollama's own names.
+    static func parameters(fromOpenAI given: [String: JSONValue]) -> [String: JSONValue] {
+        var parameters = given
+        if let limit = parameters.removeValue(forKey: "max_completion_tokens") { parameters["max_tokens"] = limit }
+        if let stop = parameters["stop"], stop.string != nil { parameters["stop"] = [stop] }
+        let nested = parameters.removeValue(forKey: "reasoning")?["effort"]
+        if let effort = parameters.removeValue(forKey: "reasoning_effort") ?? nested {
+            parameters["think"] = effort == "none" ? false : effort
+        }
+        if let format = parameters.removeValue(forKey: "response_format") {
+            parameters["format"] = format["type"] == "json_object" ? "json" : format["json_schema"]?["schema"]
+        }
+        return parameters
+    }
+
     private static func json(_ message: ChatMessage) -> JSONValue {
         var json: [String: JSONValue] = ["role": .string(message.role.rawValue), "content": .string(message.content)]
         json["tool_name"] = message.toolName.map(JSONValue.string)

@@ -20,16 +20,19 @@ extension OpenAIProvider {
         var usage: JSONValue?
         var error: JSONValue?
         var groq: JSONValue?
+        var fingerprint: JSONValue?
 
         enum CodingKeys: String, CodingKey {
             case choices, usage, error
             case groq = "x_groq"
+            case fingerprint = "system_fingerprint"
         }
     }
 
     func delta(from json: [UInt8]) -> ReplyDelta? {
         guard let chunk = try? JSON.decode(Chunk.self, from: json) else { return nil }
         var delta = ReplyDelta(error: chunk.error ?? chunk.choices?.first?.error ?? chunk.groq?["error"])
+        delta.isFromOllama = chunk.fingerprint == "fp_ollama"
         if let usage = chunk.usage ?? chunk.groq?["usage"] { delta.usage = Self.usage(usage) }
         guard let choice = chunk.choices?.first else { return delta }
         let (message, isWhole) = (choice.delta ?? choice.message ?? [:], choice.delta == nil && choice.message != nil)

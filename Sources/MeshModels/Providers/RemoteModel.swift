@@ -8,11 +8,6 @@ internal import Synchronization
 
 /// One model behind HTTP or served by the mesh, with retries.
 struct RemoteModel: ChatModel {
-    private struct Answer {
-        var reply: ChatReply
-        var startedInThought: Bool
-    }
-
     /// A server that asks for a longer wait is treated as failed.
     private static let retryAfterMax = Duration.seconds(60)
     private static let errorBytesMax = 16 << 10
@@ -24,17 +19,21 @@ struct RemoteModel: ChatModel {
     func chat(_ request: ChatRequest, emit: @escaping @Sendable (ChatEvent) -> Void) async throws -> ChatReply {
         let candidate = self.candidate
         var call = ModelCall(request, to: candidate)
-        if try await self.ignoresImages(of: request) { call.dialect.quirks.insert(.textOnly) }
+        if candidate.endpoint == nil, self.served?.isOllama(candidate.model) == true {
+            call.dialect.quirks.insert(.ollamaAPI)
+        }
         var sent = try call.request()
         var (retries, timeouts) = (0, 0)
         while true {
             try Task.checkCancellation()
+            if try await self.ignoresImages(of: sent) { sent = try call.request(with: .textOnly) }
             let failure: ModelFailure
             switch try await self.send(sent, emit: emit) {
-            case .success(let answer):
-                call.dialect.startsInThought = answer.startedInThought
+            case .success(let reply):
+                // A served model may get another engine.
+                if candidate.endpoint == nil { call.dialect.quirks.remove(.ollamaAPI) }
                 candidate.dialect.keep(call.dialect)
-                return answer.reply
+                return reply
             case .failure(let cause): failure = cause
             }
             if let changed = try call.request(after: failure, of: sent) {
@@ -59,9 +58,8 @@ struct RemoteModel: ChatModel {
     }
 
     /// Ollama answers as if there were no images when its model has no vision, so it is asked first.
-    private func ignoresImages(of request: ChatRequest) async throws -> Bool {
-        guard self.candidate.provider is OllamaProvider, let chat = self.candidate.endpoint,
-            request.messages.contains(where: { $0.files?.contains { $0.kind == .image } == true })
+    private func ignoresImages(of sent: ModelCall.Request) async throws -> Bool {
+        guard sent.provider is OllamaProvider, let chat = sent.endpoint, !sent.files.isEmpty
         else { return false }
         let show = HTTPClientRequest(
             posting: ["model": .string(self.candidate.model)],
@@ -86,10 +84,10 @@ struct RemoteModel: ChatModel {
     /// One request. Throws only if the key is missing or the task is cancelled.
     private func send(
         _ sent: ModelCall.Request, emit: @escaping @Sendable (ChatEvent) -> Void
-    ) async throws -> Result<Answer, ModelFailure> {
+    ) async throws -> Result<ChatReply, ModelFailure> {
         let key = try self.key()
         let watchdog = Watchdog(timeout: self.candidate.timeout)
-        let result = await withTaskGroup(of: Result<Answer, ModelFailure>?.self) { group in
+        let result = await withTaskGroup(of: Result<ChatReply, ModelFailure>?.self) { group in
             group.addTask {
                 guard let endpoint = sent.endpoint else {
                     return await self.exchangeInMesh(sent, watchdog: watchdog, emit: emit)
@@ -122,7 +120,7 @@ struct RemoteModel: ChatModel {
         _ request: HTTPClientRequest, _ sent: ModelCall.Request, on http: OutboundClient, key: APIKey?,
         watchdog: Watchdog,
         emit: @escaping @Sendable (ChatEvent) -> Void
-    ) async -> Result<Answer, ModelFailure> {
+    ) async -> Result<ChatReply, ModelFailure> {
         var reader = ResponseReader(sent, key: key, emit: emit)
         do {
             let response = try await http.execute(request, deadline: .distantFuture)
@@ -151,7 +149,7 @@ struct RemoteModel: ChatModel {
 
     private func exchangeInMesh(
         _ sent: ModelCall.Request, watchdog: Watchdog, emit: @escaping @Sendable (ChatEvent) -> Void
-    ) async -> Result<Answer, ModelFailure> {
+    ) async -> Result<ChatReply, ModelFailure> {
         guard let served = self.served else {
             return .failure(.mesh(MeshError(.notFound, "this node serves no models")))
         }
@@ -159,7 +157,9 @@ struct RemoteModel: ChatModel {
         // Not thrown through `post`, which would blame the replica for it.
         var failure: ModelFailure?
         do {
-            try await served.post("/v1/chat/completions", body: JSON.encode(sent.body), to: self.candidate.model) {
+            try await served.post(
+                sent.provider.chatPath(below: ""), body: JSON.encode(sent.body), to: self.candidate.model
+            ) {
                 response in
                 guard (200..<300).contains(response.status) else {
                     var body: [UInt8] = []
@@ -188,12 +188,12 @@ struct RemoteModel: ChatModel {
         return failure.map { .failure($0) } ?? .success(self.answer(to: sent, from: reader))
     }
 
-    private func answer(to sent: ModelCall.Request, from reader: ResponseReader) -> Answer {
+    private func answer(to sent: ModelCall.Request, from reader: ResponseReader) -> ChatReply {
         var reply = ChatReply(
             text: reader.reply.text, toolCalls: reader.reply.toolCalls, usage: reader.reply.usage,
             provider: self.candidate.providerName, model: self.candidate.model, isTruncated: reader.reply.isTruncated)
-        (reply.reasoning, reply.warnings) = (reader.reply.reasoning(from: sent.origin), sent.warnings)
-        return Answer(reply: reply, startedInThought: reader.startedInThought)
+        (reply.reasoning, reply.warnings) = (reader.reply.reasoning(from: sent.origin), sent.warnings + reader.warnings)
+        return reply
     }
 }
 

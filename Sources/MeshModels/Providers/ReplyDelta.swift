@@ -73,4 +73,6 @@ struct ReplyDelta {
     var usage = Usage()
     var ending: Ending?
     var error: JSONValue?
+    /// It is a chat completion with Ollama's fingerprint.
+    var isFromOllama = false
 }

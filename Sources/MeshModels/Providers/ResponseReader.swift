@@ -11,7 +11,7 @@ struct ResponseReader {
     /// Ends a stream that never adds to the reply.
     private static let bodyBytesMax = 128 << 20
 
-    private let provider: any Provider
+    private let request: ModelCall.Request
     private let key: APIKey?
     private let emit: (ChatEvent) -> Void
     /// Nil if the text cannot hold reasoning.
@@ -29,12 +29,13 @@ struct ResponseReader {
     private(set) var isComplete = false
     /// Nothing more is expected, not even usage.
     private(set) var isClosed = false
-    /// The text closed a thought that it had not opened.
-    private(set) var startedInThought = false
+    private(set) var warnings: [String] = []
+    /// The server has sent reasoning apart from the text.
+    private var parsesReasoning = false
 
     init(_ request: ModelCall.Request, key: APIKey?, emit: @escaping (ChatEvent) -> Void) {
-        self.provider = request.provider
-        self.tags = request.provider.hasThinkTags ? ThinkTags(startsInThought: request.startsInThought) : nil
+        self.request = request
+        self.tags = request.provider.hasThinkTags ? ThinkTags() : nil
         self.key = key
         self.emit = emit
     }
@@ -104,7 +105,9 @@ struct ResponseReader {
     private mutating func apply(_ data: ArraySlice<UInt8>) throws(ModelFailure) -> Bool {
         // A model can produce invalid UTF-8, which is replaced instead of failing the answer.
         let json = Array(String(decoding: data, as: UTF8.self).utf8)
-        guard var delta = self.provider.delta(from: json) else { return false }
+        guard var delta = self.request.provider.delta(from: json) else { return false }
+        if delta.isFromOllama, self.request.avoidsOllama, self.events == 0 { throw .ollama }
+        if !delta.reasoning.isEmpty { self.parsesReasoning = true }
         if let error = delta.error, error != .null {
             throw .reported(ServerError(body: JSON.encode(["error": error]), key: self.key))
         }
@@ -139,12 +142,12 @@ struct ResponseReader {
                 guard !tags.isInThought || self.reply.isTruncated || !self.reply.toolCalls.isEmpty else {
                     throw .interrupted
                 }
-            } else if tags.isInThought, !self.reply.isTruncated {
-                try self.take(ReplyDelta(text: tags.assumed))
-            } else if !tags.assumed.isEmpty {
-                self.startedInThought = true
-            } else if let (reasoning, text) = ThinkTags.splitUnopened(self.reply.text) {
-                self.startedInThought = true
+            } else if !self.parsesReasoning,
+                let (reasoning, text) = ThinkTags.splitUnopened(self.reply.text, after: self.request.messages)
+            {
+                self.warnings.append(
+                    "the text before a line '</think>' was taken as reasoning; give the model's server a reasoning parser"
+                )
                 self.reply.removeText()
                 self.emit(.reset)
                 try self.take(ReplyDelta(text: text, reasoning: reasoning))

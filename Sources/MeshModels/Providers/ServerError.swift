@@ -30,6 +30,15 @@ struct ServerError {
     /// The same request would fail again, whatever the status says.
     var isAboutRequest: Bool { self.isContextLength || self.isFiltered || self.isInvalidCall }
 
+    /// Whether it says that the model cannot take the request's files.
+    func refusesFiles(status: UInt) -> Bool {
+        let words = Set(
+            self.body.split { !$0.isLetter }.map { $0.hasSuffix("s") ? $0.dropLast() : $0 }.map(String.init))
+        let isAboutMedia = !words.isDisjoint(with: Wording.media) || self.mentions(anyOf: Wording.textContent)
+        guard [400, 415, 422].contains(status) else { return isAboutMedia && self.mentions(anyOf: Wording.lacking) }
+        return isAboutMedia || !words.isDisjoint(with: Wording.files)
+    }
+
     func mentions(_ word: String) -> Bool { self.body.contains(word) }
     func mentions(anyOf phrases: [String]) -> Bool { phrases.contains(where: self.mentions) }
 

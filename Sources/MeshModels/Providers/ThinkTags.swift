@@ -15,13 +15,8 @@ struct ThinkTags {
     private var state = State.start
     /// What may still become a tag.
     private var held: [UInt8] = []
-    private let startsInThought: Bool
     /// The text began with an opening tag.
     private(set) var wasOpened = false
-    /// The reasoning so far, if it is only assumed to be that.
-    private(set) var assumed = ""
-
-    init(startsInThought: Bool) { self.startsInThought = startsInThought }
 
     var isInThought: Bool { if case .thought = self.state { true } else { false } }
 
@@ -36,7 +31,6 @@ struct ThinkTags {
             let end = tag?.lowerBound ?? self.held.count - (partial ?? 0)
             reasoning = String(decoding: self.held[..<end], as: UTF8.self)
             self.held.removeFirst(tag?.upperBound ?? end)
-            if !self.wasOpened { self.assumed += reasoning }
             if tag != nil { self.state = .gap }
         }
         if self.state == .gap {
@@ -56,17 +50,22 @@ struct ThinkTags {
         } else if isLast || self.held.count > Self.heldBytesMax
             || !Self.tags.contains(where: { $0.opening.starts(with: start) })
         {
-            self.state = self.startsInThought ? .thought(closing: Self.tags[0].closing) : .answer
+            self.state = .answer
         }
     }
 
-    /// Divides a whole text whose opening tag was in the prompt. A tag that the text only mentions does not count.
-    static func splitUnopened(_ text: String) -> (reasoning: String, text: String)? {
+    /// Divides a whole text whose opening tag was in the chat template.
+    ///
+    /// Such templates close the thought with a line of its own. A tag in a sentence or in a block of code is text, and
+    /// so is any tag in a conversation that mentions it.
+    static func splitUnopened(_ text: String, after messages: [ChatMessage]) -> (reasoning: String, text: String)? {
         let (bytes, tags) = (Array(text.utf8), Self.tags[0])
         guard bytes.contains(UInt8(ascii: "<")), let tag = bytes.firstRange(of: tags.closing) else { return nil }
         let (before, after) = (bytes[..<tag.lowerBound], bytes[tag.upperBound...])
-        let isQuoted = before.last.map(" `'\"".utf8.contains) == true && after.first != UInt8(ascii: "\n")
-        guard !isQuoted, before.firstRange(of: tags.opening) == nil else { return nil }
+        guard before.last ?? 0x0A == 0x0A, after.first ?? 0x0A == 0x0A, before.firstRange(of: tags.opening) == nil,
+            before.ranges(of: "```".utf8).count.isMultiple(of: 2),
+            messages.allSatisfy({ $0.content.utf8.firstRange(of: tags.closing) == nil })
+        else { return nil }
         return (String(decoding: before, as: UTF8.self), String(decoding: after.drop(while: isSpace), as: UTF8.self))
     }
 

@@ -105,7 +105,7 @@ extension Engine {
             // Another replica on this node may be importing into the same directory.
             "OLLAMA_NOPRUNE": "1",
         ]
-        // Ollama drops messages that exceed its context, which is 4,096 tokens on most machines. From 47 GiB of GPU
+        // Ollama's context is 4,096 tokens on most machines. From 47 GiB of GPU
         // memory its own choice is larger than this.
         if given.devices.reduce(0, { $0 + $1.total }) < 47 << 30 { engine.defaults["OLLAMA_CONTEXT_LENGTH"] = "32768" }
         var modelfile = given.source

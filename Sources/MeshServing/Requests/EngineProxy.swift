@@ -59,7 +59,7 @@ struct EngineProxy: Sendable {
             var head: [UInt8]? = [Tag.head.rawValue] + "\(response.status.code) \(type)".utf8
             for try await buffer in response.body {
                 if let head = head.take() {
-                    if type.hasPrefix("text/event-stream") { began = .now }
+                    if type.hasPrefix("text/event-stream") || type.hasPrefix("application/x-ndjson") { began = .now }
                     try await pipe.send(head)
                 }
                 counter.add(buffer.readableBytesView)
@@ -73,7 +73,7 @@ struct EngineProxy: Sendable {
     }
 }
 
-/// Counts the tokens of a response without parsing it: its `usage` if it has one, and otherwise its events.
+/// Counts the tokens of a response without parsing it: its `usage` or Ollama's count if it has one, and otherwise its events.
 struct TokenCounter {
     private static let tailBytes = 2_048
 
@@ -93,7 +93,8 @@ struct TokenCounter {
 
     var tokens: Int {
         let tail = String(decoding: self.tail.suffix(Self.tailBytes), as: UTF8.self)
-        guard let field = tail.ranges(of: #""completion_tokens":"#).last else { return self.events }
+        let fields = [#""completion_tokens":"#, #""eval_count":"#].lazy.compactMap { tail.ranges(of: $0).last }
+        guard let field = fields.first else { return self.events }
         return Int(tail[field.upperBound...].drop { $0 == " " }.prefix(9).prefix { $0.isNumber }) ?? self.events
     }
 }

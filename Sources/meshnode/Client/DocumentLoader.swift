@@ -9,11 +9,19 @@ internal import MeshSupport
 struct DocumentLoader {
     struct Report: Encodable {
         var documents: [RAGPipeline.Ingested] = []
-        /// Files of a type that is not supported.
+        /// Files of a type that is not supported, links and backups.
         var skipped: [String] = []
         var failed: [String] = []
         var removed: [String] = []
     }
+
+    struct File {
+        var path: String
+        /// Why it is not read, if a directory has it and it was not named.
+        var exclusion: String?
+    }
+
+    private static let backupEndings = ["~", "#", ".bak", ".orig"]
 
     /// Includes the cold start of an embedding model.
     static let timeout = Duration.seconds(1_800)
@@ -31,43 +39,62 @@ struct DocumentLoader {
     static func route(of pipeline: String) -> String { "/v1/rag/pipelines/\(percentEncoded(pipeline))/documents" }
 
     /// The files at these paths, each once. A directory that cannot be read stands for itself.
-    static func files(at paths: [String]) throws -> [String] {
+    static func files(at paths: [String]) throws -> [File] {
         let manager = FileManager.default
-        func files(at path: String) -> [String] {
-            guard let names = try? manager.contentsOfDirectory(atPath: path) else { return [path] }
+        func files(at path: String) -> [File] {
+            guard let names = try? manager.contentsOfDirectory(atPath: path) else { return [File(path: path)] }
             // Word keeps a lock file beside each open document.
-            return names.filter { !$0.hasPrefix(".") && !$0.hasPrefix("~$") }.sorted().flatMap { name -> [String] in
+            return names.filter { !$0.hasPrefix(".") && !$0.hasPrefix("~$") }.sorted().flatMap { name -> [File] in
                 let child = path + (path.hasSuffix("/") ? "" : "/") + name
-                guard let type = (try? manager.attributesOfItem(atPath: child))?[.type] as? FileAttributeType else {
-                    return [child]
+                switch (try? manager.attributesOfItem(atPath: child))?[.type] as? FileAttributeType {
+                case .typeDirectory?: return files(at: child)
+                case .typeRegular?, nil:
+                    let isBackup = self.backupEndings.contains(where: name.hasSuffix)
+                    return [File(path: child, exclusion: isBackup ? "it is a backup" : nil)]
+                case .typeSymbolicLink?:
+                    return [
+                        File(
+                            path: child, exclusion: "it is a symbolic link; name it to 'meshnode rag ingest' to read it"
+                        )
+                    ]
+                default: return [File(path: child, exclusion: "it is not a regular file")]
                 }
-                return type == .typeRegular ? [child] : type == .typeDirectory ? files(at: child) : []
             }
         }
         if let path = paths.first(where: { !manager.fileExists(atPath: $0) }) {
             throw CommandFailure("there is no file \(printable(path))", hint: "check the path", status: .usage)
         }
         var seen: Set<String> = []
-        return paths.flatMap(files).filter { seen.insert(DocumentPaths.identity(of: $0)).inserted }
+        return paths.flatMap(files).filter {
+            $0.exclusion == nil ? seen.insert(DocumentPaths.identity(of: $0.path)).inserted : !paths.contains($0.path)
+        }
     }
 
     /// Goes on after a file that cannot be read. A file in `named` is never merely skipped.
-    mutating func ingest(_ files: [String], named: [String]) async throws {
-        for (index, path) in files.enumerated() {
-            var outcome: String
-            do { outcome = try await self.ingest(path) } catch let failure as CommandFailure
-                where failure.status == .usage || failure.code == .invalidArgument || failure.code == .tooLarge
-            {
-                let isUnreadable = failure.code == nil
-                if isUnreadable || DocumentFormat(name: path) != nil || named.contains(path) {
-                    self.report.failed.append(path)
-                    outcome = "failed: \(failure.message)" + (failure.hint.isEmpty ? "" : "; \(failure.hint)")
-                } else {
-                    self.report.skipped.append(path)
-                    outcome = "skipped: \(failure.message)"
-                }
+    mutating func ingest(_ files: [File], named: [String]) async throws {
+        for (index, file) in files.enumerated() {
+            let outcome = try await self.outcome(of: file, isNamed: named.contains(file.path))
+            warn(raw: printable("[\(index + 1)/\(files.count)] \(file.path): \(outcome)"))
+        }
+    }
+
+    private mutating func outcome(of file: File, isNamed: Bool) async throws -> String {
+        let path = file.path
+        if let reason = file.exclusion {
+            self.report.skipped.append(path)
+            return "skipped: \(reason)"
+        }
+        do { return try await self.ingest(path) } catch let failure as CommandFailure
+            where failure.status == .usage || failure.code == .invalidArgument || failure.code == .tooLarge
+        {
+            let kept = self.paths.hasDocument(of: path) ? "; the pipeline keeps its earlier version" : ""
+            let isUnreadable = failure.code == nil
+            guard isUnreadable || DocumentFormat(name: path) != nil || isNamed else {
+                self.report.skipped.append(path)
+                return "skipped: \(failure.message)" + kept
             }
-            warn(raw: printable("[\(index + 1)/\(files.count)] \(path): \(outcome)"))
+            self.report.failed.append(path)
+            return "failed: \(failure.message)" + (failure.hint.isEmpty ? "" : "; \(failure.hint)") + kept
         }
     }
 
@@ -96,7 +123,11 @@ struct DocumentLoader {
         self.paths.add(RAGDocument(source: result.source, path: identity, chunks: result.chunks))
         self.report.documents.append(result)
         for source in target.duplicates { try await self.remove(source) }
-        return (result.changed ? "\(result.chunks) chunks" : "unchanged") + (target.note.map { "; " + $0 } ?? "")
+        let outcome =
+            if result.chunks == 0 { result.changed ? "empty; its passages were removed" : "empty" } else {
+                result.changed ? "\(result.chunks) chunks" : "unchanged"
+            }
+        return outcome + (target.note.map { "; " + $0 } ?? "")
     }
 
     /// Refuses what the node would refuse, so that a directory of videos is not uploaded.
@@ -128,6 +159,21 @@ extension NodeAPI {
             after = page.next
         } while after != nil
         return documents
+    }
+
+    /// For a command that names none.
+    func onlyPipeline(example: String) async throws -> String {
+        let names = try await self.pipelines()
+        guard let name = names.first else {
+            throw CommandFailure(
+                "the mesh has no RAG pipeline", hint: "apply a definition of kind: RAGPipeline", status: .usage)
+        }
+        guard names.count == 1 else {
+            throw CommandFailure(
+                printable("the mesh has \(names.count) RAG pipelines: \(names.prefix(10).joined(separator: ", "))"),
+                hint: "name one first, as in: \(example)", status: .usage)
+        }
+        return name
     }
 
     func pipelines() async throws -> [String] {

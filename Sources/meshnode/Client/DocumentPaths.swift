@@ -44,11 +44,14 @@ struct DocumentPaths {
             return Target(source: source, note: note, duplicates: others)
         }
         guard let other = self.bySource[given].map(Self.path) else { return Target(source: given) }
-        guard !Self.isGone(other), !given.hasPrefix("/") else {
-            return Target(source: given, note: "replaces the document of \(other)")
-        }
-        return Target(source: path, note: "stored as \(path), since \(given) is the source of \(other)")
+        guard !given.hasPrefix("/") else { return Target(source: given, note: "replaces the document of \(other)") }
+        // A file that has moved cannot be told from one of another machine.
+        let advice =
+            Self.isGone(other) ? "; if that file has moved here, remove its document with 'meshnode rag remove'" : ""
+        return Target(source: path, note: "stored as \(path), since \(given) is the source of \(other)" + advice)
     }
+
+    func hasDocument(of file: String) -> Bool { self.byPath[Self.identity(of: file)]?.isEmpty == false }
 
     /// The documents of a file, or the one with this source.
     func documents(named given: String) -> [RAGDocument] {

@@ -7,7 +7,10 @@ struct ModelsCheckCommand: FolderCommand {
     static let configuration = CommandConfiguration(
         commandName: "check",
         abstract: "Make one small call with a tool to each model of an agent, and explain failures.",
-        discussion: "The node makes the calls, with its own keys and proxy. Exits with 1 if a model fails.")
+        discussion: """
+            It also searches the agent's RAG pipelines and semantic memory once. The node makes the calls, with its own \
+            keys and proxy. Exits with 1 if one fails.
+            """)
 
     @OptionGroup var client: ClientOptions
     @OptionGroup var folder: FolderOptions
@@ -31,8 +34,10 @@ struct ModelsCheckCommand: FolderCommand {
                 + (error.hint.isEmpty ? [] : ["        fix: \(error.hint)"])
         }
         let outcome =
-            check.calledTool ? "called the tool" : "answered without a tool call, which its role does not need,"
+            check.searched.map { "searched \($0)" }
+            ?? (check.calledTool ? "called the tool" : "answered without a tool call, which its role does not need,")
         let place = check.endpoint.map { " at \($0)" } ?? ""
         return ["ok      \(check.provider) model '\(check.model)'\(place) \(outcome) in \(check.milliseconds) ms"]
+            + (check.warning.map { ["        warning: \($0)"] } ?? [])
     }
 }

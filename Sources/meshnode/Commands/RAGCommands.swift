@@ -18,8 +18,9 @@ struct RAGIngestCommand: FolderCommand {
         commandName: "ingest", abstract: "Add files to a pipeline, or replace them.",
         discussion: """
             It reads \(DocumentFormat.names), up to \(DocumentFormat.bytesMax >> 20) MiB each. Directories are read \
-            recursively, without hidden files and symbolic links. Progress goes to standard error. Files of other types \
-            are skipped. The command exits with 1 if it cannot read a file of a supported type, or one that you named.
+            recursively, without hidden files. Progress goes to standard error. Symbolic links, backups and files of \
+            other types are skipped. The command exits with 1 if it cannot read a file of a supported type, or one that \
+            you named.
             """)
 
     @OptionGroup var client: ClientOptions
@@ -55,23 +56,25 @@ struct RAGSyncCommand: FolderCommand {
     var arguments: [String]
 
     func run() async throws {
+        let example = "meshnode rag sync docs ./handbook"
+        guard self.arguments.count <= 2, let directory = self.arguments.last else {
+            throw CommandFailure("give a pipeline and one directory", hint: "for example: \(example)", status: .usage)
+        }
         var isDirectory = false
-        guard self.arguments.count <= 2, let directory = self.arguments.last,
-            FileManager.default.fileExists(atPath: directory, isDirectory: &isDirectory), isDirectory
-        else {
+        guard FileManager.default.fileExists(atPath: directory, isDirectory: &isDirectory) else {
             throw CommandFailure(
-                "give a pipeline and one directory that exists", hint: "for example: meshnode rag sync docs ./handbook",
+                "there is no directory \(printable(directory))", hint: "check the path, as in: \(example)",
+                status: .usage)
+        }
+        guard isDirectory else {
+            throw CommandFailure(
+                "\(printable(directory)) is not a directory", hint: "add a file with 'meshnode rag ingest'",
                 status: .usage)
         }
         let files = try DocumentLoader.files(at: [directory])
         try await self.withNode { node in
-            let pipelines = self.arguments.count == 2 ? [self.arguments[0]] : try await node.pipelines()
-            guard pipelines.count == 1 else {
-                throw CommandFailure(
-                    "the mesh has \(pipelines.count) RAG pipelines", hint: "name one before the directory",
-                    status: .usage)
-            }
-            var loader = try await DocumentLoader(pipeline: pipelines[0], node: node)
+            let pipeline = self.arguments.count == 2 ? self.arguments[0] : try await node.onlyPipeline(example: example)
+            var loader = try await DocumentLoader(pipeline: pipeline, node: node)
             try await loader.ingest(files, named: [])
             for document in loader.paths.documents(below: directory)
             where DocumentPaths.isGone(DocumentPaths.path(of: document)) {
@@ -125,23 +128,35 @@ struct RAGListCommand: FolderCommand {
 
 struct RAGQueryCommand: FolderCommand {
     static let configuration = CommandConfiguration(
-        commandName: "query", abstract: "Print the passages that are nearest to a question, with their sources.")
+        commandName: "query", abstract: "Print the passages that are nearest to a question, with their sources.",
+        usage: "meshnode rag query [<options>] [<pipeline>] <question>")
 
     @OptionGroup var client: ClientOptions
     @OptionGroup var folder: FolderOptions
-    @Argument(help: "The name of the pipeline.") var pipeline: String
-    @Argument(help: "The question.") var text: String
+    @Argument(help: "The pipeline, unless there is only one, and the question.") var arguments: [String]
     @Option(help: ArgumentHelp("How many passages, instead of the pipeline's top_k.", valueName: "N")) var limit: Int?
 
     func run() async throws {
+        let example = #"meshnode rag query docs "How do I rotate keys?""#
+        let usage = CommandFailure("give a pipeline and one question", hint: "for example: \(example)", status: .usage)
+        guard self.arguments.count <= 2, let text = self.arguments.last else { throw usage }
+        try await self.withNode { node in
+            let pipeline = self.arguments.count == 2 ? self.arguments[0] : try await node.onlyPipeline(example: example)
+            guard self.arguments != [pipeline] else { throw usage }
+            try await self.query(text, of: pipeline, node)
+        }
+    }
+
+    private func query(_ text: String, of pipeline: String, _ node: NodeAPI) async throws {
         struct Answer: Decodable { var results: [Passage] }
         let body: JSONValue = [
-            "pipeline": .string(self.pipeline), "query": .string(self.text),
-            "top_k": self.limit.map(JSONValue.integer) ?? .null,
+            "pipeline": .string(pipeline), "query": .string(text), "top_k": self.limit.map(JSONValue.integer) ?? .null,
         ]
-        let (answer, json) = try await self.withNode {
-            try await $0.decoded(
-                Answer.self, "/v1/rag/query", method: "POST", body: JSON.encode(body), timeout: DocumentLoader.timeout)
+        let (answer, json) = try await node.decoded(
+            Answer.self, "/v1/rag/query", method: "POST", body: JSON.encode(body), timeout: DocumentLoader.timeout)
+        // Only an administrator may list the documents.
+        if answer.results.isEmpty, (try? await node.documents(of: pipeline))?.isEmpty == true {
+            warn(printable(RAGPipeline.warning(ofEmpty: pipeline)))
         }
         try self.output.show(json) {
             if answer.results.isEmpty { printLine("No passages.") }
@@ -170,7 +185,10 @@ struct RAGRemoveCommand: FolderCommand {
 
     func run() async throws {
         guard self.all == (self.source == nil), self.source != "" else {
-            throw CommandFailure("give either a source or --all", status: .usage)
+            throw CommandFailure(
+                "give a pipeline, and then either a source or --all",
+                hint: "for example: meshnode rag remove docs prices.csv; 'meshnode rag list' shows both", status: .usage
+            )
         }
         try await self.withNode { node in
             let removed =

@@ -50,6 +50,7 @@ enum VectorStores {
 /// A passage as an external store holds it.
 struct VectorPoint: Sendable {
     static let (ownerKey, scopeKey, versionKey) = ("meshnode_owner", "meshnode_scope", "meshnode_version")
+    static let modelKey = "meshnode_model"
 
     /// In the form of a UUID, which Qdrant requires.
     var id: String
@@ -63,6 +64,7 @@ struct VectorPoint: Sendable {
         (self.content, self.vector, self.metadata) = (content, vector, document.metadata)
         (self.metadata["source"], self.metadata["chunk"]) = (.string(document.source), .integer(chunk))
         (self.metadata[Self.ownerKey], self.metadata[Self.versionKey]) = (.string(owner), .string(document.version))
+        self.metadata[Self.modelKey] = document.model.map(JSONValue.string)
         self.metadata[Self.scopeKey] = document.scope.map(JSONValue.string)
     }
 }

@@ -16,11 +16,14 @@ struct VectorCollection: Sendable {
 
     private var log: MemoryLog { MemoryLog(actors: self.service.actors, path: SystemPath.memory(self.set, self.name)) }
     private var owner: String { "\(self.set)/\(self.name)" }
+    /// Ollama takes a name with and without its default tag.
+    private var model: String { self.embeddings.model.replacing(":latest", with: "") }
 
     /// Replaces the passages of `source`. Returns false if it already had exactly these.
     @discardableResult
     func store(_ texts: [String], source: String, scope: String?, metadata: [String: JSONValue]) async throws -> Bool {
         guard !texts.isEmpty else {
+            guard try await self.has(source) else { return false }
             try await self.remove(source: source)
             return true
         }
@@ -43,7 +46,8 @@ struct VectorCollection: Sendable {
         // Everything is embedded first, so that a failure of the model leaves the old version whole.
         let vectors = try await self.service.models.embed(texts, with: self.embeddings)
         try self.check(vectors[0], fits: dimension)
-        let empty = VectorBatch(source: source, version: version, scope: scope, metadata: metadata, total: texts.count)
+        let empty = VectorBatch(
+            source: source, version: version, model: self.model, scope: scope, metadata: metadata, total: texts.count)
         for range in Self.ranges(of: texts, vectorBytes: 4 * vectors[0].count) {
             if let external = self.external {
                 let points = range.map { VectorPoint(texts[$0], vectors[$0], chunk: $0, of: empty, owner: self.owner) }
@@ -85,11 +89,25 @@ struct VectorCollection: Sendable {
         let vector = try await self.service.models.embed([query], with: self.embeddings)[0]
         if let external = self.external {
             let filter = scope.map { [VectorPoint.scopeKey: $0] } ?? [:]
-            return try await external.search(vector, matching: filter, limit: limit, using: self.service.models.http)
+            var found = try await external.search(
+                vector, matching: filter, limit: limit, using: self.service.models.http)
+            for index in found.indices {
+                try self.check(madeBy: found[index].metadata.removeValue(forKey: VectorPoint.modelKey)?.string)
+            }
+            return found
         }
         let index = try await self.service.indexes.current(of: self.log)
         try self.check(vector, fits: index.dimension)
+        try self.check(madeBy: index.model(otherThan: self.model))
         return index.nearest(to: vector, scope: scope, limit: limit)
+    }
+
+    private func has(_ source: String) async throws -> Bool {
+        guard let external = self.external else {
+            return try await self.service.indexes.current(of: self.log).contains(source)
+        }
+        let filter = [VectorPoint.ownerKey: self.owner, "source": source]
+        return try await !external.metadata(ofChunk: 0, matching: filter, using: self.service.models.http).isEmpty
     }
 
     /// Points are written in order, so a version is whole if it has the first and the last.
@@ -115,7 +133,23 @@ struct VectorCollection: Sendable {
         throw AgentError(
             .dimensionMismatch,
             "\(self.owner) holds vectors of \(dimension) numbers, and '\(self.embeddings.model)' makes \(vector.count)",
-            hint: "use the earlier embedding model, or delete the stored passages and add them again")
+            hint: self.changeHint)
+    }
+
+    /// Vectors of two models may have the same length, and then their scores look real and mean nothing.
+    private func check(madeBy model: String?) throws {
+        guard let model, model != self.model else { return }
+        throw AgentError(
+            .dimensionMismatch,
+            "\(self.owner) holds vectors of '\(model.prefix(128))', which cannot be compared with those of '\(self.model)'",
+            hint: self.changeHint)
+    }
+
+    private var changeHint: String {
+        "use the earlier embedding model, or "
+            + (self.set == "rag"
+                ? "run 'meshnode rag remove \(self.name) --all' and add the documents again"
+                : "delete the memories with DELETE /v1/memory/\(self.name)/semantic")
     }
 
     private static func ranges(of texts: [String], vectorBytes: Int) -> [Range<Int>] {

@@ -18,6 +18,8 @@ struct VectorBatch: Codable, Sendable {
     var source: String
     /// A batch with another version replaces the document.
     var version = ""
+    /// The embedding model. Nil from earlier releases.
+    var model: String?
     var scope: String?
     var metadata: [String: JSONValue] = [:]
     /// The position of the first text, and the number of the document's passages. With none, it is deleted.
@@ -84,6 +86,13 @@ struct VectorIndex: Sendable {
 
     /// The first batch of each document.
     var heads: [VectorBatch] { self.documents.values.compactMap(\.first?.batch) }
+
+    func contains(_ source: String) -> Bool { self.documents[source] != nil }
+
+    /// An embedding model other than this one that has made some of the vectors.
+    func model(otherThan model: String) -> String? {
+        self.documents.values.lazy.compactMap { $0.first?.batch.model }.first { $0 != model }
+    }
 
     /// Whether all passages of this version are there.
     func contains(_ source: String, version: String) -> Bool {

@@ -162,10 +162,10 @@ final class MCPConnection: Sendable {
         switch self.transport {
         case .http: return
         case .sse(let endpoint): await self.readStream(at: endpoint)
-        case .stdio(var exec):
-            do { exec = try exec.expandingVariables() } catch { return self.close(error) }
+        case .stdio(let exec):
             let outcome = await ProgramRun.exchangeLines(
-                with: exec, input: self.input, lineBytesMax: Self.messageBytesMax, guardian: self.guardian
+                with: exec.expandingVariables(), input: self.input, lineBytesMax: Self.messageBytesMax,
+                guardian: self.guardian
             ) { $0.isCut ? self.close(Self.tooLarge) : self.receive($0.bytes) }
             switch outcome {
             case .notStarted(let reason):
