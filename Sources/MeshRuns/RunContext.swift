@@ -223,6 +223,11 @@ public final class RunContext: Sendable {
             variables: self.replacedVariables)
     }
 
+    /// Each name has a count of its own, so a wait for another signal is another step.
+    package func start(receiving name: String) -> StepIdentity {
+        self.start("signal", name: name, key: self.key("receive:\(name)"))
+    }
+
     package func start(_ kind: String, name: String? = nil, key: String? = nil, input: JSONValue? = nil) -> StepIdentity
     {
         StepIdentity(

@@ -5,6 +5,12 @@ extension String {
             && self.allSatisfy { ($0.isASCII && ($0.isLetter || $0.isNumber)) || punctuation.contains($0) }
     }
 
+    package static let signalNameRule = "use 1 to 128 bytes without '/' and control characters"
+
+    package var isSignalName: Bool {
+        1...128 ~= self.utf8.count && !self.unicodeScalars.contains { $0.value < 0x20 || $0 == "/" }
+    }
+
     /// Counts Unicode scalars, since one character may have any number of bytes.
     package func clipped(to count: Int) -> String {
         String(String.UnicodeScalarView(self.unicodeScalars.prefix(count)))

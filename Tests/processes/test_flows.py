@@ -30,6 +30,7 @@ def generate(chance, depth):
     if depth == 0:
         leaves = [flow.agent("a"), flow.agent("1.0", 2.5), flow.subflow("b"), flow.tool("t"), flow.sleep(0.1)]
         leaves += [flow.pure("{a: 'x: #y'}"), flow.pure("{{ input }}\né"), flow.approval("yes", 60), flow.fail("no")]
+        leaves += [flow.receive("paid"), flow.receive("a.b", 1.5)]
         return chance.choice([*leaves, flow.ask("How many?", {"type": "integer"})])
     a, b = generate(chance, depth - 1), generate(chance, depth - 1)
     flows = [a.flat_map(b), a.map("1"), a.zip(b), flow.zip_all(a, b, a), flow.all_of(a, b), flow.all_of(x=a, y=b)]
@@ -78,6 +79,23 @@ class Flows(AgentCase):
         events = list(self.events(asyncio.run(main())))
         started = [event.fields["agent"] for event in events if event.name == "started"]
         self.assertEqual(started, ["sums", "double", "double", "is_large", "double"])
+
+    def test_a_flow_receives_signals_in_order_or_times_out(self):
+        late = flow.receive("never", 0.05).recover("code")
+        built = flow.all_of(order=flow.steps(), first=flow.receive("paid"), late=late).flat_map(
+            flow.all_of(flow.steps(), flow.receive("go").flat_map(flow.receive("paid")))
+        )
+        text = json.dumps(built.definition("paying"))
+        agent_client.apply(self.nodes, "paying", text)
+        run = self.start("paying", "tea")
+        for name, value in ("paid", {"cents": 1}), ("paid", 2), ("go", None):
+            self.request("POST", f"/v1/runs/{run}/signals/{name}", {"input": value}, status=202)
+        first = {"order": "tea", "first": {"cents": 1}, "late": "signal_timeout"}
+        self.assertEqual(self.wait_run(run)["output"], [first, 2])
+        self.assertIn('["receive paid"]', self.cli("flow", "draw", "-", input=text))
+        refused = self.node.command("flow", "validate", "-", input=json.dumps(flow.receive("a/b").definition("f")))
+        self.assertNotEqual(refused.returncode, 0)
+        self.assertIn("is not a valid name for a signal", refused.stdout + refused.stderr)
 
     def test_validate_and_draw(self):
         agent = self.agent(self.model(echo))

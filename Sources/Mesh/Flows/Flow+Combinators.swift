@@ -55,6 +55,13 @@ extension Flow {
         self.appending { _ in .approval(try FlowBuilder.expression(prompt, isText: true), timeout: timeout) }
     }
 
+    /// A flow that ignores its input, and returns that of the run's next signal with this name.
+    ///
+    /// After `timeout` it fails with `signal_timeout`.
+    public static func receive(_ name: String, timeout: Duration? = nil) -> Flow {
+        Flow { _ in .receive(name, timeout: timeout) }
+    }
+
     private func appending<Next>(_ next: (inout FlowBuilder) throws -> FlowNode) -> Flow<Input, Next> {
         Flow<Input, Next> { try $0.steps(self, next) }
     }

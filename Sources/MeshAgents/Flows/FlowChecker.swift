@@ -78,7 +78,7 @@ public struct FlowChecker {
             }
             return Self.unknown
         // A branch exists because the values differ, so the input's schema says little about each case.
-        case .branch, .branchOn, .tool, .ask, .fail:
+        case .branch, .branchOn, .tool, .ask, .receive, .fail:
             for part in flow.parts { _ = self.output(of: part, given: Self.unknown) }
             return Self.unknown
         }

@@ -1,7 +1,7 @@
 public import MeshAPI
 internal import Synchronization
 
-/// Runs a flow in a run. Calls, sleeps, questions and caught errors are steps; expressions are evaluated again by a replay.
+/// Runs a flow in a run. Calls, waits and caught errors are steps; expressions are evaluated again by a replay.
 public struct FlowInterpreter: Sendable {
     /// Executes a `tool` node.
     public typealias ToolCaller =
@@ -94,6 +94,8 @@ public struct FlowInterpreter: Sendable {
         case .ask(let prompt, let schema, let timeout):
             return JSONValue(
                 encoding: try await run.ask(prompt.value(run.scope(of: input)).text, schema: schema, timeout: timeout))
+        case .receive(let name, let timeout):
+            return try await run.host.receive(name, timeout: timeout, as: run.start(receiving: name))
         case .fail(let message): throw AgentError(.flowFailed, try message.value(run.scope(of: input)).text)
         }
         return input

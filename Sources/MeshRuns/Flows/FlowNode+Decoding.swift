@@ -10,7 +10,7 @@ extension FlowNode: Decodable {
     private static let nodes = [
         "agent", "flow", "tool", "map", "pure", "steps", "flat_map", "zip", "zip_all", "all", "each", "race",
         "at_least", "branch", "branch_on", "filter", "try", "retry", "divert_to", "and_then", "loop",
-        "loop_with_state", "mixture", "sleep", "approval", "ask", "fail",
+        "loop_with_state", "mixture", "sleep", "approval", "ask", "receive", "fail",
     ]
 
     /// Reads the written form.
@@ -82,6 +82,12 @@ extension FlowNode: Decodable {
         case "ask":
             let schema = try fields.optional("schema", as: JSONSchema.self)
             return .ask(try text(), schema: schema?.json ?? [:], timeout: try timeout())
+        case "receive":
+            let name = try fields.required(key, as: String.self)
+            guard name.isSignalName else {
+                throw fields.error(key, "is not a valid name for a signal", hint: String.signalNameRule)
+            }
+            return .receive(name, timeout: try timeout())
         default: return .fail(try text())
         }
     }

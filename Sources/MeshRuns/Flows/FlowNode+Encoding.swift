@@ -53,6 +53,7 @@ extension FlowNode: Encodable {
                 "ask": .string(prompt.source), "schema": schema == .object([:]) ? nil : schema,
                 "timeout": timeout?.json,
             ])
+        case .receive(let name, let timeout): mapping(["receive": .string(name), "timeout": timeout?.json])
         case .fail(let message): ["fail": .string(message.source)]
         }
     }

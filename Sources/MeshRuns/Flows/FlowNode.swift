@@ -50,6 +50,8 @@ public indirect enum FlowNode: Hashable, Sendable {
     case approval(FlowExpression, timeout: Duration? = nil)
     /// A person's answer.
     case ask(FlowExpression, schema: JSONValue = [:], timeout: Duration? = nil)
+    /// The input of the run's next signal with this name. After `timeout` it fails with `signal_timeout`.
+    case receive(String, timeout: Duration? = nil)
     /// Fails with `flow_failed`.
     case fail(FlowExpression)
 
@@ -106,7 +108,7 @@ public indirect enum FlowNode: Hashable, Sendable {
     /// The flows directly inside this one.
     public var parts: [FlowNode] {
         switch self {
-        case .agent, .subflow, .tool, .map, .sleep, .approval, .ask, .fail: []
+        case .agent, .subflow, .tool, .map, .sleep, .approval, .ask, .receive, .fail: []
         case .steps(let flows), .zip(let flows), .all(let flows), .race(let flows), .atLeast(_, let flows): flows
         case .fields(let flows): flows.sorted { $0.key < $1.key }.map(\.value)
         case .each(let flow, _), .retry(let flow, _), .andThen(let flow), .loop(let flow, _, _): [flow]

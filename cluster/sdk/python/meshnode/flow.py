@@ -38,6 +38,7 @@ __all__ = [
     "moa_tree",
     "pure",
     "race",
+    "receive",
     "sleep",
     "steps",
     "subflow",
@@ -221,6 +222,14 @@ def approval(prompt: str, timeout: Seconds | None = None) -> Flow:
 def ask(prompt: str, schema: Mapping[str, Any] | None = None, timeout: Seconds | None = None) -> Flow:
     """Returns a person's answer, as `input`, `by` and `comment`."""
     return _node(ask=prompt, schema=dict(schema) if schema else None, timeout=_seconds(timeout))
+
+
+def receive(name: str, timeout: Seconds | None = None) -> Flow:
+    """Returns the input of the run's next signal with this name. After `timeout` it fails with `signal_timeout`.
+
+    `all_of(order=steps(), payment=receive("paid"))` also keeps its own input.
+    """
+    return _node(receive=name, timeout=_seconds(timeout))
 
 
 def fail(message: str) -> Flow:
