@@ -124,13 +124,25 @@ public final class RunContext: Sendable {
     public func all<Element: Sendable, Value: Sendable>(
         _ elements: [Element], _ body: @escaping @Sendable (Element, RunContext) async throws -> Value
     ) async throws -> [Value] {
-        let results = await self.branches(elements, elements.map { _ in self.branch() }, body) {
-            if case .failure = $0 { true } else { false }
+        let contexts = elements.map { _ in self.branch() }
+        // A worker's canceled branches stop at once, so a replay could see another error first unless that is recorded.
+        let host = contexts.count > 1 ? self.host as? any ReplayingHost : nil
+        // In a branch of its own, the step can be added to a journal that has gone past the failure without it.
+        var failure: String { "\(contexts[0].scope)failed/branch" }
+        if let host, let index = try await host.recordedResult(of: failure)?.integer {
+            if elements.indices.contains(index) { _ = try await self.replay(only: index, of: elements, contexts, body) }
+            try await host.stall(at: failure, because: "branch \(index) was recorded as failed, and does not fail now")
         }
-        .sorted { $0.index < $1.index }.map(\.result)
+        let results = await self.branches(elements, contexts, body) { if case .failure = $0 { true } else { false } }
+            .sorted { $0.index < $1.index }
         // On a replay a canceled branch may end first, so the cause is looked for among all of them.
-        for case .failure(let error) in results where !(error is CancellationError) { throw error }
-        return try results.map { try $0.get() }
+        for case (let index, .failure(let error)) in results where !(error is CancellationError) {
+            if let host, !host.hasChanged {
+                _ = try await host.step(self.start("failure", key: failure), once: false) { _ in index }
+            }
+            throw error
+        }
+        return try results.map { try $0.result.get() }
     }
 
     /// Runs `body` for each element, in up to `concurrency` branches. The first error cancels the other branches.
@@ -159,8 +171,12 @@ public final class RunContext: Sendable {
         guard !elements.isEmpty else { throw AgentError(.invalidArgument, "a race needs at least one branch") }
         let start = self.start("race")
         let contexts = elements.map { _ in self.branch() }
-        if let winner = try await self.host.recordedResult(of: start.key)?.integer, elements.indices.contains(winner) {
-            return try await body(elements[winner], contexts[winner])
+        if let winner = try await self.host.recordedResult(of: start.key)?.integer {
+            if elements.indices.contains(winner) {
+                return try await self.replay(only: winner, of: elements, contexts, body)
+            }
+            try await (self.host as? any ReplayingHost)?
+                .stall(at: start.key, because: "branch \(winner) has won the race, and no longer exists")
         }
         func wins(_ result: Result<Value, any Error>) -> Bool {
             if case .success = result { true } else { end == .firstOutcome && !result.isCancellation }
@@ -172,6 +188,23 @@ public final class RunContext: Sendable {
         _ = try await self.host.step(start, once: false) { _ in JSONValue.integer(first.index) }
         return try first.result.get()
     }
+
+    /// Runs the one branch whose outcome has counted.
+    private func replay<Element: Sendable, Value: Sendable>(
+        only index: Int, of elements: [Element], _ contexts: [RunContext],
+        _ body: @escaping @Sendable (Element, RunContext) async throws -> Value
+    ) async throws -> Value {
+        if let host = self.host as? any ReplayingHost {
+            for (element, context) in zip(elements, contexts) where context !== contexts[index] {
+                await host.collectUndos(below: context.scope) { _ = try? await body(element, context) }
+                context.skipRest()
+            }
+        }
+        return try await body(elements[index], contexts[index])
+    }
+
+    /// Tells a host that checks replays that this branch takes no further steps.
+    package func skipRest() { (self.host as? any ReplayingHost)?.skip(self.scope) }
 
     /// The outcomes of all branches, in the order in which they ended.
     private func branches<Element: Sendable, Value: Sendable>(
@@ -194,6 +227,7 @@ public final class RunContext: Sendable {
             var results: [(index: Int, result: Result<Value, any Error>)] = []
             for await ended in group {
                 results.append(ended)
+                if group.isCancelled { contexts[ended.index].skipRest() }
                 if cancelsOthers(ended.result) { group.cancelAll() }
                 // A branch that has canceled the others counts until they have ended, or the run could park on them.
                 guard !group.isCancelled, added > 0 else { continue }

@@ -125,7 +125,67 @@ let panel = Flow.mixture([
     MixtureLayer(proposers: [Doubler()], aggregator: merger),
 ]).named("panel")
 
+let tallying = FunctionAgent("tallying") { (seen: [Int], run) -> [Int] in
+    guard seen.count < 3 else { return seen }
+    try run.continueAsNew(with: seen + [await run.receive("add", as: Int.self)])
+}
+
+let impatient = FunctionAgent("impatient") { (_: Int, run) -> [String?] in
+    let short = Duration.milliseconds(20)
+    return [
+        await code { try await run.receive("text", as: Int.self) },
+        await code { try await Flow<Int, Int>.receive("never", timeout: short).execute(0, in: run) },
+        await code { try await run.step("slow", timeout: short) { _ in try await Hanging().execute(0, in: run) } },
+        await code { try await run.withTimeout(short) { try await $0.receive("never", as: Int.self) } },
+        await code { try await run.step("never", retry: RetryPolicy(attempts: 0)) { _ in 0 } },
+    ]
+}
+
+let persistent = FunctionAgent("persistent") { (_: Int, run) in
+    let keys = Shared<[String]>([])
+    return try await run.step("flaky", retry: RetryPolicy(attempts: 5, delay: .milliseconds(5))) { step in
+        keys.change { $0.append(step.idempotencyKey) }
+        guard keys.value.count == 3 else { throw Failing.Refusal() }
+        return keys.value
+    }
+}
+
+let undone = Shared<[Int: [String]]>([:])
+
+/// The hotel, which loses a race, cannot be undone.
+let booking = FunctionAgent("booking") { (ticket: Int, run) in
+    @Sendable func book(_ name: String, in run: RunContext) async throws {
+        try await run.step("book", retry: RetryPolicy(attempts: 2, delay: .zero)) { _ in
+            name
+        } undo: { booked, _ in
+            undone.change { $0[ticket, default: []].append(booked) }
+            if booked == "hotel" { throw Failing.Refusal() }
+        }
+    }
+    try await book("flight", in: run)
+    let isBooked = Shared(false)
+    _ = try await run.race([true, false]) { isLoser, branch in
+        guard isLoser else {
+            return try await branch.step("win") { _ in
+                try await eventually("the hotel is booked") { isBooked.value }
+                return 0
+            }
+        }
+        try await book("hotel", in: branch)
+        isBooked.change { $0 = true }
+        try await branch.sleep(for: .seconds(600))
+        return 1
+    }
+    try await book("car", in: run)
+    return try await run.ask(Hanging(), ticket)
+}
+
+let tagged = FunctionAgent("tagged") { (_: Int, run) -> [String?] in
+    _ = try await run.receive("go", as: Bool.self)
+    return [run.user, run.labels["batch"]]
+}
+
 let samples: [any Agent] = [
     Doubler(), Failing(), Hanging(), Counting(), afterHanging, failsAfterHanging, combining, racing, failingSequence,
-    parent, summing, mistaken, approving, arithmetic, panel,
+    parent, summing, mistaken, approving, arithmetic, panel, tallying, impatient, persistent, booking, tagged,
 ]

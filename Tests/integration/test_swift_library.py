@@ -82,7 +82,8 @@ class SwiftExample(MeshCase):
         for name in "rocksdb", "sodium", "lz4":
             self.assertNotIn(name, libraries)
         modules = {path.stem for path in (PROGRAM.parent / "Modules").glob("Mesh*.swiftmodule")}
-        self.assertEqual(modules, {"Mesh", "MeshActors", "MeshRuns", "MeshDocuments", "MeshAPI", "MeshCore"})
+        parts = "", "Actors", "Runs", "Documents", "API", "Core", "Client", "Support"
+        self.assertEqual(modules, {f"Mesh{part}" for part in parts})
 
     def test_a_run_survives_a_killed_worker_on_three_nodes(self):
         nodes = [self.mesh.create("alpha"), self.mesh.join("beta"), self.mesh.join("gamma")]
@@ -108,6 +109,7 @@ class SwiftExample(MeshCase):
         self.assertEqual(self.output(client), "4 words\n")
         after = writer()
         self.assertEqual((after["id"], after["output"]), (before["id"], "Notes on tides, reviewed"))
+        self.assertRegex(after["version"], "^[0-9a-f]{12}$")
         self.assertEqual(after["steps"]["draft#0"], before["steps"]["draft#0"])
         self.assertEqual([after["steps"][key]["node"] for key in ("draft#0", "review#0")], ["alpha", "beta"])
         self.assertEqual(self.output(self.spawn("client", **alpha)), "8 words\n")

@@ -5,13 +5,39 @@ internal import MeshRuns
 protocol AgentHost: RunHost {
     /// Takes the chunk at a position of a child's stream. After a crash of the child, positions repeat.
     typealias ChunkReceiver = @Sendable (Payload, _ position: Int) throws -> Void
+    /// Undoes one step.
+    typealias Undo = @Sendable (any AgentHost) async throws -> Void
 
+    func step<Value: Codable & Sendable>(
+        _ step: StepIdentity, options: StepOptions, _ body: (RunStep) async throws -> Value
+    ) async throws -> RunContext.Recorded<Value>
+    /// The step with this key has completed.
+    func addUndo(of key: String, _ undo: @escaping Undo)
+    func patched(_ name: String) async throws -> Bool
+    /// Converts what a wait has returned. A worker stalls the run if the value was meant for other code.
+    func decode<Value: Decodable>(_ value: ExactJSON, of key: String, code: AgentError.Code, as what: String)
+        async throws -> Value
     func ask<Child: Agent>(
         _ agent: Child, _ input: Child.Input, timeout: Duration?, chunks: ChunkReceiver?, in run: RunContext
     ) async throws -> Child.Output
     func report(progress: Payload)
     /// Passes on a chunk of a streaming agent.
     func yield(_ chunk: Payload) async throws
+}
+
+extension AgentHost {
+    func step<Value: Codable & Sendable>(_ step: StepIdentity, once: Bool, _ body: (RunStep) async throws -> Value)
+        async throws -> RunContext.Recorded<Value>
+    {
+        try await self.step(step, options: StepOptions(once: once), body)
+    }
+}
+
+struct StepOptions {
+    var once = false
+    var isUndoable = false
+    /// Of a further try, the key of the first.
+    var firstTry: String?
 }
 
 extension RunContext {

@@ -26,7 +26,8 @@ public struct Run<Output: Codable & Sendable>: AsyncSequence, Sendable {
 
     /// Waits for the run's end. It throws the run's `AgentError`, which has the code `canceled` after an abort.
     ///
-    /// Canceling the waiting task aborts a run in this process. A run on a mesh continues.
+    /// After `continueAsNew` it is the output of the last run. Canceling the waiting task aborts a run in this
+    /// process. A run on a mesh continues.
     public var output: Output {
         get async throws {
             try convert(try await self.handle.output(), code: .invalidOutput, as: "the output of run \(self.id)")
@@ -52,6 +53,12 @@ public struct Run<Output: Codable & Sendable>: AsyncSequence, Sendable {
         let answer = Answer(try ExactJSON(answer, as: "the answer"), by: by, comment: comment)
         try await self.handle.resume(answer, question: question)
     }
+
+    /// Sends a signal, which is kept until the run receives it. A run that has ended throws `conflict`.
+    public func signal(_ name: String, with input: some Encodable) async throws {
+        try checkName(name, of: "a signal")
+        try await self.handle.signal(name, input: ExactJSON(input, as: "the input of the signal"))
+    }
 }
 
 /// Where a `Run` executes.
@@ -62,6 +69,7 @@ protocol RunHandle: Sendable {
     func state() async throws -> (status: RunStatus, questions: [Question])
     func abort() async throws
     func resume(_ answer: Answer, question: String?) async throws
+    func signal(_ name: String, input: ExactJSON) async throws
 }
 
 protocol EventSource {

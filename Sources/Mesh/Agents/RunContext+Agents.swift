@@ -24,8 +24,9 @@ extension RunContext {
     public func askPerson<Value: Decodable>(
         _ prompt: String, for type: Value.Type = Value.self, timeout: Duration? = nil
     ) async throws -> Value {
-        let answer = try await self.ask(prompt, schema: ExactJSON.schema(of: type), timeout: timeout)
-        return try convert(answer.exactInput, code: .invalidInput, as: "the answer")
+        let key = self.key("question")
+        let answer = try await self.ask(prompt, schema: ExactJSON.schema(of: type), timeout: timeout, key: key)
+        return try await self.agentHost.decode(answer.exactInput, of: key, code: .invalidInput, as: "the answer")
     }
 
     /// Runs an agent as a child, and returns its output.
@@ -82,7 +83,8 @@ extension RunContext {
         let failed = branch.start("failed_stream", name: agent.name)
         let what = "a chunk of \(agent.name)"
         if let recorded = try await host.recordedResult(of: early.key) {
-            chunks.finish(with: try convert(recorded, code: .invalidOutput, as: what))
+            branch.skipRest()
+            chunks.finish(with: try await host.decode(recorded, of: early.key, code: .invalidOutput, as: what))
             return try await body(ChunkSequence(inbox: chunks.inbox))
         }
         return try await withThrowingTaskGroup(of: Void.self) { group in
@@ -96,12 +98,13 @@ extension RunContext {
                     // A replay gets only the error of a failed child, so its chunks are recorded too.
                     let seen: [Chunk] = chunks.unfinished ?? []
                     let recorded = try? await host.step(failed, once: false) { _ in seen }
-                    let replayed: [Chunk] = recorded?.value ?? []
-                    for (position, chunk) in replayed.enumerated() { chunks.add(chunk, at: position) }
-                    chunks.finish(throwing: error)
+                    chunks.finish(with: recorded?.value ?? [], throwing: error)
                 }
             }
-            defer { group.cancelAll() }
+            defer {
+                group.cancelAll()
+                branch.skipRest()
+            }
             let result: Result<Value, any Error>
             do { result = .success(try await body(ChunkSequence(inbox: chunks.inbox))) } catch {
                 result = .failure(error)
@@ -147,13 +150,8 @@ private final class ChunkBuffer<Chunk: Sendable>: Sendable {
         if isNew { self.inbox.add(chunk) }
     }
 
-    func finish(with output: [Chunk]) {
+    func finish(with output: [Chunk], throwing error: (any Error)? = nil) {
         for chunk in output.dropFirst(self.seen.withLock { $0.take()?.count ?? 0 }) { self.inbox.add(chunk) }
-        self.inbox.finish()
-    }
-
-    func finish(throwing error: any Error) {
-        self.seen.withLock { $0 = nil }
         self.inbox.finish(throwing: error)
     }
 }

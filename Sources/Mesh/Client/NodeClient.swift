@@ -41,13 +41,32 @@ public final class NodeClient: Sendable {
     }
 
     /// Starts a run, and waits for its output. The run continues if the waiting task is canceled.
-    public func ask<Root: Agent>(_ agent: Root, _ input: Root.Input, session: String? = nil, files: [InputFile] = [])
-        async throws -> Root.Output
+    public func ask<Root: Agent>(_ agent: Root, _ input: Root.Input, session: String? = nil) async throws -> Root.Output
     {
-        try await self.run(agent, input, session: session, files: files).output
+        try await self.run(agent, input, session: session).output
+    }
+
+    /// Starts a run with further options, as `run` does, and waits for its output.
+    @_disfavoredOverload
+    public func ask<Root: Agent>(
+        _ agent: Root, _ input: Root.Input, session: String? = nil, files: [InputFile] = [],
+        labels: [String: String] = [:], priority: Int = 0, user: String? = nil, onBusy: OnBusy = .queue
+    ) async throws -> Root.Output {
+        try await self.run(
+            agent, input, session: session, files: files, labels: labels, priority: priority, user: user, onBusy: onBusy
+        ).output
     }
 
     /// Starts a run of the mesh's agent with this agent's name, and returns once the run is durable.
+    ///
+    /// A repeat with the same `key` attaches to the same run.
+    public func run<Root: Agent>(
+        _ agent: Root, _ input: Root.Input, session: String? = nil, key: String? = nil, budget: Budget? = nil
+    ) async throws -> Run<Root.Output> {
+        try await self.run(agent, input, session: session, key: key, budget: budget, files: [])
+    }
+
+    /// Starts a run with further options, and returns once it is durable.
     ///
     /// - Parameters:
     ///   - agent: gives the name and the types.
@@ -56,16 +75,36 @@ public final class NodeClient: Sendable {
     ///   - key: a repeat with the same key attaches to the same run. With another input it throws `conflict`.
     ///   - budget: what the run and its descendants may use together.
     ///   - files: images and documents for the agent's model.
+    ///   - labels: up to 16 texts to find the run by.
+    ///   - priority: from -1,000 to 1,000. Waiting runs with a higher one start first.
+    ///   - user: the end user on whose behalf the run is started.
+    ///   - onBusy: what happens if the session is executing another run.
+    @_disfavoredOverload
     public func run<Root: Agent>(
         _ agent: Root, _ input: Root.Input, session: String? = nil, key: String? = nil, budget: Budget? = nil,
-        files: [InputFile] = []
+        files: [InputFile] = [], labels: [String: String] = [:], priority: Int = 0, user: String? = nil,
+        onBusy: OnBusy = .queue
     ) async throws -> Run<Root.Output> {
+        var body = try Self.body(
+            of: agent, input, session: session, budget: budget, labels: labels, priority: priority, user: user)
+        if !files.isEmpty { body["files"] = ExactJSON(encoding: files.map(\.fields)) }
+        if onBusy != .queue { body["on_busy"] = .string(onBusy.rawValue) }
+        return self.attach(to: try await self.start(agent.name, body: body, key: key))
+    }
+
+    /// What starts a run, without the defaults, which an older node would not know.
+    static func body<Root: Agent>(
+        of agent: Root, _ input: Root.Input, session: String?, budget: Budget?, labels: [String: String], priority: Int,
+        user: String?
+    ) throws -> [String: ExactJSON] {
         try requireName(of: agent)
         var body = ["input": try ExactJSON(input, as: "the input of \(agent.name)")]
         body["session"] = session.map(ExactJSON.string)
         body["budget"] = budget.map { ExactJSON(encoding: $0) }
-        if !files.isEmpty { body["files"] = ExactJSON(encoding: files.map(\.fields)) }
-        return self.attach(to: try await self.start(agent.name, body: body, key: key))
+        body["user"] = user.map(ExactJSON.string)
+        if !labels.isEmpty { body["labels"] = ExactJSON(encoding: labels) }
+        if priority != 0 { body["priority"] = .integer(priority) }
+        return body
     }
 
     /// An existing run. Its events are read from the start, or after an event's ``AgentEvent/cursor``.
@@ -95,6 +134,7 @@ public final class NodeClient: Sendable {
     {
         try await self.retrying(isRepeatable: isRepeatable) { node in
             let body = try await node.send(request, timeout: patience + NodeAPI.silenceDefault).body
+            if body.isEmpty, request.method == "DELETE" { return .null }
             guard let json = try? JSON.decode(ExactJSON.self, from: body) else {
                 throw AgentError(.invalidResponse, "the response of \(node.address.description) is not JSON")
             }

@@ -14,9 +14,13 @@ struct RemoteRun: RunHandle {
     func events() -> any EventSource { RemoteEvents(run: self, cursor: self.cursor) }
 
     func output() async throws -> Payload {
-        var events = RemoteEvents(run: self, cursor: self.cursor)
-        while try await !events.take().isEmpty {}
-        return try events.outcome?.get() ?? ExactJSON.null
+        var run = self
+        while true {
+            var events = RemoteEvents(run: run, cursor: run.cursor)
+            while try await !events.take().isEmpty {}
+            guard let next = events.successor else { return try events.outcome?.get() ?? ExactJSON.null }
+            run = RemoteRun(id: next, cursor: nil, client: self.client)
+        }
     }
 
     func state() async throws -> (status: RunStatus, questions: [Question]) {
@@ -41,11 +45,17 @@ struct RemoteRun: RunHandle {
             .init(post: .object(body), to: self.path + "/resume"), isRepeatable: question != nil)
     }
 
+    func signal(_ name: String, input: ExactJSON) async throws {
+        try await self.client.signal(self.id, name, with: input)
+    }
+
     /// Nil unless the JSON is that of a run that has ended.
     fileprivate func outcome(of run: ExactJSON) -> Result<ExactJSON, AgentError>? {
         switch run["status"]?.string.flatMap(RunStatus.init) {
         case .completed: .success(run["output"] ?? .null)
         case .failed: .failure(AgentError(json: run["error"] ?? .null))
+        case .canceled where run["error"]?["code"]?.string == AgentError.Code.undoFailed.rawValue:
+            .failure(AgentError(json: run["error"] ?? .null))
         case .canceled: .failure(.aborted(self.id))
         default: nil
         }
@@ -57,6 +67,8 @@ private struct RemoteEvents: EventSource {
     let run: RemoteRun
     var cursor: String?
     private(set) var outcome: Result<ExactJSON, AgentError>?
+    /// The run that it has continued as.
+    private(set) var successor: String?
     private var connection: (events: NodeEvents, address: NodeAddress)?
     private var hasConnected = false
     /// The cursor that the connection began after.
@@ -88,7 +100,7 @@ private struct RemoteEvents: EventSource {
             }
             // No events follow the run's last one.
             if self.cursor == self.firstCursor {
-                self.outcome = self.run.outcome(of: try await self.run.client.send(.init("GET", self.run.path)))
+                self.note(try await self.run.client.send(.init("GET", self.run.path)))
             }
         } catch let failure as NodeFailure {
             let error = AgentError(failure, at: connection.address)
@@ -110,6 +122,10 @@ private struct RemoteEvents: EventSource {
         return connection
     }
 
+    private mutating func note(_ run: ExactJSON) {
+        (self.outcome, self.successor) = (self.run.outcome(of: run), run["continued_as"]?.string)
+    }
+
     private mutating func convert(_ event: EventParser.Event) throws -> AgentEvent? {
         guard let kind = AgentEvent.Kind(rawValue: event.kind) else { return nil }
         guard let body = try? JSON.decode(ExactJSON.self, from: event.data), let id = body["run"]?.string else {
@@ -124,9 +140,7 @@ private struct RemoteEvents: EventSource {
             case .canceled: nil
             default: data
             }
-        if id == self.run.id, [.completed, .failed, .canceled].contains(kind) {
-            self.outcome = self.run.outcome(of: data)
-        }
+        if id == self.run.id, [.completed, .failed, .canceled].contains(kind) { self.note(data) }
         let origin = AgentEvent.Origin(
             run: id, agent: body["agent"]?.string ?? "", parentRun: body["parent_run"]?.string,
             parentAgent: body["parent_agent"]?.string)

@@ -57,7 +57,7 @@ public final class AgentSystem: Service {
                     result = .failure(error as? AgentError ?? .aborted(root.id))
                 }
                 self.state.withLock { $0.runs[root.id] = nil }
-                tree.finish(result)
+                tree.finish(result, wasAborted: Task.isCancelled)
                 return result
             }
             let handle = LocalHandle(id: root.id, tree: tree, task: task)
@@ -102,6 +102,7 @@ private struct LocalHandle: RunHandle {
     func events() -> any EventSource { self.tree.events }
     func state() -> (status: RunStatus, questions: [Question]) { self.tree.summary }
     func resume(_ answer: Answer, question: String?) throws { try self.tree.answer(question, with: answer) }
+    func signal(_ name: String, input: ExactJSON) throws { try self.tree.signal(name, input: input) }
 
     func output() async throws -> Payload {
         try await withTaskCancellationHandler {

@@ -6,6 +6,15 @@ internal import Synchronization
 
 /// A run in this process. Steps and children are plain calls, and values keep their types.
 final class LocalRun: AgentHost, StepOutput {
+    private struct Expired: Error {}
+
+    private struct State {
+        var undos: [(key: String, undo: Undo)] = []
+        var hasTimedOut = false
+        /// How often the run has continued as new.
+        var generation = 0
+    }
+
     private static let lastNumber = Atomic(0)
     /// Keeps the idempotency keys of two processes apart.
     private static let process = String(UInt64.random(in: 0 ... .max), radix: 16)
@@ -21,6 +30,7 @@ final class LocalRun: AgentHost, StepOutput {
     private let payload: Payload
     private let receiver: ChunkReceiver?
     private let chunkCount = Atomic(0)
+    private let state = Mutex(State())
     let variables: [String: ExactJSON]
 
     init(
@@ -50,24 +60,54 @@ final class LocalRun: AgentHost, StepOutput {
         }
         self.emit(.started, self.payload)
         do {
-            let (run, own) = (RunContext(self), agent.timeout)
-            let output: Body.Output
-            if let limit = timeout.map({ min($0, own ?? $0) }) ?? own {
-                output = try await self.limited(to: limit) { try await agent.execute(input, in: run) }
-            } else {
-                output = try await agent.execute(input, in: run)
-            }
+            let own = agent.timeout
+            let output = try await self.output(of: agent, input, limit: timeout.map { min($0, own ?? $0) } ?? own)
             self.emit(.completed, output)
             return output
         } catch {
-            guard !Task.isCancelled else {
+            let wasCanceled = Task.isCancelled
+            let undoFailure = wasCanceled || self.state.withLock({ $0.hasTimedOut }) ? await self.undo() : nil
+            guard !wasCanceled else {
                 self.emit(.canceled, ExactJSON.null)
+                // A parent has its own reason for canceling a child, which this error would hide.
+                if let undoFailure, self.parent == nil { throw undoFailure }
                 throw CancellationError()
             }
-            let failure = AgentError(thrown: error)
+            let failure = undoFailure ?? AgentError(thrown: error)
             self.emit(.failed, failure)
             throw failure
         }
+    }
+
+    /// Executes the agent again whenever it continues as new.
+    private func output<Body: Agent>(of agent: Body, _ input: Body.Input, limit: Duration?) async throws -> Body.Output
+    {
+        var (input, run) = (input, RunContext(self))
+        while true {
+            do {
+                guard let limit else { return try await agent.execute(input, in: run) }
+                return try await self.limited(to: limit) { [input, run] in try await agent.execute(input, in: run) }
+            } catch let next as ContinueAsNew {
+                self.state.withLock { $0 = State(generation: $0.generation + 1) }
+                let what = "the next input of \(self.agent)"
+                input = try convert(next.input, code: .invalidInput, as: what)
+                run = RunContext(self, input: try ExactJSON(input, as: what))
+                await Task.yield()
+                try Task.checkCancellation()
+            }
+        }
+    }
+
+    /// Returns the error `undo_failed`, if any.
+    private func undo() async -> AgentError? {
+        let undos = self.state.withLock { exchange(&$0.undos, with: []) }
+        guard !undos.isEmpty else { return nil }
+        // The run's own task has been canceled.
+        do { try await Task { try await self.execute(undos.reversed()) }.value } catch {
+            self.system.logger.warning("run \(self.id) of \(self.agent): \(error)")
+            return AgentError(thrown: error)
+        }
+        return nil
     }
 
     /// Continues a run of an `AgentReference` as a run of the agent that it stands for.
@@ -80,7 +120,10 @@ final class LocalRun: AgentHost, StepOutput {
     private func limited<Value: Sendable>(to limit: Duration, _ body: @escaping @Sendable () async throws -> Value)
         async throws -> Value
     {
-        try await withTimeout(limit, throwing: AgentError(.timeout, "\(self.agent) took longer than \(limit)"), body)
+        do { return try await withTimeout(limit, throwing: Expired(), body) } catch is Expired {
+            self.state.withLock { $0.hasTimedOut = true }
+            throw AgentError(.timeout, "\(self.agent) took longer than \(limit)")
+        }
     }
 
     private func find(_ name: String) throws(AgentError) -> any Agent {
@@ -134,18 +177,38 @@ final class LocalRun: AgentHost, StepOutput {
 
     // MARK: Steps
 
-    func step<Value: Codable & Sendable>(_ step: StepIdentity, once: Bool, _ body: (RunStep) async throws -> Value)
+    func step<Value: Codable & Sendable>(
+        _ step: StepIdentity, options: StepOptions, _ body: (RunStep) async throws -> Value
+    )
         async throws -> RunContext.Recorded<Value>
     {
         try Task.checkCancellation()
+        let run = "\(self.number).\(self.state.withLock { $0.generation })"
         let running = RunStep(
-            key: step.key, idempotencyKey: digest(Self.process, "\(self.number)", step.key), output: self)
+            key: step.key, idempotencyKey: digest(Self.process, run, options.firstTry ?? step.key), output: self)
         do { return RunContext.Recorded(key: step.key, value: try await body(running)) } catch {
             throw Task.isCancelled ? CancellationError() : AgentError(thrown: error)
         }
     }
 
     func recordedResult(of key: String) -> ExactJSON? { nil }
+    func addUndo(of key: String, _ undo: @escaping Undo) { self.state.withLock { $0.undos.append((key, undo)) } }
+    func patched(_ name: String) -> Bool { true }
+
+    func decode<Value: Decodable>(_ value: ExactJSON, of key: String, code: AgentError.Code, as what: String) throws
+        -> Value
+    {
+        try convert(value, code: code, as: what)
+    }
+
+    func receive(_ name: String, timeout: Duration?, as step: StepIdentity) async throws -> ExactJSON {
+        guard let tree = self.tree, self.parent == nil else {
+            throw AgentError(
+                .notDurable, "in one process, a child or a run started by `ask` cannot receive signals",
+                hint: "start the agent with `run`, and send them with `signal`")
+        }
+        return try await tree.mailbox.take(name, timeout: timeout)
+    }
 
     func sleep(for duration: Duration, as step: StepIdentity) async throws {
         try await Task.sleep(for: .milliseconds(duration.timerMilliseconds))

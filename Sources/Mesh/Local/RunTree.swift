@@ -17,16 +17,25 @@ final class RunTree: Sendable {
     }
 
     let events = Inbox<AgentEvent>()
+    /// Of the root.
+    let mailbox = Mailbox()
     private let state = Mutex(State())
 
     var summary: (status: RunStatus, questions: [Question]) {
         self.state.withLock { ($0.end ?? ($0.open.isEmpty ? .running : .inputRequired), $0.open.map(\.question)) }
     }
 
-    func finish(_ result: Result<Payload, AgentError>) {
+    func finish(_ result: Result<Payload, AgentError>, wasAborted: Bool) {
         let error: AgentError? = if case .failure(let error) = result { error } else { nil }
-        self.state.withLock { $0.end = error.map { $0.has(.canceled) ? .canceled : .failed } ?? .completed }
+        self.state.withLock {
+            $0.end = error.map { wasAborted || $0.has(.canceled) ? .canceled : .failed } ?? .completed
+        }
         self.events.finish(throwing: error)
+    }
+
+    func signal(_ name: String, input: ExactJSON) throws(AgentError) {
+        guard self.state.withLock({ $0.end == nil }) else { throw AgentError(.conflict, "the run has ended") }
+        try self.mailbox.add(input, named: name)
     }
 
     /// Opens the question, calls `announce`, and waits for the answer.

@@ -15,6 +15,16 @@ public import ServiceLifecycle
 /// The worker connects again for ever, and tries each node in turn. In a `ServiceGroup`, a graceful shutdown lets the
 /// current steps and turns end, and the runs continue on other workers.
 public struct MeshWorker: Service {
+    /// What an open run does when no worker of its version is attached.
+    public enum OnNewVersion: String, Sendable {
+        /// It is replayed on the new code, and stalls if that does not fit.
+        case replay
+        /// It waits for a worker of its version.
+        case wait
+    }
+
+    private var version: String?
+    private var onNewVersion = OnNewVersion.replay
     private let agents: [any Agent]
     private let actors: [any VirtualActor]
     private let nodes: Nodes
@@ -37,6 +47,35 @@ public struct MeshWorker: Service {
     ) {
         (self.agents, self.actors, self.nodes) = (agents, actors, nodes)
         (self.slots, self.drainTimeout, self.logger) = (slots, drainTimeout, logger)
+    }
+
+    /// The same worker with a version for all its agents. Without one, the version is a digest of the executable.
+    ///
+    /// A run stays with the version that it began on while a worker has that version. New runs go to the newest given
+    /// version, unless an operator has pinned another.
+    public func versioned(_ version: String?, onNewVersion: OnNewVersion = .replay) -> MeshWorker {
+        var worker = self
+        (worker.version, worker.onNewVersion) = (version, onNewVersion)
+        return worker
+    }
+
+    /// Replays the open runs of this worker's agents on its code, and returns what would become of each.
+    ///
+    /// It registers nothing, and executes no step. The token must be allowed to read all runs.
+    public func check() async throws -> [RunCheck] {
+        var (setup, addresses) = (try self.setup(), try self.nodes.resolve()[...])
+        while true {
+            let (checks, endings) = (Inbox<RunCheck>(), Inbox<WorkerConnection.Ending>())
+            setup.checks = checks
+            await WorkerConnection.serve(addresses.removeFirst(), after: .zero, setup, endings)
+            // This has no effect if the node has finished the check.
+            checks.finish(throwing: try await endings.take().first?.reason)
+            do {
+                let all = try await checks.take()
+                _ = try await checks.take()
+                return all
+            } catch let error as AgentError where error.has(.connectionFailed) && !addresses.isEmpty {}
+        }
     }
 
     /// Serves until a graceful shutdown or a cancellation.
@@ -81,12 +120,17 @@ public struct MeshWorker: Service {
             guard actors.updateValue(actor, forKey: actor.name) != nil else { continue }
             throw AgentError(.duplicateName, "two actors have the name '\(actor.name)'")
         }
+        var code: [String: ExactJSON] = [
+            "source": .string(executableDigest), "on_new_version": .string(self.onNewVersion.rawValue),
+        ]
+        code["version"] = self.version.map(ExactJSON.string)
         let process = ProcessInfo.processInfo
         var hello: Frame = [
             "type": "hello", "protocol": 1, "slots": .integer(self.slots),
             "instance": .string(
                 "swift-\(process.processIdentifier)-\(String(UInt32.random(in: 0 ... .max), radix: 16))"),
-            "agents": .array(agents.values.map { $0.contract }), "actors": .array(actors.values.map(\.contract)),
+            "agents": .array(agents.values.map { .object($0.contract.merging(code) { $1 }) }),
+            "actors": .array(actors.values.map(\.contract)),
         ]
         hello["worker"] = process.environment["MESHNODE_WORKER"].map(ExactJSON.string)
         return WorkerSetup(
@@ -103,6 +147,8 @@ struct WorkerSetup: Sendable {
     let client: NodeClient
     let drainTimeout: Duration
     let logger: Logger
+    /// Takes the results if the connection checks the code instead of serving it.
+    var checks: Inbox<RunCheck>?
 }
 
 extension AnyVirtualActor {
@@ -112,7 +158,7 @@ extension AnyVirtualActor {
 }
 
 extension Agent {
-    fileprivate var contract: ExactJSON {
+    fileprivate var contract: [String: ExactJSON] {
         let card = self.card
         var contract: [String: ExactJSON] = [
             "name": .string(self.name), "description": .string(card.description),
@@ -123,6 +169,6 @@ extension Agent {
         contract["timeout_ms"] = self.timeout.map { .integer(Int(min($0.timerMilliseconds, UInt64(UInt32.max)))) }
         // With the type `string`, the node would join the chunks.
         if self is any StreamingAgent { (contract["streaming"], contract["chunk_schema"]) = (true, [:]) }
-        return .object(contract)
+        return contract
     }
 }

@@ -99,7 +99,8 @@ final class WebSocket: Sendable {
             case .text, .binary: messages.add(frame.unmaskedData)
             case .ping:
                 let pong = WebSocketFrame(fin: true, opcode: .pong, maskKey: .random(), data: frame.unmaskedData)
-                if channel.isWritable { channel.writeAndFlush(pong, promise: nil) }
+                // From the threads that execute agents, so that the node notices when all of them are blocked.
+                Task { if channel.isWritable { channel.writeAndFlush(pong, promise: nil) } }
             case .connectionClose: channel.close(promise: nil)
             default: break
             }

@@ -1,6 +1,7 @@
 internal import Logging
 internal import MeshAPI
 internal import MeshClient
+internal import MeshRuns
 internal import NIOCore
 internal import ServiceLifecycle
 internal import Synchronization
@@ -29,6 +30,7 @@ final class WorkerConnection: Sendable {
     private struct State {
         var work: [Int: (work: any Work, task: Task<Void, Never>)] = [:]
         var welcomed: ContinuousClock.Instant?
+        var hasDeploys = false
         var isDraining = false
         var hasEnded = false
     }
@@ -52,7 +54,8 @@ final class WorkerConnection: Sendable {
         do {
             connection = try await cancelWhenGracefulShutdown {
                 try await Task.sleep(for: pause)
-                return try await WebSocket(to: address, path: "/v1/workers/connect")
+                return try await WebSocket(
+                    to: address, path: setup.checks == nil ? "/v1/workers/connect" : "/v1/workers/check")
             }
         } catch { return endings.add(Ending(reason: AgentError(thrown: error))) }
         let worker = WorkerConnection(connection, setup, endings)
@@ -101,15 +104,24 @@ final class WorkerConnection: Sendable {
             return entry.task.cancel()
         }
         if header.type == "run" {
-            return self.begin(id, WorkerRun(id, try JSON.decode(from: line), writer: self.writer, setup: self.setup))
+            let (start, hasDeploys) = (
+                try JSON.decode(NodeFrame.Run.self, from: line), self.state.withLock { $0.hasDeploys }
+            )
+            return self.begin(id, WorkerRun(id, start, hasDeploys: hasDeploys, writer: self.writer, setup: self.setup))
         }
         let frame = (try? JSON.decode(Frame.self, from: line)) ?? [:]
         switch header.type {
         case "activate": self.begin(id, WorkerActivation(frame, writer: self.writer, setup: self.setup))
         case "welcome":
-            self.state.withLock { $0.welcomed = .now }
+            let hasDeploys = frame["features"]?.array?.contains("deploys") ?? false
+            self.state.withLock { ($0.welcomed, $0.hasDeploys) = (.now, hasDeploys) }
+            guard self.setup.checks == nil else { break }
             let names = (self.setup.agents.keys.sorted() + self.setup.actors.keys.sorted()).joined(separator: ", ")
             self.setup.logger.info("serving \(names) through the node \(frame["node"]?.text ?? "")")
+        case "checked": self.setup.checks?.add(try JSON.decode(from: line))
+        case "check_done":
+            self.setup.checks?.finish()
+            self.connection.close()
         case "drain":
             self.end(
                 AgentError(

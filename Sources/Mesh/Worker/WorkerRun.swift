@@ -5,84 +5,144 @@ internal import Synchronization
 
 /// One execution of a run in a worker. It asks the node about each step.
 final class WorkerRun: AgentHost, StepOutput, Work {
-    private struct State {
+    struct State {
         /// The node's frames for each step in progress.
         var answers: [String: Inbox<NodeFrame.Answer>] = [:]
         /// Nothing more may be sent about its steps, not even that they were canceled.
         var isStopped = false
         /// A chunk was lost, so the run must not complete.
         var failure: AgentError?
+        /// The waits whose values other code may have recorded, until these are decoded.
+        var replayed: Set<String> = []
+        var patches: [String: (task: Task<Void, Never>, answer: Result<Bool, any Error>?)] = [:]
+        /// The steps to undo that the function has not passed yet.
+        var unpassed: Set<String> = []
+        var undos: [String: Undo] = [:]
     }
 
-    let id: String
-    let agent: String
-    let session: String?
-    let input: ExactJSON
-    let variables: [String: ExactJSON]
+    let start: NodeFrame.Run
+    /// Whether the node knows the frames of the feature `deploys`.
+    let hasDeploys: Bool
+    let state = Mutex(State())
+    /// Fires when a patch has its answer, or a step to undo has been passed.
+    let progressed = Signal(period: .seconds(60))
     private let number: Int
     private let writer: FrameWriter
     private let setup: WorkerSetup
-    private let state = Mutex(State())
 
-    init(_ number: Int, _ frame: NodeFrame.Run, writer: FrameWriter, setup: WorkerSetup) {
-        (self.id, self.agent, self.session) = (frame.run, frame.agent, frame.session)
-        (self.input, self.variables, self.number) = (frame.input, frame.context, number)
+    init(_ number: Int, _ frame: NodeFrame.Run, hasDeploys: Bool, writer: FrameWriter, setup: WorkerSetup) {
+        (self.start, self.number, self.hasDeploys) = (frame, number, hasDeploys)
         (self.writer, self.setup) = (writer, setup)
     }
 
+    var id: String { self.start.run }
+    var agent: String { self.start.agent }
+    var session: String? { self.start.session }
+    var input: ExactJSON { self.start.input }
+    var variables: [String: ExactJSON] { self.start.context }
     var isOver: Bool { self.state.withLock { $0.isStopped } }
 
     func serve() async {
         var last = WorkerFrame.Outcome()
         do {
-            guard let agent = self.setup.agents[self.agent] else {
-                throw AgentError(.notFound, "this worker has no agent '\(self.agent)'")
+            if let keys = self.start.undo {
+                try await self.undo(keys) { _ = try? await self.outcome() }
+            } else {
+                last = try await self.outcome()
             }
-            let output = try await agent.execute(converting: self.input, in: RunContext(self))
-            if let failure = self.state.withLock({ $0.failure }) { throw failure }
-            last.output = try Self.checked(output, as: "the output of \(self.agent)")
         } catch {
             last.error = FrameFailure(AgentError(thrown: error))
-            if !self.isOver { self.setup.logger.warning("run \(self.id) of \(self.agent) failed: \(error)") }
+            if !self.isOver, self.setup.checks == nil {
+                self.setup.logger.warning("run \(self.id) of \(self.agent) failed: \(error)")
+            }
         }
         let wasStopped = self.state.withLock { exchange(&$0.isStopped, with: true) }
         try? self.write(wasStopped ? .stopped : .finish(last))
+        for task in self.state.withLock({ $0.patches.values.map(\.task) }) {
+            task.cancel()
+            await task.value
+        }
+    }
+
+    private func outcome() async throws -> WorkerFrame.Outcome {
+        guard let agent = self.setup.agents[self.agent] else {
+            throw AgentError(.notFound, "this worker has no agent '\(self.agent)'")
+        }
+        var outcome = WorkerFrame.Outcome()
+        do {
+            let output = try await agent.execute(converting: self.input, in: RunContext(self))
+            outcome.output = try Self.checked(output, as: "the output of \(self.agent)")
+        } catch let next as ContinueAsNew {
+            try self.requireDeploys(for: "continueAsNew")
+            outcome.next = .init(input: try Self.checked(next.input, as: "the next input of \(self.agent)"))
+        }
+        if let failure = self.state.withLock({ $0.failure }) { throw failure }
+        return outcome
     }
 
     func stop() { self.state.withLock { $0.isStopped = true } }
 
     func receive(_ line: [UInt8], type: String) {
         guard case .answer(let key, let answer)? = try? JSON.decode(NodeFrame.self, from: line) else { return }
-        self.state.withLock { $0.answers[key] }?.add(answer)
+        self.state.withLock { state in
+            if self.hasChanged, case .result(let result) = answer, result.replayed == true {
+                state.replayed.insert(key)
+            }
+            return state.answers[key]
+        }?.add(answer)
     }
 
     // MARK: Steps
 
-    func step<Value: Codable & Sendable>(_ step: StepIdentity, once: Bool, _ body: (RunStep) async throws -> Value)
+    func step<Value: Codable & Sendable>(
+        _ step: StepIdentity, options: StepOptions, _ body: (RunStep) async throws -> Value
+    )
         async throws -> RunContext.Recorded<Value>
     {
         let what = "the result of step \(step.key)"
-        let start = WorkerFrame.step(key: step.key, WorkerFrame.Step(step, once: once))
-        let result = try await self.request(start, key: step.key) { answers in
+        if options.isUndoable { try self.requireDeploys(for: "undo") }
+        var start = WorkerFrame.Step(step, once: options.once)
+        (start.of, start.undo) = (options.firstTry, options.isUndoable ? true : nil)
+        let value: Value = try await self.request(.step(key: step.key, start), key: step.key) { answers in
             let answer = try await Self.answer(&answers)
-            guard case .execute(let order) = answer else { return answer.value ?? .null }
+            guard case .execute(let order) = answer else {
+                // A result is recorded only if it decodes, so the type has changed if it does not now.
+                self.state.withLock { _ = $0.replayed.insert(step.key) }
+                return try await self.decode(answer.value ?? .null, of: step.key, code: .invalidOutput, as: what)
+            }
             let running = RunStep(key: step.key, idempotencyKey: order.idempotencyKey, output: self)
             var end = WorkerFrame.Outcome()
-            do { end.value = try Self.checked(await body(running), as: what) } catch {
+            let result: Result<Value, AgentError>
+            do {
+                // The value passes through JSON, so that the first execution sees what a replay will see.
+                let json = try Self.checked(await body(running), as: what)
+                result = .success(try convert(json, code: .invalidOutput, as: what))
+                end.value = json
+            } catch {
                 try Task.checkCancellation()
-                end.error = FrameFailure(AgentError(thrown: error))
+                let failure = AgentError(thrown: error)
+                (result, end.error) = (.failure(failure), FrameFailure(failure))
             }
             end.usage = running.usage.map(FrameUsage.init)
             try self.send(.end(key: step.key, end))
             _ = try await Self.answer(&answers)
-            if let failure = end.error { throw failure.error }
-            return end.value ?? .null
+            return try result.get()
         }
-        // The value always passes through JSON, so that the first execution sees what a replay will see.
-        return RunContext.Recorded(key: step.key, value: try convert(result, code: .invalidOutput, as: what))
+        return RunContext.Recorded(key: step.key, value: value)
     }
 
-    func recordedResult(of key: String) async throws -> ExactJSON? { try await self.result(of: .peek, key: key) }
+    func recordedResult(of key: String) async throws -> ExactJSON? {
+        try await self.request(.request(key: key, .peek), key: key) { answers in
+            guard case .result(let result)? = try await answers.next() else { return nil }
+            if let failure = result.error { throw failure.error }
+            return result.value ?? .null
+        }
+    }
+
+    func receive(_ name: String, timeout: Duration?, as step: StepIdentity) async throws -> ExactJSON {
+        try self.requireDeploys(for: "signals")
+        return try await self.result(of: .receive(WorkerFrame.Receive(name, timeout: timeout)), key: step.key) ?? .null
+    }
 
     func sleep(for duration: Duration, as step: StepIdentity) async throws {
         _ = try await self.result(of: .sleep(milliseconds: duration.timerMilliseconds), key: step.key)
@@ -101,8 +161,9 @@ final class WorkerRun: AgentHost, StepOutput, Work {
     ) async throws -> Child.Output {
         let name = agent.name
         let call = WorkerFrame.Call(name, input: try Self.checked(input, as: "the input of \(name)"), timeout: timeout)
-        let output = try await self.call(call, key: run.key("agent"), chunks: chunks)
-        return try convert(output, code: .invalidOutput, as: "the output of \(name)")
+        let key = run.key("agent")
+        let output = try await self.call(call, key: key, chunks: chunks)
+        return try await self.decode(output, of: key, code: .invalidOutput, as: "the output of \(name)")
     }
 
     func call(_ child: ChildCall, as step: StepIdentity) async throws -> ExactJSON {
@@ -170,8 +231,7 @@ final class WorkerRun: AgentHost, StepOutput, Work {
 
     // MARK: Frames
 
-    /// Nil if the node has none.
-    private func result(of request: WorkerFrame.Request, key: String) async throws -> ExactJSON? {
+    func result(of request: WorkerFrame.Request, key: String) async throws -> ExactJSON? {
         try await self.request(.request(key: key, request), key: key) { try await Self.answer(&$0).value }
     }
 
@@ -201,12 +261,16 @@ final class WorkerRun: AgentHost, StepOutput, Work {
 
     /// The node's next frame about a step. Its `error` is thrown.
     private static func answer(_ answers: inout Inbox<NodeFrame.Answer>.Reader) async throws -> NodeFrame.Answer {
-        guard let answer = try await answers.next() else { throw CancellationError() }
-        if case .result(let result) = answer, let failure = result.error { throw failure.error }
-        return answer
+        while let answer = try await answers.next() {
+            // The error or the winner that canceled the step is replayed too, and cancels it again.
+            if case .canceled = answer { continue }
+            if case .result(let result) = answer, let failure = result.error { throw failure.error }
+            return answer
+        }
+        throw CancellationError()
     }
 
-    private func send(_ frame: WorkerFrame) throws {
+    func send(_ frame: WorkerFrame) throws {
         guard !self.isOver else { throw CancellationError() }
         try self.write(frame)
     }

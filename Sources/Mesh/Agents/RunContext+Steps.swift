@@ -1,0 +1,83 @@
+internal import MeshAPI
+public import MeshRuns
+internal import MeshSupport
+
+// Steps with a timeout, retries or an undo.
+extension RunContext {
+    /// A step that may have a timeout, further tries, and a closure that undoes it.
+    ///
+    /// ```swift
+    /// let seat = try await run.step("reserve", timeout: .seconds(10), retry: RetryPolicy(attempts: 5)) { step in
+    ///     try await airline.reserve(flight, key: step.idempotencyKey)
+    /// } undo: { seat, _ in
+    ///     try await airline.release(seat)
+    /// }
+    /// ```
+    ///
+    /// - Parameters:
+    ///   - name: says what the step does, such as `search`.
+    ///   - once: after a crash during `body`, the step fails with `outcome_unknown`. Neither that nor a timeout is retried.
+    ///   - timeout: cancels a try that takes longer, which then fails with `step_timeout`.
+    ///   - retry: tries again after an error. All tries have the same `idempotencyKey`.
+    ///   - body: the work. It must not use the run's context, since a replay skips it.
+    ///   - undo: gets the step's result if the run is canceled or times out later. The newest step is undone first, with
+    ///     its own `timeout` and `retry`. A run that fails undoes nothing.
+    @discardableResult @_disfavoredOverload
+    public func step<Value: Codable & Sendable>(
+        _ name: String, once: Bool = false, timeout: Duration? = nil, retry: RetryPolicy? = nil,
+        _ body: @escaping @Sendable (RunStep) async throws -> Value,
+        undo: (@Sendable (Value, RunStep) async throws -> Void)? = nil
+    ) async throws -> Value {
+        let host = try self.agentHost
+        try retry?.check()
+        if let timeout, timeout <= .zero { throw AgentError(.invalidArgument, "a step's timeout must be above 0") }
+        let options = StepOptions(once: once, isUndoable: undo != nil)
+        let done = try await host.tries(of: self.start(name), options, timeout: timeout, retry: retry, body)
+        guard let undo else { return done.value }
+        let undoing = StepIdentity(key: WorkerFrame.undoPrefix + done.key, kind: "undo", name: name, input: nil)
+        host.addUndo(of: done.key) { host in
+            _ = try await host.tries(of: undoing, StepOptions(), timeout: timeout, retry: retry) { step in
+                try await undo(done.value, step)
+                return ExactJSON.null
+            }
+        }
+        return done.value
+    }
+}
+
+extension AgentHost {
+    /// Each try is a step, and each pause a sleep.
+    fileprivate func tries<Value: Codable & Sendable>(
+        of first: StepIdentity, _ options: StepOptions, timeout: Duration?, retry: RetryPolicy?,
+        _ body: @escaping @Sendable (RunStep) async throws -> Value
+    ) async throws -> RunContext.Recorded<Value> {
+        var (step, options, number) = (first, options, 1)
+        while true {
+            do {
+                return try await self.step(step, options: options) { running in
+                    guard let timeout else { return try await body(running) }
+                    let error = AgentError(.stepTimeout, "step \(running.key) took longer than \(timeout)")
+                    return try await withTimeout(timeout, throwing: error) { try await body(running) }
+                }
+            } catch let error as AgentError {
+                guard !(options.once && error.has(.stepTimeout)), let pause = retry?.pause(after: number, error: error)
+                else { throw error }
+                number += 1
+                (step.key, options.firstTry) = ("\(first.key)~\(number)", first.key)
+                try await self.sleep(
+                    for: pause, as: StepIdentity(key: "\(step.key)~wait", kind: "sleep", name: nil, input: nil))
+            }
+        }
+    }
+
+    /// Executes all of them, in order, and throws `undo_failed` if one has failed.
+    func execute(_ undos: [(key: String, undo: Undo)]) async throws {
+        var failures: [String] = []
+        for (key, undo) in undos {
+            do { try await undo(self) } catch let error as AgentError { failures.append("\(key): \(error.message)") }
+        }
+        guard failures.isEmpty else {
+            throw AgentError(.undoFailed, "not all steps were undone: \(failures.joined(separator: "; "))")
+        }
+    }
+}

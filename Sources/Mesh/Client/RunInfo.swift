@@ -1,0 +1,77 @@
+public import MeshAPI
+public import MeshRuns
+
+/// The state of a run on a mesh at one moment.
+public struct RunInfo: Sendable {
+    /// The run's id.
+    public let id: String
+    /// The name of its agent.
+    public let agent: String
+    /// A stalled run is `running`.
+    public let status: RunStatus
+    /// The session that it belongs to.
+    public let session: String?
+    /// The version of the code that it runs on: the worker's given version, or else a digest of its source.
+    public let version: String?
+    /// Its labels.
+    public let labels: [String: String]
+    /// Waiting runs with a higher priority start first.
+    public let priority: Int
+    /// The end user on whose behalf it was started.
+    public let user: String?
+    /// Why it cannot go on with the attached code.
+    public let stalled: RunStall?
+    /// What an open run waits for, in words.
+    public let waitingFor: String?
+    /// Whether it is undoing its steps after a cancel or a timeout.
+    public let isUndoing: Bool
+    /// The run that it is a retry or a fork of.
+    public let forkedFrom: String?
+    /// The run that retries it.
+    public let retriedAs: String?
+    /// The run that it took over from with `continueAsNew`.
+    public let continuedFrom: String?
+    /// The run that took over from it with `continueAsNew`.
+    public let continuedAs: String?
+    /// Why it failed.
+    public let error: AgentError?
+    /// When it was started, in RFC 3339.
+    public let created: String
+    /// When it ended, in RFC 3339.
+    public let ended: String?
+    /// All that the node has sent, such as `input`, `output`, `usage` and `steps`.
+    public let json: JSONValue
+
+    init(_ run: ExactJSON) throws(AgentError) {
+        guard let id = run["id"]?.string, let status = run["status"]?.string.flatMap(RunStatus.init) else {
+            throw AgentError(.invalidResponse, "the node's response has no run")
+        }
+        (self.id, self.status, self.agent) = (id, status, run["agent"]?.string ?? "")
+        (self.session, self.version, self.user) = (run["session"]?.string, run["version"]?.string, run["user"]?.string)
+        self.labels = run["labels"]?.object?.dictionary.mapValues(\.text) ?? [:]
+        self.priority = run["priority"]?.integer ?? 0
+        self.stalled = try convert(run["stalled"] ?? .null, code: .invalidResponse, as: "the run's stall")
+        (self.waitingFor, self.isUndoing) = (run["waiting_for"]?.string, run["undoing"]?.bool ?? false)
+        (self.forkedFrom, self.retriedAs) = (run["forked_from"]?.string, run["retried_as"]?.string)
+        (self.continuedFrom, self.continuedAs) = (run["continued_from"]?.string, run["continued_as"]?.string)
+        self.error = run["error"].flatMap { $0.object == nil ? nil : AgentError(json: $0) }
+        (self.created, self.ended) = (run["created"]?.string ?? "", run["ended"]?.string)
+        self.json = JSONValue(run)
+    }
+}
+
+/// How a run's journal differs from the code that replays it.
+public struct RunStall: Codable, Hashable, Sendable {
+    /// The key of the step that differs, if it is a step.
+    public let step: String?
+    /// What differs, for people.
+    public let reason: String
+}
+
+/// A part of a list of runs, newest first.
+public struct RunPage: Sendable {
+    /// The runs. There may be none although more follow.
+    public let runs: [RunInfo]
+    /// The `after` of the next page; nil on the last.
+    public let next: String?
+}

@@ -1,0 +1,12 @@
+/// A host whose replays the node checks: it stalls a run that does not ask for all of its recorded steps.
+package protocol ReplayingHost: RunHost {
+    /// Other code has written the journal, so a step that this code adds could stall the run.
+    var hasChanged: Bool { get }
+
+    /// Says that no further step whose key begins with `scope` will be asked for.
+    func skip(_ scope: String)
+    /// Runs `branch` until it has passed the steps below `scope` that must be undone. Usually there are none.
+    func collectUndos(below scope: String, from branch: @escaping @Sendable () async -> Void) async
+    /// Stalls the run, because the step's record does not fit the code. It returns only on a node that cannot do that.
+    func stall(at key: String, because reason: String) async throws
+}

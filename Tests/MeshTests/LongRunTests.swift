@@ -1,0 +1,170 @@
+import Mesh
+import Testing
+
+@Suite("Runs that outlast their code", WithNode(), .serialized, .timeLimit(.minutes(3)))
+struct LongRunTests {
+    func worker(_ agent: any Agent, _ version: String) -> MeshWorker {
+        MeshWorker(agents: [agent], nodes: WithNode.nodes, logger: quiet).versioned(version)
+    }
+
+    /// Runs `body` while this version alone serves the agent.
+    func serving<Value>(_ agent: any Agent, _ version: String, _ body: () async throws -> Value) async throws -> Value {
+        try await WithNode.with(self.worker(agent, version), serving: agent.name) {
+            try await eventually("only version \(version) is attached") {
+                try await WithNode.client.versions.filter { $0.agent == agent.name && $0.workers > 0 }.map(\.version)
+                    == [version]
+            }
+            return try await body()
+        }
+    }
+
+    /// Starts a run on version 1, and takes its worker away once it waits for the signal `go`.
+    func parked<Output>(_ agent: some Agent<Int, Output>) async throws -> Run<Output> {
+        try await self.serving(agent, "1") {
+            let run = try await WithNode.client.run(agent, 0)
+            try await eventually("the run waits for its signal") {
+                let steps = try await WithNode.client.info(of: run.id).json["steps"]?.array ?? []
+                return steps.contains { $0["key"] == "receive:go#0" }
+            }
+            return run
+        }
+    }
+
+    @Test("signals are kept in order, and last across continueAsNew", arguments: Place.allCases)
+    func signals(place: Place) async throws {
+        let run = try await place.run(tallying, [])
+        for number in [1, 2, 3] { try await run.signal("add", with: number) }
+        #expect(await code { try await run.signal("a/b", with: 0) } == "invalid_argument")
+        #expect(try await run.output == [1, 2, 3])
+        #expect(await code { try await run.signal("add", with: 4) } == "conflict")
+    }
+
+    @Test("waits and steps time out", arguments: Place.allCases)
+    func timeouts(place: Place) async throws {
+        let run = try await place.run(impatient, 0)
+        try await run.signal("text", with: "a")
+        #expect(
+            try await run.output == ["invalid_input", "signal_timeout", "step_timeout", "timeout", "invalid_argument"])
+    }
+
+    @Test("the tries of a step share their idempotency key", arguments: Place.allCases)
+    func retries(place: Place) async throws {
+        let keys = try await place.ask(persistent, 0)
+        #expect(keys.count == 3 && Set(keys).count == 1)
+    }
+
+    @Test("a cancel undoes steps in reverse, also those of a race's loser", arguments: Place.allCases)
+    func undo(place: Place) async throws {
+        let ticket = Hanging.ticket()
+        let run = try await place.run(booking, ticket)
+        try await eventually("the steps are done") { Hanging.started.value.contains(ticket) }
+        try await run.abort()
+        #expect(await code { try await run.output } == "undo_failed")
+        #expect(try await run.status == .canceled)
+        #expect(undone.value[ticket] == ["car", "hotel", "hotel", "flight"])
+    }
+
+    @Test("races, failures, streams and timeouts replay on other code without a stall or a repeat")
+    func replay() async throws {
+        let effects = Shared(0)
+        func agent(isPatched: Bool) -> FunctionAgent<Int, [String?]> {
+            FunctionAgent("replayed") { (_: Int, run) in
+                let slow: @Sendable (RunContext) async throws -> Int = { branch in
+                    try await branch.step("effect") { _ in
+                        effects.change {
+                            $0 += 1
+                            return 0
+                        }
+                    }
+                    return try await branch.receive("never")
+                }
+                let failed = await code {
+                    try await run.all([true, false]) { isSlow, branch in
+                        if isSlow { return try await slow(branch) }
+                        try await branch.sleep(for: .milliseconds(100))
+                        return try await branch.ask(Failing(), 0)
+                    }
+                }
+                let late = await code { try await run.withTimeout(.milliseconds(100), slow) }
+                let sum = try await run.stream(Counting(), -3) { try await $0.prefix(3).reduce(0, +) }
+                let flow = Flow<Int, Int>.race([Flow(Hanging()), Flow(Doubler())])
+                let raced = try await flow.execute(sum, in: run)
+                let patch = isPatched ? try await run.patched("early") : false
+                let go: String = try await run.receive("go")
+                let later = try await run.patched("late")
+                return [failed, late, "\(raced) \(patch) \(go) \(later)"]
+            }
+        }
+        let run = try await self.parked(agent(isPatched: false))
+        let before = effects.value
+        #expect(try await self.worker(agent(isPatched: true), "2").check().map(\.stalled) == [nil])
+        try await run.signal("go", with: "on")
+        let output = try await self.serving(agent(isPatched: true), "2") { try await run.output }
+        #expect(output == ["handler_error", "timeout", "6 false on true"] && effects.value == before)
+    }
+
+    @Test("a result that no longer fits stalls the run, which a check foresees and a retry resolves")
+    func stall() async throws {
+        func agent<Value: Codable & Sendable>(_ value: Value) -> FunctionAgent<Int, String> {
+            FunctionAgent("retyped") { (_: Int, run) in
+                let price = try? await run.step("price") { _ in value }
+                return try await run.receive("go", as: String.self) + (price.map { "\($0)" } ?? "")
+            }
+        }
+        let (client, run) = (try WithNode.client, try await self.parked(agent(7)))
+        let checks = try await self.worker(agent("seven"), "2").check()
+        #expect(checks.map(\.run) == [run.id] && checks.first?.stalled?.step == "price#0")
+        try await run.signal("go", with: "for ")
+        try await self.serving(agent("seven"), "2") {
+            try await eventually("the run is listed as stalled") {
+                try await client.runs(matching: RunFilter(onlyStalled: true)).runs.map(\.id) == [run.id]
+            }
+            #expect(try await client.info(of: run.id).stalled?.reason.contains("is not a String") == true)
+            let retried = try await client.retry(run.id, output: String.self)
+            #expect(try await client.info(of: retried.id).forkedFrom == run.id)
+            try await retried.signal("go", with: "for ")
+            #expect(try await retried.output == "for seven")
+            try await client.pin("retyped", to: "2")
+            #expect(try await client.versions.filter(\.isPinned).map(\.version) == ["2"])
+        }
+    }
+
+    @Test("runs are found by their labels, and canceled, retried and deleted together")
+    func bulk() async throws {
+        let (client, labels) = (try WithNode.client, ["batch": "a&b =c"])
+        let filter = RunFilter(labels: labels)
+        let first = try await client.run(tagged, 0, session: "s", labels: labels, priority: 5, user: "ann")
+        #expect(await code { try await client.run(tagged, 0, session: "s", onBusy: .reject) } == "conflict")
+        _ = try await client.run(tagged, 0, labels: labels)
+        let page = try await client.runs(matching: RunFilter(labels: labels, user: "ann"))
+        #expect(page.runs.map(\.id) == [first.id] && page.runs.first?.priority == 5)
+        try await first.signal("go", with: true)
+        #expect(try await first.output == ["ann", "a&b =c"])
+
+        #expect(await code { try await client.cancelRuns(matching: RunFilter()) } == "invalid_argument")
+        #expect(await code { try await client.cancelRuns(matching: RunFilter(agent: "")) } == "invalid_argument")
+        #expect(try await client.cancelRuns(matching: filter, dryRun: true).count == 1)
+        #expect(try await client.cancelRuns(matching: filter).count == 1)
+        #expect(try await client.retryRuns(matching: filter).count == 1)
+        #expect(try await client.cancelRuns(matching: filter).count == 1)
+        let total = Shared(0)
+        let deleted = try await client.deleteRuns(matching: filter) { _, all in total.change { $0 = all } }
+        #expect(deleted.count == 3 && total.value == 3)
+    }
+
+    @Test("a schedule starts runs")
+    func schedules() async throws {
+        let client = try WithNode.client
+        let daily = try await client.setSchedule("daily", .cron("0 9 * * *", timeZone: "UTC"), run: Doubler(), 1)
+        #expect(try await client.schedule("daily").next == daily.next && daily.next != nil)
+        #expect(try await client.schedules.map(\.name) == ["daily"])
+        try await client.deleteSchedule("daily")
+        #expect(await code { try await client.schedule("daily") } == "not_found")
+        let nowhere = ScheduleTime.cron("0 9 * * *", timeZone: "Mars/Olympus")
+        #expect(await code { try await client.setSchedule("x", nowhere, run: Doubler(), 1) } == "invalid_argument")
+        try await client.setSchedule("soon", .after(.milliseconds(1)), run: Doubler(), 4)
+        try await eventually("its run has completed") {
+            try await client.runs(matching: RunFilter(labels: ["schedule": "soon"])).runs.first?.json["output"] == 8
+        }
+    }
+}
