@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import logging
+import threading
 import time
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, NamedTuple, NoReturn
@@ -53,6 +54,7 @@ class Execution:
         self.files = files
         self.id: int = frame["id"]
         self.loop = asyncio.get_running_loop()
+        self._thread = threading.get_ident()
         self.usage = Usage()
         self.awaits = Awaits()
         self.has_plain_results = False
@@ -138,6 +140,13 @@ class Execution:
             self._suspended.append(future := self.loop.create_future())
             await future
         raise asyncio.CancelledError
+
+    def skip(self, prefix: str) -> None:
+        """Exempts the steps whose keys begin like this from the replay check. Any thread may call it."""
+        if threading.get_ident() != self._thread:
+            self.loop.call_soon_threadsafe(self.skip, prefix)
+        elif self.has_deploys and not self.is_stopped:
+            self.send("skip", prefix, {})
 
     def enter(self, scope: Scope) -> None:
         """Gives the current task a scope of its own."""

@@ -9,6 +9,7 @@ from __future__ import annotations
 import asyncio
 import hashlib
 import sys
+from collections.abc import Callable
 from contextvars import ContextVar
 from types import FrameType
 from typing import TYPE_CHECKING, Any
@@ -42,7 +43,10 @@ class Scope:
 
     def key(self, name: str) -> str:
         name = escaped(name)
-        return f"{self.prefix}{name}#{self._count(name)}"
+        key = f"{self.prefix}{name}#{self._count(name)}"
+        for observe in key_observers:
+            observe(self, key)
+        return key
 
     def chain(self) -> list[Scope]:
         """This scope and those in which it runs, the innermost first."""
@@ -76,6 +80,8 @@ class Scope:
 
 
 current_scope: ContextVar[Scope | None] = ContextVar("meshnode_scope", default=None)
+key_observers: list[Callable[[Scope, str], None]] = []
+"""Adapters that must know each key that is taken."""
 
 
 class _TaskFactory:

@@ -25,8 +25,10 @@ from langgraph.checkpoint.base import (
 from langgraph.checkpoint.serde.base import SerializerProtocol
 
 from . import _json
+from ._context import current_context
 from ._entries import Space
 from ._errors import Conflict, NotFound
+from ._graph_steps import steps_of
 from ._http import Transport
 from ._mesh import AgentMesh
 from ._threads import LoopThread, block, block_iterating
@@ -44,7 +46,8 @@ class MeshSaver(BaseCheckpointSaver[str]):
             graph = builder.compile(checkpointer=saver)
 
     Below `PREFIX/THREAD/`, the key `c/NAMESPACE/ID` has a checkpoint without its values. The artifacts
-    `v/NAMESPACE/...` have one version of a channel each, and `w/NAMESPACE/ID/...` the pending writes.
+    `v/NAMESPACE/...` have one version of a channel each, and `w/NAMESPACE/ID/...` the pending writes. If nodes take
+    steps of a run, the artifact `steps` has the prefixes of their keys.
     """
 
     def __init__(
@@ -152,6 +155,7 @@ class MeshSaver(BaseCheckpointSaver[str]):
         new_versions: ChannelVersions,
     ) -> RunnableConfig:
         thread, namespace = _place(config)
+        await self._save_steps(thread)
         values = checkpoint["channel_values"]
         # The checkpoint is written last, so a reader never finds one without its values.
         await _each(
@@ -173,6 +177,7 @@ class MeshSaver(BaseCheckpointSaver[str]):
         self, config: RunnableConfig, writes: Sequence[tuple[str, Any]], task_id: str, task_path: str
     ) -> None:
         thread, namespace = _place(config)
+        await self._save_steps(thread)
         prefix = self._key(thread, "w", namespace) + _digest(get_checkpoint_id(config)) + "/" + _digest(task_id)
         # A task's ordinary writes are one artifact, so a crash cannot leave half of them. The first one stays.
         groups: dict[int, builtins.list[Any]] = {}
@@ -192,7 +197,20 @@ class MeshSaver(BaseCheckpointSaver[str]):
         async with contextlib.aclosing(
             self._list(_config(thread, namespace, get_checkpoint_id(config)), limit=1)
         ) as found:
-            return await anext(found, None)
+            newest = await anext(found, None)
+        if newest is not None and (context := current_context.get()) is not None:
+            stored = []
+            with contextlib.suppress(NotFound):
+                stored = _json.decode((await self._artifacts.get(self._steps_key(thread))).value)
+            steps_of(context).resume(context, stored)
+        return newest
+
+    async def _save_steps(self, thread: str) -> None:
+        if (context := current_context.get()) is not None:
+            steps, key = steps_of(context), self._steps_key(thread)
+            while len(prefixes := sorted(steps.prefixes.copy())) > steps.saved.get(key, 0):
+                await self._artifacts.put(key, _json.encode(prefixes))
+                steps.saved[key] = len(prefixes)
 
     async def _list(
         self,
@@ -266,6 +284,9 @@ class MeshSaver(BaseCheckpointSaver[str]):
 
     def _key(self, thread: str, kind: str, namespace: str) -> str:
         return f"{self._prefix}{_digest(thread)}/{kind}/{_digest(namespace)}/"
+
+    def _steps_key(self, thread: str) -> str:
+        return f"{self._prefix}{_digest(thread)}/steps"
 
     def _value_key(self, thread: str, namespace: str, channel: str, version: object) -> str:
         return f"{self._key(thread, 'v', namespace)}{_digest(channel)}/{_digest(version)}"
