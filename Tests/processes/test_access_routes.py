@@ -108,6 +108,8 @@ TABLE = {
         GET /v1/routes
         GET,POST /v1/apikeys
         DELETE /v1/apikeys/{name}
+        GET /v1/schedules
+        GET,PUT,DELETE /v1/schedules/{name}
         GET,POST /v1/definitions
         GET,DELETE /v1/definitions/{name}
         POST /v1/definitions/{name}/restart

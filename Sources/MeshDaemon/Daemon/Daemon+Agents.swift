@@ -41,6 +41,9 @@ extension Daemon {
         self.runtime.install(engine.meshExtension)
         self.runtime.install(WebhookDelivery(engine, body: A2ARoutes.notification).meshExtension)
         self.runtime.install(hub.meshExtension)
+        self.runtime.install(TimeZones.system)
+        let starter = ScheduleStarter(service: engine.service(for: .admin), logger: Logger(label: "schedule"))
+        self.runtime.install(starter.meshExtension)
         do { try await body(engine, workers, tools) } catch {
             await tools.shutdown()
             await models.shutdown()

@@ -186,6 +186,8 @@ package struct Daemon: Sendable {
             self.part("compaction") { await self.reclaimSpace() },
             self.part("reloads") { await self.followReloads(reloads) },
         ]
+        let definitions = self.definitions(agents)
+        parts.append(self.part("schedules") { await definitions.schedules.run(logger: Logger(label: "schedule")) })
         if let tls = self.tls {
             parts.append(self.part("certificate") { await tls.run(logger: Logger(label: "http")) })
         }
@@ -194,7 +196,7 @@ package struct Daemon: Sendable {
             parts.append(self.part("service manager") { await self.keepInformed(manager) })
         }
         if let directory = self.configuration.definitions {
-            parts.append(self.part("definitions") { await self.keepApplying(directory) })
+            parts.append(self.part("definitions") { await self.keepApplying(directory, to: definitions) })
         }
         let departure = ServiceGroupConfiguration.ServiceConfiguration(
             service: Departure(daemon: self), successTerminationBehavior: .gracefullyShutdownGroup)
@@ -255,12 +257,14 @@ package struct Daemon: Sendable {
         if let http = self.configuration.http {
             listeners.append(HTTPGateway.Listener(.tcp(host: http.host, port: http.port), token: admin, tls: self.tls))
         }
+        let definitions = self.definitions(agents)
         let service = NodeService(
             facts: NodeService.Facts(
                 cluster: self.mesh.cluster, id: self.mesh.identity.id, name: self.configuration.name,
                 boot: self.mesh.boot, address: addresses.advertised, folder: self.folder.path,
                 started: .now(), tokenPlace: self.tokenPlace),
-            network: self.network, runtime: self.runtime, serving: self.serving, state: self.state, room: self.room,
+            network: self.network, runtime: self.runtime, serving: self.serving, meshDefinitions: definitions,
+            state: self.state, room: self.room,
             gauges: NodeGauges(storage: self.storage, pulse: self.pulse, askForSign: self.askForSign),
             journal: self.journal)
         var limits = HTTPGateway.Limits()
@@ -268,18 +272,16 @@ package struct Daemon: Sendable {
         limits.fit(openFilesMax: OpenFiles.shared)
         return HTTPGateway(
             control: service, listeners: listeners,
-            definitions: MeshDefinitions(runtime: self.runtime, serving: self.serving).read,
+            definitions: definitions.read,
             routes: [
                 MemoryRoutes(agents, tools), ChannelRoutes(agents, tools), AgentSocketRoutes(agents),
                 ModelCheckRoutes(agents, tools),
                 AgentRoutes(agents), RunRoutes(agents), FileRoutes(agents), WorkerRoutes(agents, workers),
                 OpenAIRoutes(agents, served: self.serving), ServingRoutes(self.serving), RecoveryRoutes(service),
-                WorkflowRoutes(agents) { [runtime = self.runtime, serving = self.serving] files in
-                    _ = try await runtime.apply(MeshDefinitions(runtime: runtime, serving: serving).read(files))
-                },
+                WorkflowRoutes(agents) { _ = try await definitions.apply(definitions.read($0)) },
                 StateRoutes(self.runtime), AccessRoutes(agents, self.apiKeys),
                 A2ARoutes(agents), MCPRoutes(agents, version: Self.version), DashboardRoutes(agents),
-                UsageRoutes(agents),
+                UsageRoutes(agents), ScheduleRoutes(definitions.schedules.service),
             ] + shared, access: self.accessPolicy, metrics: metrics,
             limits: limits, logger: Logger(label: "http"))
     }

@@ -25,6 +25,7 @@ struct NodeService: NodeControl {
     let network: MeshNetwork
     let runtime: Runtime
     let serving: ServingService
+    let meshDefinitions: MeshDefinitions
     let state: NodeState
     let room: RoomGuard
     let gauges: NodeGauges
@@ -187,17 +188,17 @@ struct NodeService: NodeControl {
 
     func apply(_ definitions: [ActorDefinition]) async throws -> [DefinitionView] {
         try self.requireReady()
-        return try await MeshDefinitions(runtime: self.runtime, serving: self.serving).apply(definitions)
+        return try await self.meshDefinitions.apply(definitions)
     }
 
     func preview(_ definitions: [ActorDefinition]) async throws -> [DefinitionView] {
         try self.requireReady()
-        return try await MeshDefinitions(runtime: self.runtime, serving: self.serving).preview(definitions)
+        return try await self.meshDefinitions.preview(definitions)
     }
 
     func delete(definition name: String) async throws {
         try self.requireReady()
-        try await self.runtime.delete(definition: name)
+        try await self.meshDefinitions.delete(name)
     }
 
     // MARK: events and the end

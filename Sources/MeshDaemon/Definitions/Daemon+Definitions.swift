@@ -1,16 +1,21 @@
 internal import Logging
 internal import MeshAPI
+internal import MeshAgents
 internal import MeshCore
 internal import MeshRuntime
 
 extension Daemon {
+    func definitions(_ engine: Engine) -> MeshDefinitions {
+        MeshDefinitions(
+            runtime: self.runtime, serving: self.serving, schedules: ScheduleDefinitions(engine, runtime: self.runtime))
+    }
+
     /// For `--definitions`: applies the directory once the node is in its mesh, and again when files change.
-    func keepApplying(_ directory: String) async {
+    func keepApplying(_ directory: String, to mesh: MeshDefinitions) async {
         while self.state.phase != .ready || self.folder.isFounder {
             guard (try? await Task.sleep(for: .milliseconds(50))) != nil else { return }
         }
         let logger = Logger(label: "apply")
-        let mesh = MeshDefinitions(runtime: self.runtime, serving: self.serving)
         await DefinitionWatcher(directory: directory, interval: .milliseconds(500)).run { files in
             try await mesh.apply(mesh.read(files.withDirectories()))
         } report: { result in

@@ -4,7 +4,7 @@ package import MeshAPI
 internal import MeshAgents
 package import MeshCore
 internal import MeshDocuments
-internal import MeshServing
+internal import MeshRuntime
 
 /// Finds the definition files below a directory: `*.yaml`, `*.yml` and `*.json`, depth first and sorted by name.
 ///
@@ -65,9 +65,10 @@ package struct DefinitionDirectory {
         // Data files of tools may lie beside the definitions. One key is enough, so that a typo in another is reported.
         let isDefinition = file.text.split(whereSeparator: \.isNewline).contains { line in
             !line.drop(while: \.isWhitespace).hasPrefix("#")
-                && ["apiVersion", "kind: Actor", "kind: Agent", "kind: Model", "kind: Worker"].contains {
-                    line.contains($0)
-                }
+                && ["apiVersion", "kind: Actor", "kind: Agent", "kind: Model", "kind: Worker", "kind: Schedule"]
+                    .contains {
+                        line.contains($0)
+                    }
         }
         if isDefinition { self.files.append(file) }
     }
@@ -82,6 +83,6 @@ private func status(of path: String) -> (type: mode_t, identity: [UInt], size: I
 extension DefinitionFiles {
     /// Reads the definitions without a node. An error names file, line and column.
     package func read() throws(MeshError) -> [ActorDefinition] {
-        try AgentDefinitions.read(self, kinds: ServingDefinitions.readers)
+        try AgentDefinitions.read(self, kinds: MeshDefinitions.readers(zones: nil))
     }
 }

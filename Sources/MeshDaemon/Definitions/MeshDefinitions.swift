@@ -1,6 +1,7 @@
 internal import MeshAPI
 internal import MeshAgents
 internal import MeshCore
+internal import MeshDocuments
 internal import MeshRuntime
 internal import MeshServing
 
@@ -8,33 +9,53 @@ internal import MeshServing
 struct MeshDefinitions: Sendable {
     let runtime: Runtime
     let serving: ServingService
+    let schedules: ScheduleDefinitions
+
+    /// Of the kinds that are not about agents.
+    static func readers(zones: TimeZones?) -> [String: DefinitionReader.KindReader] {
+        ServingDefinitions.readers.merging([ScheduleSpec.kind: ScheduleSpec.reader(zones: zones)]) { $1 }
+    }
 
     private var agents: [ActorDefinition] { AgentDefinitions.kinds.flatMap { self.runtime.definitions(ofKind: $0) } }
 
     func read(_ files: DefinitionFiles) throws(MeshError) -> [ActorDefinition] {
-        try AgentDefinitions.read(files, beside: self.agents, kinds: ServingDefinitions.readers)
+        try AgentDefinitions.read(files, beside: self.agents, kinds: Self.readers(zones: .system))
     }
 
     func apply(_ definitions: [ActorDefinition]) async throws -> [DefinitionView] {
         let definitions = self.keepingOrigins(definitions)
-        return await self.withWarnings(try await self.runtime.apply(definitions), for: definitions)
+        var warnings = try await self.schedules.check(definitions)
+        let views = try await self.runtime.apply(definitions)
+        for (index, definition) in definitions.enumerated() {
+            if let warning = await self.schedules.update(definition.name) { warnings[index].append(warning) }
+        }
+        return await self.withWarnings(views, for: definitions, adding: warnings)
     }
 
     func preview(_ definitions: [ActorDefinition]) async throws -> [DefinitionView] {
         let definitions = self.keepingOrigins(definitions)
-        return await self.withWarnings(try await self.runtime.preview(definitions), for: definitions)
+        let warnings = try await self.schedules.check(definitions)
+        return await self.withWarnings(try await self.runtime.preview(definitions), for: definitions, adding: warnings)
+    }
+
+    func delete(_ key: String) async throws {
+        try await self.runtime.delete(definition: key)
+        // If this fails, the schedule's leader repeats it.
+        _ = await self.schedules.update(key)
     }
 
     private func keepingOrigins(_ definitions: [ActorDefinition]) -> [ActorDefinition] {
         definitions.map { $0.keepingOrigin(of: self.runtime.definition(named: $0.name)) }
     }
 
-    private func withWarnings(_ views: [DefinitionView], for definitions: [ActorDefinition]) async -> [DefinitionView] {
+    private func withWarnings(_ views: [DefinitionView], for definitions: [ActorDefinition], adding more: [[String]])
+        async -> [DefinitionView]
+    {
         let unplaceable = await self.serving.warnings(for: definitions)
         let others = ([RAGSpec.kind] + ServingDefinitions.readers.keys).flatMap { self.runtime.definitions(ofKind: $0) }
         let ofAgents = AgentDefinitions.warnings(for: definitions, beside: self.agents + others)
         let ofActors = definitions.map { $0.pathWarnings + $0.commandWarnings }
-        let all = definitions.indices.map { ofAgents[$0] + unplaceable[$0] + ofActors[$0] }
+        let all = definitions.indices.map { ofAgents[$0] + unplaceable[$0] + ofActors[$0] + more[$0] }
         return zip(views, all).map { view, warnings in
             var view = view
             view.warnings = warnings.isEmpty ? nil : warnings

@@ -39,7 +39,7 @@ public enum BuiltIn: String, Hashable, Sendable, CaseIterable {
         case .counter: TurnAnswer(try counterTurn(body, &state))
         case .register: TurnAnswer(try registerTurn(body, &state))
         case .queue: TurnAnswer(try queueTurn(body, &state))
-        case .schedule: try scheduleTurn(envelope, at: wall, &state)
+        case .schedule: try ScheduleActor().turn(envelope, name: "", at: wall, state: &state)
         }
     }
 }

@@ -10,6 +10,7 @@ final class InstalledExtensions: Sendable {
     private let services = Mutex<[String: any MeshService]>([:])
     private let workCounts = Mutex<[@Sendable () -> Int]>([])
 
+    let zones = Mutex(TimeZones { _ in nil })
     let gate: VersionGate
 
     init(gate: VersionGate) { self.gate = gate }
@@ -31,6 +32,10 @@ final class InstalledExtensions: Sendable {
     }
 
     var workInProgress: Int { self.workCounts.withLock { $0 }.reduce(0) { $0 + $1() } }
+
+    var scheduleActor: ScheduleActor {
+        ScheduleActor(zones: self.zones.withLock { $0 }, isMeshUpgraded: self.gate.version >= MeshVersion.partitionKeys)
+    }
 
     func service(named name: String) -> (any MeshService)? { self.services.withLock { $0[name] } }
 

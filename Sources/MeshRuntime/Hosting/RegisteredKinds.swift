@@ -33,7 +33,7 @@ struct RegisteredKinds: ActorKinds {
 
     /// Nil if the turns of this path run on a host.
     func inlineActor(at path: ActorPath) -> (any InlineActor)? {
-        if let builtIn = BuiltIn(path) { return builtIn }
+        if let builtIn = BuiltIn(path) { return builtIn == .schedule ? self.installed.scheduleActor : builtIn }
         guard case .inline(let actor)? = self.installed.kind(at: path)?.execution else { return nil }
         return actor
     }

@@ -2,6 +2,7 @@ internal import MeshAPI
 internal import MeshAgents
 internal import MeshClient
 internal import MeshCore
+internal import MeshDaemon
 internal import MeshServing
 
 /// The definitions of a mesh, for looking them up by the words of a command line, as kubectl does.
@@ -67,8 +68,9 @@ struct DefinitionCatalog {
 
     private func isKind(_ word: String) -> Bool {
         word == "all" || self.definitions.contains { $0.hasKind(word) }
-            || ([ActorDefinition.actorKind, AgentDefinitions.kind] + ServingDefinitions.kinds).contains {
-                DefinitionView.word(word, names: $0)
-            }
+            || ([ActorDefinition.actorKind, AgentDefinitions.kind, ScheduleSpec.kind] + ServingDefinitions.kinds)
+                .contains {
+                    DefinitionView.word(word, names: $0)
+                }
     }
 }

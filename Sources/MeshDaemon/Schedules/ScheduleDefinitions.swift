@@ -1,0 +1,78 @@
+internal import Logging
+internal import MeshAPI
+internal import MeshAgents
+internal import MeshCore
+internal import MeshRuntime
+
+/// Makes the actors of schedules follow the definitions of `kind: Schedule`.
+///
+/// The node that changes a definition tells its actor at once. The actor's leader tells it too, in case that node died.
+struct ScheduleDefinitions: Sendable {
+    private static let period = Duration.seconds(1)
+
+    let runtime: Runtime
+    let service: ScheduleService
+
+    init(_ engine: Engine, runtime: Runtime) {
+        self.runtime = runtime
+        self.service = ScheduleService(engine, administration: runtime)
+    }
+
+    /// Throws if a schedule's run would be refused. Returns the warnings for each definition.
+    func check(_ definitions: [ActorDefinition]) async throws -> [[String]] {
+        var warnings = [[String]](repeating: [], count: definitions.count)
+        for (index, definition) in definitions.enumerated() {
+            guard let plan = ScheduleSpec.plan(of: definition) else { continue }
+            try await self.service.checkUpgraded()
+            guard let run = try ScheduledRun(plan: plan) else { continue }
+            let name = ActorDefinition.name(inKey: definition.name)
+            do {
+                try self.service.engine.service(for: .admin).check(run, of: name, beside: definitions)
+            } catch let error as MeshError where error.code == .notFound {
+                // Its worker may attach later.
+                warnings[index] = ["the agent '\(run.agent)' does not exist; each start fails until it does"]
+            } catch var error as MeshError {
+                error.message = "schedule \(name): \(error.message)"
+                throw error
+            }
+        }
+        return warnings
+    }
+
+    /// Tells the schedule under a key of the table its definition. Returns a warning if that failed.
+    func update(_ key: String) async -> String? {
+        guard key.hasPrefix(ScheduleSpec.keyPrefix),
+            let applied = self.runtime.appliedDefinitions(prefix: key).first(where: { $0.name == key })
+        else { return nil }
+        do {
+            try await self.service.define(
+                ActorDefinition.name(inKey: key), version: applied.version,
+                plan: applied.definition.flatMap(ScheduleSpec.plan))
+            return nil
+        } catch {
+            let reason = (error as? MeshError).map { $0.hint.isEmpty ? $0.message : "\($0.message); \($0.hint)" }
+            return "the change is stored, but not in effect yet: \(reason ?? "\(error)")"
+        }
+    }
+
+    /// Runs until the task is cancelled.
+    func run(logger: Logger) async {
+        var versions: [String: UInt64] = [:]
+        var warned: Set<String> = []
+        while (try? await Task.sleep(for: Self.period)) != nil {
+            for applied in self.runtime.appliedDefinitions(prefix: ScheduleSpec.keyPrefix)
+            where versions[applied.name] != applied.version {
+                guard let path = try? ActorPath("/meshnode/" + applied.name),
+                    self.runtime.leads(self.runtime.placement.partition(of: path))
+                else { continue }
+                if let warning = await self.update(applied.name) {
+                    guard !Task.isCancelled, warned.insert(applied.name).inserted else { continue }
+                    logger.warning("\(warning)", metadata: ["definition": "\(applied.name)"])
+                } else {
+                    versions[applied.name] = applied.version
+                    warned.remove(applied.name)
+                }
+            }
+        }
+    }
+}

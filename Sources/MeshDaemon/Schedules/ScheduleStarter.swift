@@ -1,0 +1,73 @@
+internal import Logging
+internal import MeshAPI
+internal import MeshAgents
+internal import MeshCore
+internal import MeshRuntime
+
+/// The actor that starts the runs of one schedule. It has no state, and a repeated request finds the run that it started.
+struct ScheduleStarter: ActorHandlers, ActorHandler {
+    /// How long one turn waits for a run that is replaced. The schedule then asks again.
+    private static let cancelTimeout = Duration.seconds(5)
+
+    let service: AgentService
+    let logger: Logger
+
+    var meshExtension: MeshExtension {
+        let execution = HandlerKind.Execution.hosted(self, activationsMax: 1_024) { _ in ActorPlacement() }
+        return MeshExtension(handlers: [
+            HandlerKind(name: ScheduleStart.kind, execution: execution, idleTimeout: .seconds(2))
+        ])
+    }
+
+    func withHandler(
+        for path: ActorPath, definition: ActorDefinition, _ turns: (any ActorHandler) async -> Void
+    ) async throws(HandlerStartError) {
+        await turns(self)
+    }
+
+    func untilGone() async { await untilCancelled() }
+
+    func handle(_ envelope: Envelope, path: ActorPath, state: inout ActorState) async throws(TurnFailure) -> TurnAnswer
+    {
+        guard let request = try? JSON.decode(ScheduleStart.self, from: envelope.message.body),
+            let name = path.segments.last.map(String.init)
+        else {
+            throw .refused(MeshError(.invalidArgument, "\(path) takes messages from its schedule only", accepted: .yes))
+        }
+        let outcome: ScheduleStart.Outcome
+        do { outcome = try await self.start(request, of: name) } catch {
+            guard !Task.isCancelled else { throw .crashed("the node stopped the start") }
+            let failure = error as? MeshError
+            let message = failure?.message ?? "\(error)"
+            if let failure, [.unavailable, .overloaded, .deadlineExceeded].contains(failure.code) {
+                outcome = .unavailable(message)
+            } else {
+                outcome = .refused(message)
+                self.logger.warning(
+                    "a scheduled run did not start", metadata: ["schedule": "\(name)", "reason": "\(message)"])
+            }
+        }
+        return TurnAnswer(JSON.encode(outcome))
+    }
+
+    private func start(_ request: ScheduleStart, of name: String) async throws -> ScheduleStart.Outcome {
+        guard let run = try ScheduledRun(plan: JSON.decode(JSONValue.self, from: request.plan.utf8)) else {
+            return .refused("the schedule names no agent")
+        }
+        let (created, due) = (request.created, request.due)
+        if let id = try await self.service.existing(run, of: name, created: created, due: due) {
+            return .started(run: id)
+        }
+        if let deadline = request.deadline, systemWallClock() > deadline { return .missed }
+        if request.overlap != .allow, let previous = request.previous,
+            let open = try await self.service.openRun(following: previous)
+        {
+            if request.overlap == .skip { return .skipped(open: open) }
+            guard request.overlap == .replace else { return .blocked(open: open) }
+            // A run is not canceled for one that cannot start.
+            try self.service.check(run, of: name)
+            guard try await self.service.cancel(open, within: Self.cancelTimeout) else { return .blocked(open: open) }
+        }
+        return .started(run: try await self.service.start(run, of: name, created: created, due: due))
+    }
+}

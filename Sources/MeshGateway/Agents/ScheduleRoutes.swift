@@ -1,0 +1,43 @@
+internal import HTTPTypes
+internal import HummingbirdCore
+internal import MeshAPI
+package import MeshAgents
+internal import MeshCore
+
+/// Schedules: list, read, set and cancel. Only admins use them, since a scheduled run has no owner.
+package struct ScheduleRoutes: RouteGroup {
+    let schedules: ScheduleService
+
+    package init(_ schedules: ScheduleService) { self.schedules = schedules }
+
+    package func register(in routes: inout Routes) {
+        let (path, engine) = ("/v1/schedules/{name}", self.schedules.engine)
+        routes.add(.get, "/v1/schedules", label: "schedules", access: .admin, on: engine) { _ in
+            .json(["schedules": try await self.schedules.views()])
+        }
+        routes.add(.get, path, label: "schedules", access: .admin, on: engine) {
+            .json(try await self.schedules.view(of: $0["name"]))
+        }
+        routes.add(.put, path, label: "schedules", access: .admin, options: [.body, .uninterrupted], on: engine) {
+            .json(
+                try await self.schedules.set(
+                    $0["name"], to: Self.plan(in: $0.body), idempotencyKey: $0.idempotencyKey()))
+        }
+        routes.add(.delete, path, label: "schedules", access: .admin, options: .uninterrupted, on: engine) {
+            try await self.schedules.cancel($0["name"])
+            return Response(status: .noContent)
+        }
+    }
+
+    private static func plan(in body: [UInt8]) throws(MeshError) -> JSONObject {
+        do { try AgentLimits.checkUnparsed(body, as: "the schedule") } catch {
+            throw MeshError(.tooLarge, error.message, hint: error.hint)
+        }
+        guard let plan = (try? JSON.decode(JSONValue.self, from: body))?.object else {
+            throw MeshError(
+                .invalidArgument, "the body is not a JSON object",
+                hint: #"send JSON such as {"agent": "report", "input": "Hello", "cron": "0 9 * * *"}"#)
+        }
+        return plan
+    }
+}

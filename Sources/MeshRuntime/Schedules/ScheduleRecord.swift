@@ -1,0 +1,128 @@
+internal import MeshAPI
+internal import MeshCore
+
+/// What a schedule remembers, and what one turn makes it send and arm.
+///
+/// A plain schedule sends from a repeating timer. One with `progress` arms each due time itself.
+struct ScheduleRecord {
+    static let timer = "due"
+    /// Wakes the schedule for the first due time that waits.
+    static let retryTimer = "retry"
+    private static let damaged = MeshError(.internalError, "what this schedule remembers is damaged", accepted: .yes)
+    private static let (planKey, countsKey, progressKey, zoneKey) = ("plan", "counts", "progress", "zone")
+
+    let name: String
+    /// The time of the turn, in milliseconds since 1970.
+    let wall: UInt64
+    /// JSON, as it was set; nil if nothing is.
+    private(set) var plan: [UInt8]?
+    /// `Schedule.text`; empty for a one-time schedule.
+    private(set) var rhythm = ""
+    /// When it is due, in milliseconds since 1970, as far as this knows: the leader decides.
+    var next: UInt64 = 0
+    /// Messages that were sent, or runs that were started.
+    var sent: UInt64 = 0
+    /// Messages that were given up, or starts that failed.
+    var givenUp: UInt64 = 0
+    var progress: ScheduleProgress?
+    /// The zone's file as it was last read, for a leader that lacks it.
+    var zone: [UInt8]?
+
+    var sendings: [TurnAnswer.Sending] = []
+    private(set) var timers: [TurnAnswer.Timer] = []
+
+    init(_ name: String, in state: ActorState, at wall: UInt64) throws(MeshError) {
+        (self.name, self.wall) = (name, wall)
+        guard let plan = state[Self.planKey] else { return }
+        guard let counts = state[Self.countsKey] else { throw Self.damaged }
+        self.plan = plan
+        self.zone = state[Self.zoneKey]
+        do {
+            var reader = WireReader(counts.raw)
+            self.next = try reader.read()
+            self.sent = try reader.read()
+            self.givenUp = try reader.read()
+            self.rhythm = try reader.shortText()
+            try reader.end()
+            self.progress = try state[Self.progressKey].map { try JSON.decode(ScheduleProgress.self, from: $0) }
+        } catch { throw Self.damaged }
+    }
+
+    func write(to state: inout ActorState) {
+        var counts: [UInt8]?
+        if self.plan != nil {
+            var writer = WireWriter()
+            writer.write(self.next)
+            writer.write(self.sent)
+            writer.write(self.givenUp)
+            writer.write(shortText: self.rhythm)
+            counts = writer.bytes
+        }
+        let values = [
+            (Self.planKey, self.plan), (Self.countsKey, counts), (Self.zoneKey, self.zone),
+            (Self.progressKey, self.progress.map { JSON.encode($0) }),
+        ]
+        for (key, value) in values where state[key] != value { state[key] = value }
+    }
+
+    /// Replaces an earlier change of the same timer in this turn.
+    mutating func arm(_ name: String, _ rhythm: TurnAnswer.Timer.Rhythm, _ body: [UInt8] = []) {
+        self.timers.removeAll { $0.name == name }
+        self.timers.append(TurnAnswer.Timer(name, rhythm, body))
+    }
+
+    mutating func set(_ plan: SchedulePlan) throws(MeshError) {
+        let timer = TurnAnswer.Timer(Self.timer, plan.rhythm)
+        guard case .set(_, let due, let schedule, _) = timer.change(at: self.wall) else {
+            throw refusal("schedule", hint: "cron of set never comes")
+        }
+        self.forget()
+        (self.plan, self.next, self.rhythm) = (plan.text, due, schedule)
+        self.arm(Self.timer, schedule.isEmpty ? .once(.at(due)) : plan.rhythm, self.mark)
+    }
+
+    mutating func cancel() {
+        self.forget()
+        self.arm(Self.timer, .never)
+    }
+
+    mutating func forget() {
+        if self.progress != nil { self.arm(Self.retryTimer, .never) }
+        (self.plan, self.progress, self.zone) = (nil, nil, nil)
+        (self.rhythm, self.next, self.sent, self.givenUp) = ("", 0, 0, 0)
+    }
+
+    func refuseIfDefined() throws(MeshError) {
+        guard self.progress?.isDefined == true else { return }
+        throw MeshError(
+            .conflict, "the schedule '\(self.name)' belongs to a definition",
+            hint: "change its file and apply it, or run 'meshnode delete schedule \(self.name)'", accepted: .yes)
+    }
+
+    /// The body of its timer, which tells it from a message that an earlier timer has queued.
+    var mark: [UInt8] {
+        if let progress = self.progress { return Array("\(progress.created) \(self.next)".utf8) }
+        return (self.rhythm.isEmpty ? Array("\(self.next) ".utf8) : []) + (self.plan ?? [])
+    }
+
+    mutating func due(_ mark: [UInt8], zones: TimeZones) {
+        guard let text = self.plan, mark == self.mark, let plan = try? SchedulePlan(text) else { return }
+        guard self.progress == nil, case .actor(let sending) = plan.target else {
+            return self.takeDueTimes(of: plan, zones: zones)
+        }
+        self.sent += 1
+        self.sendings.append(sending)
+        if let next = Schedule(self.rhythm)?.next(after: self.wall) { self.next = next } else { self.forget() }
+    }
+
+    /// A message of an earlier plan counts as well.
+    mutating func countUndelivered() { if self.plan != nil { self.givenUp += 1 } }
+
+    var view: [UInt8] {
+        guard let plan = self.plan else { return Array("{\"schedule\":null}".utf8) }
+        let next = self.progress?.isOver == true ? "null" : "\(self.next)"
+        let counts = Array(",\"next_ms\":\(next),\"sent\":\(self.sent),\"given_up\":\(self.givenUp)".utf8)
+        let rest = self.progress.map { Array(",".utf8) + JSON.encode($0.view).dropFirst() } ?? Array("}".utf8)
+        return Array("{\"schedule\":".utf8) + plan + counts + rest
+    }
+}

@@ -1,0 +1,82 @@
+"""Schedules of agents while their leaders are killed, and while a member is not upgraded."""
+
+import json
+import os
+import pathlib
+import unittest
+
+from support import MeshCase
+from test_schedules import ECHO, document, due
+
+
+class ScheduleFailover(MeshCase):
+    def define(self, node, *documents):
+        file = self.mesh.folder / "definitions.yaml"
+        file.write_text("\n---\n".join(documents))
+        return node.command("apply", "-f", file)
+
+    def test_each_due_time_starts_one_run(self):
+        nodes = [self.mesh.create("alpha"), self.mesh.join("beta"), self.mesh.join("gamma")]
+        self.mesh.wait_replicas()
+        names = [f"{overlap}{number}" for overlap in ("allow", "queue") for number in range(2)]
+        schedules = [document("Schedule", name, agent="tick", input=1, every="1s", overlap=name[:-1]) for name in names]
+        self.succeed(self.define(nodes[0], document("Flow", "tick", flow=ECHO), *schedules))
+
+        def view(node, name):
+            return node.request("GET", f"/v1/schedules/{name}").json
+
+        def wait_for_runs(node):
+            before = {name: view(node, name) for name in names}
+            for name, old in before.items():
+                goal = old["sent"] + old["waiting"] + 2
+                node.wait_until(f"{name} goes on", lambda name=name, goal=goal: view(node, name)["sent"] >= goal)
+
+        # Each node dies once, so every schedule loses its leader.
+        for victim, survivor in zip(nodes, nodes[1:] + nodes[:1], strict=True):
+            wait_for_runs(survivor)
+            victim.kill()
+            wait_for_runs(survivor)
+            victim.start("--bind", victim.address)
+            self.mesh.wait_members(3)
+            self.mesh.wait_replicas()
+
+        for name in names:
+            last = view(nodes[0], name)
+            self.assertEqual((last["given_up"], last["missed"], last["skipped"]), (0, 0, 0), last)
+            runs = nodes[0].request("GET", f"/v1/runs?label=schedule={name}&limit=500").json["runs"]
+            times = sorted(map(due, runs))[: last["sent"]]
+            self.assertEqual(times, [times[0] + 1000 * number for number in range(last["sent"])], name)
+
+    def test_new_options_wait_for_the_last_member(self):
+        new, self.mesh.binary = self.mesh.binary, str(pathlib.Path(os.environ["MESHNODE_67B6FA7"]).resolve())
+        old = self.mesh.create("alpha")
+        self.succeed(self.define(old, document("Flow", "tick", flow=ECHO)))
+        counter = ["--to", "/meshnode/counter/a", "--every", "1s", "--data", '{"add": 1}']
+        self.succeed(old.command("schedule", "set", "plain", *counter))
+        self.mesh.binary = new
+        node = self.mesh.join("beta")
+        self.mesh.wait_members(2)
+
+        agent = ["schedule", "set", "runs", "--to", "tick", "--every", "1s", "--data", '{"input": 1}']
+        zoned = ["schedule", "set", "plain", *counter, "--timezone", "Europe/Berlin"]
+        node.wait_until("it knows the flow", lambda: node.request("GET", "/v1/agents/tick").status == 200)
+        for result in (
+            node.command(*agent),
+            node.command(*zoned),
+            self.define(node, document("Schedule", "defined", agent="tick", every="1s")),
+        ):
+            self.assertNotEqual(result.returncode, 0)
+            self.assertIn("a newer meshnode on every member", result.stderr)
+        self.succeed(node.command("schedule", "set", "other", *counter))
+        self.assertEqual(set(json.loads(node.command("schedule", "list", "-o", "json").stdout)), {"plain", "other"})
+
+        self.assertEqual(old.stop(), 0)
+        old.start("--bind", old.address)
+        node.wait_until("the mesh is upgraded", lambda: node.command(*agent).returncode == 0)
+        sent = node.request("GET", "/v1/schedules/plain").json["sent"]
+        node.wait_until("a run starts", lambda: node.request("GET", "/v1/schedules/runs").json["sent"])
+        node.wait_until("the old one goes on", lambda: node.request("GET", "/v1/schedules/plain").json["sent"] > sent)
+
+
+if __name__ == "__main__":
+    unittest.main()
