@@ -135,9 +135,16 @@ paths:
       summary: 'List runs, the newest first.'
       parameters:
         - {$ref: '#/components/parameters/Owner'}
-        - {name: agent, in: query, schema: {type: string}}
-        - {name: session, in: query, schema: {type: string}}
-        - {name: status, in: query, schema: {$ref: '#/components/schemas/RunStatus'}}
+        - {$ref: '#/components/parameters/RunAgent'}
+        - {$ref: '#/components/parameters/RunSession'}
+        - {$ref: '#/components/parameters/RunStatus'}
+        - {$ref: '#/components/parameters/RunStalled'}
+        - {$ref: '#/components/parameters/RunLabel'}
+        - {$ref: '#/components/parameters/RunVersion'}
+        - {$ref: '#/components/parameters/RunUser'}
+        - {$ref: '#/components/parameters/RunSince'}
+        - {$ref: '#/components/parameters/RunUntil'}
+        - {$ref: '#/components/parameters/RunWords'}
         - {name: after, in: query, schema: {type: string}, description: The `next` of the previous page.}
         - {name: limit, in: query, schema: {type: integer, minimum: 1, maximum: 500}}
       responses:
@@ -149,6 +156,76 @@ paths:
                 type: object
                 required: [runs, next]
                 properties: {runs: {type: array, items: {$ref: '#/components/schemas/Run'}}, next: {type: [string, 'null']}}
+        default: *error
+  /v1/runs/cancel:
+    post:
+      operationId: cancelRuns
+      tags: [Runs]
+      summary: Cancel the open runs that match.
+      description: 'Needs at least one filter, in the query or the body. An event stream has `progress`, and then `done` or `error`.'
+      parameters:
+        - {$ref: '#/components/parameters/Owner'}
+        - {$ref: '#/components/parameters/RunAgent'}
+        - {$ref: '#/components/parameters/RunSession'}
+        - {$ref: '#/components/parameters/RunStatus'}
+        - {$ref: '#/components/parameters/RunStalled'}
+        - {$ref: '#/components/parameters/RunLabel'}
+        - {$ref: '#/components/parameters/RunVersion'}
+        - {$ref: '#/components/parameters/RunUser'}
+        - {$ref: '#/components/parameters/RunSince'}
+        - {$ref: '#/components/parameters/RunUntil'}
+        - {$ref: '#/components/parameters/RunWords'}
+        - {name: dry_run, in: query, schema: {type: boolean}, description: Only count the runs.}
+      requestBody: {content: {application/json: {schema: {$ref: '#/components/schemas/RunFilter'}}}}
+      responses:
+        '200': {description: OK, content: {application/json: {schema: {$ref: '#/components/schemas/BulkResult'}}, text/event-stream: {}}}
+        default: *error
+  /v1/runs/retry:
+    post:
+      operationId: retryRuns
+      tags: [Runs]
+      summary: 'Retry the failed, canceled or stalled runs that match.'
+      description: 'Needs at least one filter, in the query or the body. An event stream has `progress`, and then `done` or `error`.'
+      parameters:
+        - {$ref: '#/components/parameters/Owner'}
+        - {$ref: '#/components/parameters/RunAgent'}
+        - {$ref: '#/components/parameters/RunSession'}
+        - {$ref: '#/components/parameters/RunStatus'}
+        - {$ref: '#/components/parameters/RunStalled'}
+        - {$ref: '#/components/parameters/RunLabel'}
+        - {$ref: '#/components/parameters/RunVersion'}
+        - {$ref: '#/components/parameters/RunUser'}
+        - {$ref: '#/components/parameters/RunSince'}
+        - {$ref: '#/components/parameters/RunUntil'}
+        - {$ref: '#/components/parameters/RunWords'}
+        - {name: dry_run, in: query, schema: {type: boolean}, description: Only count the runs.}
+        - {name: accept_changes, in: query, schema: {type: boolean}}
+      requestBody: {content: {application/json: {schema: {$ref: '#/components/schemas/RunFilter'}}}}
+      responses:
+        '200': {description: OK, content: {application/json: {schema: {$ref: '#/components/schemas/BulkResult'}}, text/event-stream: {}}}
+        default: *error
+  /v1/runs/delete:
+    post:
+      operationId: deleteRuns
+      tags: [Runs]
+      summary: Delete the ended runs that match.
+      description: 'Needs at least one filter, in the query or the body. An event stream has `progress`, and then `done` or `error`.'
+      parameters:
+        - {$ref: '#/components/parameters/Owner'}
+        - {$ref: '#/components/parameters/RunAgent'}
+        - {$ref: '#/components/parameters/RunSession'}
+        - {$ref: '#/components/parameters/RunStatus'}
+        - {$ref: '#/components/parameters/RunStalled'}
+        - {$ref: '#/components/parameters/RunLabel'}
+        - {$ref: '#/components/parameters/RunVersion'}
+        - {$ref: '#/components/parameters/RunUser'}
+        - {$ref: '#/components/parameters/RunSince'}
+        - {$ref: '#/components/parameters/RunUntil'}
+        - {$ref: '#/components/parameters/RunWords'}
+        - {name: dry_run, in: query, schema: {type: boolean}, description: Only count the runs.}
+      requestBody: {content: {application/json: {schema: {$ref: '#/components/schemas/RunFilter'}}}}
+      responses:
+        '200': {description: OK, content: {application/json: {schema: {$ref: '#/components/schemas/BulkResult'}}, text/event-stream: {}}}
         default: *error
   /v1/runs/{id}:
     parameters: [{$ref: '#/components/parameters/Id'}]
@@ -202,6 +279,89 @@ paths:
               additionalProperties: false
               properties: {input: {}, question: {type: [string, 'null']}, by: {type: [string, 'null']}, comment: {type: [string, 'null']}}
       responses: {'200': {description: OK, content: {application/json: {schema: {$ref: '#/components/schemas/Run'}}}}, default: *error}
+  /v1/runs/{id}/retry:
+    parameters: [{$ref: '#/components/parameters/Id'}]
+    post:
+      operationId: retryRun
+      tags: [Runs]
+      summary: 'Retry a failed, canceled or stalled run, or fork any run from a step.'
+      requestBody:
+        content:
+          application/json:
+            schema:
+              type: object
+              additionalProperties: false
+              properties:
+                from: {type: [string, 'null'], description: The key or unique name of the first step to execute again.}
+                accept_changes: {type: [boolean, 'null'], description: Keep all recorded results although their arguments differ.}
+      responses: {'202': {description: The new run., content: {application/json: {schema: {$ref: '#/components/schemas/Run'}}}}, default: *error}
+  /v1/runs/{id}/signals/{name}:
+    parameters: [{$ref: '#/components/parameters/Id'}, {$ref: '#/components/parameters/Name'}]
+    post:
+      operationId: signalRun
+      tags: [Runs]
+      summary: 'Send a signal, which the run keeps until it receives it.'
+      parameters: [{$ref: '#/components/parameters/IdempotencyKey'}]
+      requestBody: {content: {application/json: {schema: {type: object, additionalProperties: false, properties: {input: {}}}}}}
+      responses:
+        '202':
+          description: The signal is durable.
+          content:
+            application/json: {schema: {type: object, required: [run, name], properties: {run: {type: string}, name: {type: string}}}}
+        default: *error
+  /v1/versions:
+    get:
+      operationId: listVersions
+      tags: [Runs]
+      summary: List the versions of agents that have workers or open runs.
+      responses: {'200': {description: OK, content: {application/json: {schema: {$ref: '#/components/schemas/Versions'}}}}, default: *error}
+  /v1/agents/{name}/version:
+    parameters: [{$ref: '#/components/parameters/Name'}]
+    put:
+      operationId: pinVersion
+      tags: [Runs]
+      summary: Name the version that gets new runs while it is attached.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [version]
+              additionalProperties: false
+              properties: {version: {type: [string, 'null'], description: Null removes the pin.}}
+      responses: {'200': {description: OK, content: {application/json: {schema: {$ref: '#/components/schemas/Versions'}}}}, default: *error}
+  /v1/schedules:
+    get:
+      operationId: listSchedules
+      tags: [Runs]
+      summary: List the schedules.
+      responses:
+        '200':
+          description: OK
+          content:
+            application/json:
+              schema: {type: object, required: [schedules], properties: {schedules: {type: array, items: {$ref: '#/components/schemas/Schedule'}}}}
+        default: *error
+  /v1/schedules/{name}:
+    parameters: [{$ref: '#/components/parameters/Name'}]
+    get:
+      operationId: getSchedule
+      tags: [Runs]
+      summary: Read a schedule.
+      responses: {'200': {description: OK, content: {application/json: {schema: {$ref: '#/components/schemas/Schedule'}}}}, default: *error}
+    put:
+      operationId: setSchedule
+      tags: [Runs]
+      summary: Create or replace a schedule.
+      parameters: [{$ref: '#/components/parameters/IdempotencyKey'}]
+      requestBody: {required: true, content: {application/json: {schema: {$ref: '#/components/schemas/ScheduleRequest'}}}}
+      responses: {'200': {description: OK, content: {application/json: {schema: {$ref: '#/components/schemas/Schedule'}}}}, default: *error}
+    delete:
+      operationId: deleteSchedule
+      tags: [Runs]
+      summary: Delete a schedule. Runs that it has started go on.
+      responses: {'204': {description: Done}, default: *error}
   /v1/usage:
     get:
       operationId: getUsage
@@ -246,6 +406,12 @@ paths:
       operationId: connectWorker
       tags: [Runs]
       summary: Attach a worker.
+      responses: {'101': {description: A WebSocket.}, default: *error}
+  /v1/workers/check:
+    get:
+      operationId: checkWorker
+      tags: [Runs]
+      summary: 'Replay the open runs against a worker, without executing anything.'
       responses: {'101': {description: A WebSocket.}, default: *error}
   /v1/ws/agent/{name}:
     parameters: [{$ref: '#/components/parameters/Name'}]
@@ -1933,6 +2099,16 @@ components:
       in: query
       schema: {type: string}
       description: For admins and observers, the caller whose runs, sessions or memory are meant.
+    RunAgent: {name: agent, in: query, schema: {type: string}}
+    RunSession: {name: session, in: query, schema: {type: string}}
+    RunStatus: {name: status, in: query, schema: {$ref: '#/components/schemas/RunStatus'}}
+    RunStalled: {name: stalled, in: query, schema: {type: boolean}}
+    RunLabel: {name: label, in: query, schema: {$ref: '#/components/schemas/Names'}, description: 'NAME=VALUE; a run must have all.'}
+    RunVersion: {name: version, in: query, schema: {type: string}}
+    RunUser: {name: user, in: query, schema: {type: string}}
+    RunSince: {name: since, in: query, schema: {type: string}, description: 'The earliest start, as a date or in RFC 3339.'}
+    RunUntil: {name: until, in: query, schema: {type: string}, description: 'The latest start, as a date or in RFC 3339.'}
+    RunWords: {name: q, in: query, schema: {type: string}, description: 'Words of the input, output or error.'}
     IdempotencyKey:
       name: Idempotency-Key
       in: header
@@ -2024,6 +2200,7 @@ components:
         child: {type: [string, 'null'], description: The id of the run that is this step.}
         error: {anyOf: [{$ref: '#/components/schemas/RunError'}, {type: 'null'}]}
         arguments: {}
+        copied: {type: boolean, description: 'A retry took it from the earlier run, without executing it.'}
         truncated: {type: boolean, description: A model's answer ended at its token limit.}
         warnings: {type: array, items: {type: string}, description: What a model's request had to leave out.}
         question: {$ref: '#/components/schemas/Question'}
@@ -2044,9 +2221,62 @@ components:
          steps: {type: array, items: {$ref: '#/components/schemas/Step'}}, created: {type: string, format: date-time},
          ended: {type: [string, 'null'], format: date-time}, waiting_for: {type: [string, 'null']},
          owner: {type: [string, 'null'], description: The API key or token subject that started it.}, trace_id: {type: string},
+         version: {type: [string, 'null']}, labels: {$ref: '#/components/schemas/Labels'}, priority: {type: integer},
+         user: {type: [string, 'null']}, forked_from: {type: [string, 'null']}, retried_as: {type: string},
+         continued_as: {type: string}, continued_from: {type: string}, undoing: {type: boolean},
+         stalled: {type: [object, 'null'], required: [step, reason], properties: {step: {type: [string, 'null']}, reason: {type: string}}},
          truncated: {type: boolean, description: The answer ended at the model's token limit.},
          sources: {type: array, items: {$ref: '#/components/schemas/RunSource'}},
          files: {type: array, items: {$ref: '#/components/schemas/RunFile'}}}
+    RunFilter:
+      type: object
+      description: The parameters of the query.
+      properties:
+        {agent: {type: string}, session: {type: string}, status: {$ref: '#/components/schemas/RunStatus'}, stalled: {type: boolean},
+         labels: {$ref: '#/components/schemas/Labels'}, version: {type: string}, user: {type: string}, owner: {type: string},
+         since: {type: string}, until: {type: string}, q: {type: string}, dry_run: {type: boolean}}
+    BulkResult:
+      type: object
+      required: [count]
+      properties:
+        count: {type: integer, description: 'The runs that were changed, or in a dry run would be.'}
+        failed: {type: integer}
+        undoing: {type: integer, description: Canceled runs that are still undoing their steps.}
+        errors:
+          type: array
+          description: The first 20 failures.
+          items: {type: object, required: [run, error], properties: {run: {type: string}, error: {}}}
+    Versions:
+      type: object
+      required: [versions]
+      properties:
+        versions:
+          type: array
+          items:
+            type: object
+            required: [agent, version, given, workers, open, stalled, current, pinned]
+            properties:
+              {agent: {type: string}, version: {type: [string, 'null']}, given: {type: boolean}, workers: {type: integer},
+               open: {type: integer}, stalled: {type: integer}, current: {type: boolean}, pinned: {type: boolean}}
+    ScheduleRequest:
+      type: object
+      description: 'Has `agent` or `to`, and one of `cron`, `every_ms`, `after_ms` and `at_ms`.'
+      additionalProperties: false
+      properties:
+        {agent: {type: string}, input: {}, context: {type: object}, session: {type: string},
+         labels: {$ref: '#/components/schemas/Labels'}, priority: {type: integer}, user: {type: string},
+         budget: {$ref: '#/components/schemas/Budget'}, overlap: {enum: [skip, queue, allow, replace]},
+         to: {type: string}, body: {}, expires_ms: {type: integer},
+         cron: {type: string}, every_ms: {type: integer, minimum: 1000}, after_ms: {type: integer}, at_ms: {type: integer},
+         timezone: {type: string}, catch_up_ms: {type: integer, minimum: 1000}}
+    Schedule:
+      type: object
+      required: [name, schedule, next_ms, sent, given_up]
+      properties:
+        {name: {type: string}, schedule: {type: object, description: The request as it was set.}, next_ms: {type: [integer, 'null']},
+         sent: {type: integer}, given_up: {type: integer}, skipped: {type: integer}, missed: {type: integer},
+         waiting: {type: integer}, next_local: {type: string}, last_run: {type: string}, defined: {type: boolean},
+         error: {type: object, properties: {at_ms: {type: integer}, message: {type: string}}}}
     RunSource:
       type: object
       required: [source]
@@ -2093,7 +2323,9 @@ components:
       additionalProperties: false
       properties:
         {input: {description: Must match the agent's `input_schema`.}, session: {type: [string, 'null']}, context: {type: [object, 'null']},
-         budget: {$ref: '#/components/schemas/Budget'}, files: {$ref: '#/components/schemas/InputFiles'}}
+         budget: {$ref: '#/components/schemas/Budget'}, files: {$ref: '#/components/schemas/InputFiles'},
+         labels: {type: [object, 'null'], maxProperties: 16, additionalProperties: {type: string}}, user: {type: [string, 'null']},
+         priority: {type: [integer, 'null'], minimum: -1000, maximum: 1000}, on_busy: {enum: [queue, interrupt, reject, null]}}
     AstromeshRequest:
       type: object
       required: [query]
@@ -2163,7 +2395,8 @@ components:
       properties:
         {instance: {type: string}, worker: {type: string}, node: {type: string}, slots: {type: integer}, busy: {type: integer},
          activations: {type: integer}, agents: {$ref: '#/components/schemas/Names'}, actors: {$ref: '#/components/schemas/Names'},
-         inactive: {$ref: '#/components/schemas/Names'}, draining: {type: boolean}}
+         inactive: {$ref: '#/components/schemas/Names'}, draining: {type: boolean}, frozen: {type: boolean},
+         versions: {type: object, additionalProperties: {type: object, properties: {version: {type: string}, source: {type: string}}}}}
     WorkflowRun:
       type: object
       required: [run_id, workflow_name, status, output, steps, context, error, duration_ms]

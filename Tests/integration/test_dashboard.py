@@ -10,9 +10,10 @@ import unittest
 from agent_support import NUMBERS, webhook_tool
 from browser_support import LAPTOP, PHONE, Browser, BrowserCase, expect
 from sample_shop import open_shop
-from scripted import CUT, Call, echo
+from scripted import CUT, Call, Status, echo
+from sdk_support import sockets, spawn_python
 from serving_support import ServingCase
-from support import MARK, Spawned, wait_until
+from support import MARK, ROOT, Spawned, wait_until
 
 # isort: split
 import agent_client
@@ -144,6 +145,52 @@ class Pages(BrowserCase):
         page.get_by_label("Status").select_option("failed")
         page.reload()
         expect(page.get_by_text("No runs match")).to_be_visible()
+
+    def test_a_failed_run_is_found_by_label_and_words_and_retried(self):
+        agent = self.agent(self.model([Status(400, "no")], ["second try"]))
+        run = self.ask(agent, "walnut", status="failed", labels={"batch": agent, "note": MARKUP})["id"]
+        page = self.visit("runs")
+        page.get_by_label("Labels").fill(f"batch={agent}, note={MARKUP}")
+        page.get_by_label("Search").fill("hazelnut")
+        page.keyboard.press("Enter")
+        expect(page.get_by_text("No runs match")).to_be_visible()
+        page.get_by_label("Search").fill("walnut")
+        page.keyboard.press("Enter")
+        expect(page.locator("tbody tr")).to_contain_text(['note=<img src="x"><b>'])
+        self.visit(f"runs/{run[:8]}")
+        expect(page.locator("a.tag")).to_have_text([f"batch={agent}", f"note={MARKUP}"])
+        self.button("Retry").click()
+        self.button("Retry run").click()
+        self.expect_status("Completed")
+        page.get_by_role("link", name=run).click()
+        self.expect_status("Failed")
+        expect(self.button("Retry")).to_have_count(0)
+
+    def test_a_stalled_run_shows_what_differs_and_is_retried(self):
+        def deploy(step):
+            command = "-m", "meshnode", "worker", f"{ROOT}/Tests/processes/operating_agents.py:drifting"
+            worker = spawn_python(self.mesh, *command, MESHNODE_NODE=sockets(self.nodes), STEP=step)
+            wait_until("the worker is attached", lambda: "serving" in worker.text())
+            self.addCleanup(worker.process.terminate)
+            return worker.process
+
+        old, run = deploy("first"), self.start("drift", "tag")
+        wait_until("the run waits for its signal", lambda: len(self.get(f"/v1/runs/{run}")["steps"]) == 3)
+        old.terminate()
+        old.wait()
+        deploy("<b>second")
+        self.request("POST", f"/v1/runs/{run}/signals/go", {"input": None}, status=202)
+        self.runs("stalled=true", 1)
+        page = self.visit("runs")
+        page.get_by_role("link", name="Show stalled runs").click()
+        expect(page.locator("tbody tr")).to_have_text([re.compile("Stalled.*first#0")])
+        page.locator("a.cover").click()
+        self.expect_status("Stalled")
+        expect(page.get_by_role("alert")).to_contain_text(re.compile(f"<b>second.*meshnode runs retry {run}"))
+        self.button("Retry").click()
+        self.button("Retry run").click()
+        self.expect_status("Completed")
+        expect(page.locator("button.step").first).to_contain_text("copied")
 
     def test_a_flow_shows_its_progress_and_is_canceled(self):
         gate = self.gate()

@@ -12,11 +12,17 @@ import real_model
 # Of the operations that are not GET or DELETE, only these are tried, so a new one is left out until it is listed. Left
 # out for good are those that stop, drain or evict the node or change its settings, and those with which generated data
 # could name an address or a program: applyDefinitions, registerWorkflow, executeTool, and the A2A operations
-# that take a URL for push notifications.
+# that take a URL for push notifications. So is setSchedule, whose work would go on behind the other requests.
 WRITES = [
     "runAgent",
     "cancelRun",
     "resumeRun",
+    "retryRun",
+    "signalRun",
+    "cancelRuns",
+    "retryRuns",
+    "deleteRuns",
+    "pinVersion",
     "createChatCompletion",
     "createEmbeddings",
     "runWorkflow",
@@ -79,7 +85,7 @@ class OpenAPI(AgentCase):
         for item in document["paths"].values():
             for method in set(item) - {"parameters"}:
                 name = item[method]["operationId"]
-                if (method in ("get", "delete") or name in WRITES) and name not in ENDLESS and keeps(method):
+                if (method in ("get", "delete") or name in WRITES) and name not in ENDLESS and keeps(name):
                     count += 1
                 else:
                     del item[method]
@@ -113,7 +119,7 @@ class OpenAPI(AgentCase):
         self.check("openapi-spec-validator", self.get("/openapi.json"))
 
     def test_generated_requests_get_documented_answers(self):
-        self.fuzz(lambda method: True, {}, examples=20)
+        self.fuzz(lambda name: True, {}, examples=20)
 
     def test_answers_about_things_that_exist_match_their_schemas(self):
         agent = self.agent(self.model(echo))
@@ -124,4 +130,6 @@ class OpenAPI(AgentCase):
         values = {"name": agent, "id": run, "session": "ann", "node": "alpha", "path": actor}
         parameters = {f"path.{name}": value for name, value in values.items()}
         parameters |= {"query.kind": "Agent", "body.model": agent}
-        self.fuzz(lambda method: method != "delete", parameters, examples=5)
+        paths = self.get("/openapi.json")["paths"].values()
+        deletions = {"deleteRuns", *(item["delete"]["operationId"] for item in paths if "delete" in item)}
+        self.fuzz(lambda name: name not in deletions, parameters, examples=5)

@@ -242,6 +242,24 @@ class Dev(DirectoryCase):
         self.stop(dev)
         self.assertEqual(self.mesh.processes(), [])
 
+    def test_a_saved_file_that_stalls_a_run_is_reported(self):
+        self.environment |= {"MESHNODE_PYTHON": sys.executable}
+        source = (
+            "from meshnode import AgentMesh, Context\nmesh = AgentMesh()\n@mesh.agent\n"
+            "async def ask(text: str, ctx: Context) -> str:\n"
+            "    return await ctx.step('first', str, text) + await ctx.ask_human('More?')\n"
+        )
+        self.save("app.py", source)
+        dev = self.start("project", "--nodes", "1")
+        self.wait_text(dev, "serving ask")
+        run = json.loads(self.command("run", "ask", "a", "--json").stdout)["id"]
+        self.save("app.py", source.replace("first", "second"))
+        wait_until("the worker has restarted", lambda: dev.text().count("serving ask") == 2)
+        self.succeed(self.command("runs", "resume", run, "b"))
+        self.wait_text(dev, f"meshnode runs retry {run}")
+        self.save("app.py", source)
+        self.assertEqual(self.succeed(self.command("runs", "watch", run)).stdout, "ab\n")
+
     def test_the_worker_command_stops_on_a_signal(self):
         sdk = pathlib.Path(__file__).resolve().parents[2] / "cluster/sdk/python"
         node = self.mesh.create("alpha")

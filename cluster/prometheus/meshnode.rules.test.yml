@@ -106,3 +106,26 @@ tests:
             exp_annotations:
               summary: "2 replicas on a are damaged and stopped"
               description: "`meshnode doctor` on that node names the first one and the fix."
+
+  - name: stalled runs are summed over the nodes, and a short freeze is no alert
+    interval: 1m
+    input_series:
+      - {series: 'meshnode_runs_stalled{instance="a",agent="refund"}', values: '2x10'}
+      - {series: 'meshnode_runs_stalled{instance="b",agent="refund"}', values: '1x10'}
+      - {series: 'meshnode_workers_frozen{instance="a"}', values: '0 1 0 2x10'}
+    alert_rule_test:
+      - {eval_time: 1m, alertname: MeshnodeWorkersFrozen}
+      - eval_time: 6m
+        alertname: MeshnodeRunsStalled
+        exp_alerts:
+          - exp_labels: {severity: warning, agent: refund}
+            exp_annotations:
+              summary: "3 runs of refund do not fit its code"
+              description: "`meshnode runs list --stalled` shows what differs. Attach the earlier code, or retry them."
+      - eval_time: 6m
+        alertname: MeshnodeWorkersFrozen
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: a}
+            exp_annotations:
+              summary: "2 workers on a do not answer, and get no new runs"
+              description: "`meshnode workers` names them. Look for a blocking call in an async handler."

@@ -57,6 +57,22 @@ groups:
           summary: "{{ $labels.instance }} has new dead letters: their handler failed repeatedly"
           description: "The node's log names them and the reason."
 
+      - alert: MeshnodeRunsStalled
+        expr: sum by (agent) (meshnode_runs_stalled) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} runs of {{ $labels.agent }} do not fit its code"
+          description: "`meshnode runs list --stalled` shows what differs. Attach the earlier code, or retry them."
+
+      - alert: MeshnodeWorkersFrozen
+        expr: meshnode_workers_frozen > 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} workers on {{ $labels.instance }} do not answer, and get no new runs"
+          description: "`meshnode workers` names them. Look for a blocking call in an async handler."
+
       - alert: MeshnodeReplicaDamaged
         expr: meshnode_replicas_damaged > 0
         labels: {severity: critical}

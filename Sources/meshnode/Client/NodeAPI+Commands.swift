@@ -53,6 +53,15 @@ extension NodeAPI {
         } catch { throw self.failure(error) }
     }
 
+    /// The server-sent events that answer a POST without a body.
+    func follow(posting path: String, _ receive: (EventParser.Event) throws -> Void) async throws {
+        do {
+            var stream = try await self.stream(Request("POST", path, headers: [("Accept", "text/event-stream")]))
+                .events()
+            while let events = try await stream.next() { try events.forEach(receive) }
+        } catch { throw self.failure(error) }
+    }
+
     /// Lends the response to `read`, whatever its status.
     func post<Result>(
         _ path: String, headers: [(String, String)], body: [UInt8], read: (NodeResponse) async throws -> Result

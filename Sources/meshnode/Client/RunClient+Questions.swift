@@ -6,12 +6,21 @@ internal import MeshSupport
 extension RunClient {
     /// Prints a run as it goes, and answers its questions with lines from `readAnswer`.
     ///
-    /// Returns the run when it has ended, or when it needs input and there is no line.
+    /// Returns the run when it has ended, or when it needs input and there is no line. A run that continues as a new
+    /// one is followed there.
     func converse(in id: String, streams: Bool, prints: Bool, readAnswer: () -> String?) async throws -> RunView {
-        var (printer, cursor) = (AnswerPrinter(run: id, streams: streams), "")
+        var (id, printer, cursor) = (id, AnswerPrinter(run: id, streams: streams), "")
         while true {
             let run = try await self.cancelingOnInterrupt(id) {
-                try await self.followUntilQuestion(id, from: &cursor) { if prints { printer.receive($0, $1) } }
+                try await self.reportingStalls(of: id) {
+                    try await self.followUntilQuestion(id, from: &cursor) {
+                        if prints { printer.receive($0, $1.withoutInterimOutput) }
+                    }
+                }
+            }
+            if let next = run.continuedAs {
+                (id, printer, cursor) = (next, AnswerPrinter(run: next, streams: streams), "")
+                continue
             }
             guard let question = run.question else { return run }
             while true {
@@ -38,5 +47,17 @@ extension RunClient {
             _ = Meshnode.report(failure)
             return failure.code == .conflict
         }
+    }
+}
+
+extension RunEvent.Body {
+    /// The end of a run that continues as a new one has no answer to print.
+    var withoutInterimOutput: Self {
+        guard self.step == nil, self.data["id"]?.string == self.run, self.data["continued_as"]?.string != nil else {
+            return self
+        }
+        var event = self
+        event.data = .null
+        return event
     }
 }

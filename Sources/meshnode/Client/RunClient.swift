@@ -44,6 +44,17 @@ struct RunClient: Sendable {
         try await self.ask { try await $0.decoded(RunView.self, Self.path(ofRun: id) + "/cancel", method: "POST") }
     }
 
+    /// The key makes it safe to ask the next node when one does not answer.
+    func signal(_ id: String, _ name: String, input: JSONValue, key: String?) async throws -> [UInt8] {
+        let headers = [("Content-Type", "application/json"), ("Idempotency-Key", key ?? UUID().uuidString)]
+        return try await self.ask {
+            try await $0.request(
+                "POST", Self.path(ofRun: id) + "/signals/\(percentEncoded(name))", headers: headers,
+                body: JSON.encode(["input": input]), timeout: .seconds(45)
+            ).body
+        }
+    }
+
     func run(_ id: String) async throws -> RunView {
         try await self.ask { try await $0.decoded(RunView.self, Self.path(ofRun: id)).value }
     }
@@ -128,11 +139,11 @@ struct RunClient: Sendable {
     func cancelingOnInterrupt<Result>(_ id: String, _ body: () async throws -> Result) async throws -> Result {
         // A signal source of Dispatch works only once in a process that restores the default action in between.
         isInterrupted.store(false, ordering: .relaxed)
-        signal(SIGINT) { _ in
+        Glibc.signal(SIGINT) { _ in
             isInterrupted.store(true, ordering: .relaxed)
-            signal(SIGINT, SIG_DFL)
+            Glibc.signal(SIGINT, SIG_DFL)
         }
-        defer { signal(SIGINT, SIG_DFL) }
+        defer { Glibc.signal(SIGINT, SIG_DFL) }
         let canceler = Task {
             while !isInterrupted.load(ordering: .relaxed) { try await Task.sleep(for: .milliseconds(50)) }
             _ = try await self.cancel(id)
@@ -160,8 +171,15 @@ extension RunView {
                 "run \(self.id) needs input", hint: "answer it: meshnode runs resume \(self.id) ANSWER",
                 status: .accepted)
         }
+        if let retry = self.retriedAs {
+            return CommandFailure(
+                "run \(self.id) \(self.status == .failed ? "failed" : "was canceled"), and was retried as \(retry)",
+                hint: "follow that run: meshnode runs watch \(retry)")
+        }
         guard let error = self.error else { return CommandFailure("run \(self.id) was canceled") }
         let place = error.details?["node"]?.string.map { " on \(printable($0))" } ?? ""
-        return CommandFailure("run \(self.id) failed\(place): \(printable(error.message))", hint: printable(error.hint))
+        let ending = self.status == .canceled ? "was canceled" : "failed"
+        return CommandFailure(
+            "run \(self.id) \(ending)\(place): \(printable(error.message))", hint: printable(error.hint))
     }
 }

@@ -8,10 +8,23 @@ internal import MeshSupport
 
 /// What `run` and `chat` have in common.
 struct AgentOptions: ParsableArguments {
+    enum BusyPolicy: String, ExpressibleByArgument, CaseIterable { case queue, interrupt, reject }
+
     @Argument(help: "The name of the agent.", completion: .agents) var agent: String
     @Option(help: ArgumentHelp("The conversation to continue, or to begin.", valueName: "NAME")) var session: String?
     @Option(help: ArgumentHelp("A variable for the agent's prompt; may be given several times.", valueName: "K=V"))
     var context: [String] = []
+    @Option(help: ArgumentHelp("A label to find the run by; may be given several times.", valueName: "NAME=VALUE"))
+    var label: [String] = []
+    @Option(
+        parsing: .unconditional,
+        help: ArgumentHelp("From -1000 to 1000; higher goes first among waiting runs. Default 0.", valueName: "N"))
+    var priority: Int?
+    @Option(help: ArgumentHelp("The end user that the run is for.", valueName: "NAME")) var user: String?
+    @Option(help: ArgumentHelp("What to do if the session has an open run. Default queue.", valueName: "POLICY"))
+    var onBusy: BusyPolicy?
+
+    func validate() throws { _ = try runLabels(self.label) }
 
     func body(_ input: JSONValue, session: String?, files: [String] = []) throws -> JSONValue {
         var variables: [String: JSONValue] = [:]
@@ -25,6 +38,10 @@ struct AgentOptions: ParsableArguments {
         }
         var body = ["input": input, "session": session.map(JSONValue.string) ?? .null, "context": .object(variables)]
         if !files.isEmpty { body["files"] = .array(try Self.files(at: files)) }
+        if !self.label.isEmpty { body["labels"] = .object(try runLabels(self.label).mapValues(JSONValue.string)) }
+        body["priority"] = self.priority.map(JSONValue.integer)
+        body["user"] = self.user.map(JSONValue.string)
+        body["on_busy"] = self.onBusy.map { .string($0.rawValue) }
         return .object(body)
     }
 
@@ -45,7 +62,7 @@ struct RunCommand: FolderCommand {
         discussion: """
             The answer goes to standard output, and tool calls to standard error. Ctrl-C cancels the run. The command \
             exits with 1 if the run fails or is canceled. At a terminal it asks you the run's questions; elsewhere it \
-            exits with 6 when the run needs input.
+            exits with 6 when the run needs input. If the run stalls, the command says why and keeps waiting.
             """)
 
     @OptionGroup var client: ClientOptions

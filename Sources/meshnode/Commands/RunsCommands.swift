@@ -5,10 +5,10 @@ internal import MeshClient
 
 struct RunsCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "runs", abstract: "List, inspect, follow, answer, cancel and delete the runs of agents.",
+        commandName: "runs", abstract: "List, inspect, follow, answer, retry, cancel and delete the runs of agents.",
         subcommands: [
             RunsListCommand.self, RunsShowCommand.self, RunsWatchCommand.self, RunsCancelCommand.self,
-            RunsResumeCommand.self, RunsDeleteCommand.self,
+            RunsResumeCommand.self, RunsSignalCommand.self, RunsRetryCommand.self, RunsDeleteCommand.self,
         ], defaultSubcommand: RunsListCommand.self)
 }
 
@@ -17,35 +17,32 @@ struct RunsListCommand: FolderCommand {
 
     @OptionGroup var client: ClientOptions
     @OptionGroup var folder: FolderOptions
-    @Option(help: ArgumentHelp("Only the runs of this agent.", valueName: "NAME"), completion: .agents) var agent:
-        String?
-    @Option(help: ArgumentHelp("Only the runs of this session.", valueName: "NAME")) var session: String?
-    @Option(help: ArgumentHelp("pending, running, input_required, completed, failed or canceled.", valueName: "STATUS"))
-    var status: String?
+    @OptionGroup(title: "Filter") var filter: RunFilterOptions
     @Option(help: ArgumentHelp("How many runs, at most 500.", valueName: "N")) var limit = 20
     @Option(help: ArgumentHelp("Continue where an earlier listing ended.", valueName: "CURSOR")) var after: String?
 
     func run() async throws {
         try await self.withNode { node in
-            var list = try await self.page(after: self.after, limit: self.limit, node)
+            // Made once, so that a duration means the same time on every page.
+            let path = self.filter.path("/v1/runs", [])
+            var list = try await Self.page(of: path, after: self.after, limit: self.limit, node)
             // A node looks at a bounded part of the index for each page.
             while list.runs.count < self.limit, let cursor = list.next {
-                let page = try await self.page(after: cursor, limit: self.limit - list.runs.count, node)
+                let page = try await Self.page(of: path, after: cursor, limit: self.limit - list.runs.count, node)
                 list.runs += page.runs
                 list.next = page.next
             }
             try self.output.show(list) {
                 printLine(RunText().list(list.runs))
+                for run in list.runs where self.filter.stalled { run.stallNotice.map { warn(raw: $0) } }
                 if let next = list.next { warn(raw: printable("There may be more: add --after \(next)")) }
             }
         }
     }
 
-    private func page(after: String?, limit: Int, _ node: NodeAPI) async throws -> RunList {
-        let parameters = query([
-            "agent": self.agent, "session": self.session, "status": self.status, "after": after, "limit": String(limit),
-        ])
-        return try await node.decoded(RunList.self, "/v1/runs" + parameters).value
+    private static func page(of path: String, after: String?, limit: Int, _ node: NodeAPI) async throws -> RunList {
+        let paging = query(["after": after, "limit": String(limit)]).dropFirst()
+        return try await node.decoded(RunList.self, path + (path.hasSuffix("?") ? "" : "&") + paging).value
     }
 }
 
@@ -62,7 +59,9 @@ struct RunsShowCommand: FolderCommand {
         try await self.withNode { node in
             let (run, bytes) = try await node.decoded(RunView.self, RunClient.path(ofRun: self.id))
             var children: [String: RunView] = [:]
-            var wanted = self.output.isText ? run.steps.compactMap(\.child)[...] : []
+            // Open children first: the run may wait for one that is stalled.
+            let steps = run.steps.filter { $0.ended == nil } + run.steps.filter { $0.ended != nil }
+            var wanted = self.output.isText ? steps.compactMap(\.child)[...] : []
             while children.count < Self.childrenMax, let id = wanted.popFirst() {
                 // A child may have expired.
                 guard let child = try? await node.decoded(RunView.self, RunClient.path(ofRun: id)).value else {
@@ -79,51 +78,79 @@ struct RunsShowCommand: FolderCommand {
 struct RunsWatchCommand: FolderCommand {
     static let configuration = CommandConfiguration(
         commandName: "watch", abstract: "Stream a run's answer from its start until the run ends.",
-        discussion: "With -o json, each event is one line. Ctrl-C leaves the run running.")
+        discussion: """
+            With -o json, each event is one line. A run that continues as a new one is followed there. Ctrl-C leaves \
+            the run running.
+            """)
 
     @OptionGroup var client: ClientOptions
     @OptionGroup var folder: FolderOptions
     @Argument(help: "The id of the run.") var id: String
 
     func run() async throws {
-        var printer = AnswerPrinter(run: self.id)
-        let ended = try await RunClient(addresses: try self.addresses()).follow(self.id) { kind, event, json in
-            guard !self.output.isText else { return printer.receive(kind, event) }
-            var members = try JSON.decode([String: RawJSON].self, from: json)
-            members["event"] = RawJSON(.string(kind.rawValue))
-            try self.output.showNext(JSON.encode(members)) {}
-        }
+        let runs = RunClient(addresses: try self.addresses())
+        // Events name a run by its whole id.
+        var ended = try await self.follow(runs.run(self.id).id, runs)
+        while let next = ended.continuedAs { ended = try await self.follow(next, runs) }
         if let failure = ended.failure { throw failure }
+    }
+
+    private func follow(_ id: String, _ runs: RunClient) async throws -> RunView {
+        var printer = AnswerPrinter(run: id)
+        return try await runs.reportingStalls(of: id) {
+            try await runs.follow(id) { kind, event, json in
+                guard !self.output.isText else { return printer.receive(kind, event.withoutInterimOutput) }
+                var members = try JSON.decode([String: RawJSON].self, from: json)
+                members["event"] = RawJSON(.string(kind.rawValue))
+                try self.output.showNext(JSON.encode(members)) {}
+            }
+        }
     }
 }
 
 struct RunsCancelCommand: FolderCommand {
-    static let configuration = CommandConfiguration(commandName: "cancel", abstract: "Cancel a run and its children.")
+    static let configuration = CommandConfiguration(
+        commandName: "cancel", abstract: "Cancel a run and its children, or all open runs that match a filter.")
 
     @OptionGroup var client: ClientOptions
     @OptionGroup var folder: FolderOptions
-    @Argument(help: "The id of the run.") var id: String
+    @OptionGroup var selection: RunSelection
 
     func run() async throws {
-        let (run, bytes) = try await RunClient(addresses: try self.addresses()).cancel(self.id)
+        guard let id = self.selection.id else {
+            return try await self.withNode { try await self.selection.perform(.cancel, at: $0, output: self.output) }
+        }
+        let (run, bytes) = try await RunClient(addresses: try self.addresses()).cancel(id)
         try self.output.show(bytes) {
-            printLine(
-                printable(
-                    run.status == .canceled ? "\(run.id) canceled" : "\(run.id) had already \(run.status.rawValue)"))
+            let state =
+                if !run.status.isFinal {
+                    "is undoing its steps, and then ends; 'meshnode runs watch \(run.id)' follows it"
+                } else if run.status == .canceled { "canceled" } else { "had already \(run.status.rawValue)" }
+            printLine(printable("\(run.id) \(state)"))
+        }
+        if let error = run.error, error.code == "undo_failed" {
+            throw CommandFailure(
+                "not every step was undone: \(printable(error.message))",
+                hint: "'meshnode runs show \(run.id)' lists the steps")
         }
     }
 }
 
 struct RunsDeleteCommand: FolderCommand {
     static let configuration = CommandConfiguration(
-        commandName: "delete", abstract: "Delete a run that has ended, with its children.")
+        commandName: "delete", abstract: "Delete a run that has ended, with its children, or all that match a filter.")
 
     @OptionGroup var client: ClientOptions
     @OptionGroup var folder: FolderOptions
-    @Argument(help: "The id of the run.") var id: String
+    @OptionGroup var selection: RunSelection
 
     func run() async throws {
-        _ = try await self.withNode { try await $0.request("DELETE", RunClient.path(ofRun: self.id)) }
-        try self.output.show(["id": self.id, "change": "deleted"]) { printLine(printable("\(self.id) deleted")) }
+        try await self.withNode { node in
+            guard let id = self.selection.id else {
+                return try await self.selection.perform(.delete, at: node, output: self.output)
+            }
+            _ = try await node.request("DELETE", RunClient.path(ofRun: id))
+            try self.output.show(["id": id, "change": "deleted"]) { printLine(printable("\(id) deleted")) }
+        }
     }
 }

@@ -46,7 +46,8 @@ struct StatusCommand: FolderCommand {
 
     private func show(_ node: NodeAPI) async throws {
         do {
-            let (view, bytes) = try await node.decoded(StatusView.self, "/v1/status")
+            var (view, bytes) = try await node.decoded(StatusView.self, "/v1/status")
+            if self.output.isText { view.node.warnings += await Self.runWarnings(at: node) }
             let text = {
                 self.clear()
                 printLine(StatusText.status(view, isWide: self.wide, width: Terminal.width, color: Terminal.hasColor))
@@ -57,6 +58,13 @@ struct StatusCommand: FolderCommand {
             self.clear()
             printLine(failure.message)
         }
+    }
+
+    /// Stalled runs and frozen workers. What the node refuses or cannot tell quickly, as without a quorum, is left out.
+    private static func runWarnings(at node: NodeAPI) async -> [String] {
+        async let versions = try? node.decoded(VersionList.self, "/v1/versions", timeout: .seconds(1)).value
+        async let workers = try? node.decoded(WorkerList.self, "/v1/workers", timeout: .seconds(1)).value
+        return await (versions?.warnings ?? []) + (workers?.warnings ?? [])
     }
 
     private func clear() {

@@ -114,8 +114,9 @@ struct DevCommand: AsyncParsableCommand {
                         try await mesh.waitUntilReady()
                         let workers = DevWorkers(project: absolute(self.directory), node: mesh.nodes[0])
                         async let running: Void = workers.run()
+                        async let alerting: Void = DevAlerts(mesh: mesh).run()
                         await self.watch(mesh, workers)
-                        await running
+                        _ = await (running, alerting)
                     }
                     work.addTask { for await _ in stopped {} }
                     try await work.next()

@@ -12,19 +12,27 @@ struct RunText {
     var color = Terminal.hasColor
 
     func list(_ runs: [RunView]) -> String {
-        var table = Table([
+        let (hasVersions, hasLabels) = (
+            runs.contains { $0.version != nil }, runs.contains { $0.labels?.isEmpty == false }
+        )
+        var columns: [Table.Column] = [
             .left("RUN"), .flexible("AGENT", min: 8), Table.Column.flexible("SESSION", min: 7).dispensable(1),
             .left("STATUS"),
             .right("AGE"), .right("TIME"), Table.Column.right("TOKENS").dispensable(2),
-        ])
+        ]
+        if hasVersions { columns.append(Table.Column.flexible("VERSION", min: 7).dispensable(4)) }
+        if hasLabels { columns.append(Table.Column.flexible("LABELS", min: 12).dispensable(3)) }
+        var table = Table(columns)
         for run in runs {
             let span = self.span(run.created, run.ended)
-            table.add(
-                [
-                    run.id, run.agent, run.session ?? "-", run.status.rawValue,
-                    Human.duration(seconds: max(0, self.now - span.lowerBound) / 1_000), Self.length(of: span),
-                    Self.tokens(run.usage),
-                ], styles: [3: Self.style(of: run.status)])
+            var cells = [
+                run.id, run.agent, run.session ?? "-", Self.condition(of: run) ?? run.status.rawValue,
+                Human.duration(seconds: max(0, self.now - span.lowerBound) / 1_000), Self.length(of: span),
+                Self.tokens(run.usage),
+            ]
+            if hasVersions { cells.append(run.version ?? "-") }
+            if hasLabels { cells.append(Human.labels(run.labels ?? [:])) }
+            table.add(cells, styles: [3: Self.style(of: run)])
         }
         return table.text(width: self.width, color: self.color)
     }
@@ -32,13 +40,17 @@ struct RunText {
     /// A summary, and the steps as a waterfall. The steps of the `children` stand below the steps that called them.
     func details(_ run: RunView, children: [String: RunView]) -> String {
         let span = self.span(run.created, run.ended)
-        let status = Self.style(of: run.status).applied(to: run.status.rawValue, color: self.color)
+        let condition = Self.condition(of: run).map { " (\($0))" } ?? ""
+        let status = Self.style(of: run).applied(to: run.status.rawValue + condition, color: self.color)
         var fields: [(String, String?)] = [
             ("agent", run.agent), ("session", run.session), ("parent", run.parent), ("started", run.created),
             ("time", Self.length(of: span)), ("attempts", String(run.attempts)),
-            ("tokens", "\(run.usage.tokensIn) in, \(run.usage.tokensOut) out"), ("waits for", run.waitingFor),
+            ("tokens", "\(run.usage.tokensIn) in, \(run.usage.tokensOut) out"),
+            ("waits for", run.stalled == nil ? run.waitingFor : nil),
             ("input", run.input.text), ("output", run.output?.text), ("error", run.error.map { "\($0) (\($0.code))" }),
         ]
+        fields.insert(contentsOf: Self.provenance(of: run), at: 1)
+        fields.insert(contentsOf: Self.stalls(of: run, children: children), at: 0)
         if run.truncated == true { fields.append(("warning", "the answer was cut at the model's token limit")) }
         fields += Set(run.steps.flatMap { $0.warnings ?? [] }).sorted().map { ("warning", $0) }
         let files = run.files?.map { "\($0.name) (\($0.mediaType), \(Human.bytes($0.size)))" }
@@ -58,10 +70,12 @@ struct RunText {
             lines.append(name + String(repeating: " ", count: 11 - name.count) + indented)
         }
         guard !run.steps.isEmpty else { return lines.joined(separator: "\n") }
-        var table = Table([
+        let hasChildren = run.steps.contains { $0.child != nil }
+        let columns: [Table.Column] = [
             .flexible("STEP", min: 16), .flexible("NODE", min: 5), .right("START"), .right("TIME"), .right("TOKENS"),
             Table.Column.left("").dispensable(1),
-        ])
+        ]
+        var table = Table(columns + (hasChildren ? [.left("CHILD")] : []))
         var errors: [String] = []
         func add(_ steps: [StepView], depth: Int) {
             for step in steps {
@@ -69,12 +83,15 @@ struct RunText {
                 let name =
                     String(repeating: "  ", count: depth) + step.key
                     + (step.name.map { step.key.contains($0 + "#") ? "" : " " + $0 } ?? "")
+                    + (step.copied == true ? " (copied)" : "")
+                // A prefix works wherever an id does.
+                let childID: [String] = hasChildren ? [String(step.child?.prefix(12) ?? "")] : []
                 table.add(
                     [
                         name, step.node, "+" + Self.length(of: min(span.lowerBound, own.lowerBound)...own.lowerBound),
                         Self.length(of: own) + (step.ended == nil ? "…" : ""), Self.tokens(step.usage),
                         Self.bar(own, in: span),
-                    ], styles: [5: step.error != nil ? .bad : step.ended == nil ? .warning : .good])
+                    ] + childID, styles: [5: step.error != nil ? .bad : step.ended == nil ? .warning : .good])
                 if let error = step.error, error != run.error { errors.append(printable("\(step.key): \(error)")) }
                 if let child = step.child.flatMap({ children[$0] }) { add(child.steps, depth: depth + 1) }
             }
@@ -82,6 +99,26 @@ struct RunText {
         add(run.steps, depth: 0)
         lines += ["", table.text(width: self.width, color: self.color)] + (errors.isEmpty ? [] : [""] + errors)
         return lines.joined(separator: "\n")
+    }
+
+    /// What its status does not say.
+    private static func condition(of run: RunView) -> String? {
+        run.stalled != nil ? "stalled" : run.undoing == true && !run.status.isFinal ? "undoing" : nil
+    }
+
+    private static func provenance(of run: RunView) -> [(String, String?)] {
+        [
+            ("version", run.version), ("labels", run.labels.flatMap { $0.isEmpty ? nil : Human.labels($0) }),
+            ("priority", run.priority.flatMap { $0 == 0 ? nil : String($0) }), ("user", run.user),
+            ("fork of", run.forkedFrom), ("retried as", run.retriedAs), ("continues", run.continuedFrom),
+            ("next run", run.continuedAs),
+        ]
+    }
+
+    private static func stalls(of run: RunView, children: [String: RunView]) -> [(String, String?)] {
+        let own = run.stalled.map { ($0.step.map { "at \($0): " } ?? "") + $0.reason + "\n" + run.stallRemedy }
+        let others = children.values.sorted { $0.id < $1.id }.compactMap(\.stallNotice)
+        return [("stalled", own)] + others.map { ("child", $0) }
     }
 
     /// What has not ended lasts until now. The clocks of nodes differ, so an end may be before its start.
@@ -113,12 +150,12 @@ struct RunText {
         usage == Usage() ? "-" : "\(usage.tokensIn)+\(usage.tokensOut)"
     }
 
-    private static func style(of status: RunStatus) -> Style {
-        switch status {
+    private static func style(of run: RunView) -> Style {
+        switch run.status {
         case .completed: .good
         case .failed: .bad
         case .canceled: .faint
-        case .pending, .running, .inputRequired: .warning
+        case .pending, .running, .inputRequired: run.stalled == nil ? .warning : .bad
         }
     }
 }

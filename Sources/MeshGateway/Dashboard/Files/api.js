@@ -100,10 +100,11 @@ export function poll(signal, milliseconds, action, report = () => {}) {
 }
 
 /** Up to `limit` runs. The API may return short or empty pages, so this reads several. */
-export async function listRuns({ agent, session, status, after }, limit, signal) {
+export async function listRuns({ after, ...filter }, limit, signal) {
   const runs = [];
   for (let page = 0; page < 20 && runs.length < limit; page++) {
-    const query = url`agent=${agent}&session=${session}&status=${status}&after=${after}&limit=${limit - runs.length}`;
+    const query = new URLSearchParams(Object.entries({ ...filter, after, limit: limit - runs.length })
+      .flatMap(([name, values]) => [values].flat().filter(Boolean).map((value) => [name, value])));
     const list = await api(`/v1/runs?${query}`, { signal });
     runs.push(...list.runs);
     after = list.next;

@@ -3,16 +3,23 @@
 import { api, listRuns, poll, url } from "./api.js";
 import { h, patch } from "./dom.js";
 import * as format from "./format.js";
-import { badge, empty, heading, loading, problemArea, stateName, table, time } from "./widgets.js";
+import { empty, heading, labelPairs, loading, notice, problemArea, runBadge, stateName, table, tag, time } from "./widgets.js";
 
 const PAGE_SIZE = 25;
-const STATUSES = ["pending", "running", "input_required", "completed", "failed", "canceled"];
+const STATUSES = ["pending", "running", "stalled", "input_required", "completed", "failed", "canceled"];
+
+const FIELDS = ["agent", "session", "status", "label", "version", "q", "after"];
 
 const COLUMNS = [
   ["Run", (run) => h("a.cover", { href: url`#/runs/${run.id}` },
     h("strong.clip", run.agent), h("span.mono.muted.small", format.shortID(run.id), run.parent && " · child"))],
-  ["Status", (run) => badge(run.status)],
-  ["Input", (run) => (run.input === null ? "–" : format.clip(format.text(run.input, 0), 200)), "wide fill muted"],
+  ["Status", (run) => runBadge(run)],
+  ["Input", (run) => [
+    h("p.clip", run.input === null ? "–" : format.clip(format.text(run.input, 0), 200)),
+    run.stalled && h("p.clip.small", `Stalled: ${run.stalled.reason}`),
+    h("div.row", labelPairs(run).slice(0, 3).map((pair) => tag(format.clip(pair, 32)))),
+  ], "wide fill muted"],
+  ["Version", (run) => format.clip(run.version ?? "–", 12), "wide nowrap"],
   ["Session", (run) => format.clip(run.session ?? "–", 16), "wide nowrap"],
   ["Tokens", (run) => format.tokens(run.usage), "wide number"],
   ["Cost", (run) => format.cost(run.usage), "wide number"],
@@ -22,8 +29,19 @@ const COLUMNS = [
 
 const address = (filter) => `#/runs?${new URLSearchParams(Object.entries(filter).filter(([, value]) => value))}`;
 
+/** The API's parameters for a filter of this page. To the API, a stalled run is running. */
+function parameters({ status, label, ...rest }) {
+  return { ...rest, label: label.split(/,\s*(?=[\w./-]+=)/), ...(status === "stalled" ? { stalled: "true" } : { status }) };
+}
+
+function stalledNotice({ runs, next }) {
+  const count = next ? `At least ${runs.length} runs are` : runs.length === 1 ? "1 run is" : `${runs.length} runs are`;
+  return runs.length > 0 && notice("bad", `${count} stalled`,
+    ["They do not fit their agent's code. ", h("a", { href: address({ status: "stalled" }) }, "Show stalled runs")]);
+}
+
 export function runsPage({ query, signal }) {
-  let filter = Object.fromEntries(["agent", "session", "status", "after"].map((name) => [name, query.get(name) ?? ""]));
+  let filter = Object.fromEntries(FIELDS.map((name) => [name, query.get(name) ?? ""]));
   let loader;
   const list = h("div.card");
   const [problems, report] = problemArea(list);
@@ -43,7 +61,7 @@ export function runsPage({ query, signal }) {
     loader = new AbortController();
     const current = AbortSignal.any([signal, loader.signal]);
     patch(list, loading());
-    poll(current, 2500, async () => render(await listRuns(filter, PAGE_SIZE, current)), report);
+    poll(current, 2500, async () => render(await listRuns(parameters(filter), PAGE_SIZE, current)), report);
   }
 
   function apply(event) {
@@ -55,15 +73,20 @@ export function runsPage({ query, signal }) {
     load();
   }
 
+  const field = (title, name, placeholder) =>
+    h("label.field", h("span", title), h("input", { name, value: filter[name], placeholder }));
   const names = h("datalist", { id: "agent-names" });
   const form = h("form.filters", { role: "search", onchange: apply, onsubmit: apply },
     h("label.field", h("span", "Agent"), h("input", { name: "agent", value: filter.agent, list: names.id, placeholder: "Any" })),
     h("label.field", h("span", "Status"), h("select", { name: "status" }, h("option", { value: "" }, "Any"),
       STATUSES.map((status) => h("option", { value: status, selected: status === filter.status }, stateName(status))))),
-    h("label.field", h("span", "Session"), h("input", { name: "session", value: filter.session, placeholder: "Any" })),
+    field("Session", "session", "Any"), field("Labels", "label", "name=value, …"), field("Version", "version", "Any"),
+    field("Search", "q", "Words"),
     names);
   // The names are only suggestions, and the list reports a node that does not answer.
   api("/v1/agents", { signal }).then(({ agents }) => patch(names, agents.map(({ name }) => h("option", name))), () => {});
+  const stalls = h("div.stack");
+  poll(signal, 10_000, async () => patch(stalls, stalledNotice(await listRuns({ stalled: "true" }, PAGE_SIZE, signal))));
   load();
-  return [heading("Runs", "Every invocation of an agent, newest first."), form, problems, list];
+  return [heading("Runs", "Every invocation of an agent, newest first."), stalls, form, problems, list];
 }

@@ -72,7 +72,7 @@ export class Waterfall {
       h("button.step", { onclick, "aria-expanded": String(isOpen) },
         h("span.name", { style: { paddingLeft: `${Math.min(depth, 8) * 16}px` } },
           h("span.dot", { class: tone(step.status), role: "img", "aria-label": stateName(step.status) }),
-          h("span.clip", stepTitle(step)), step.name && h("small.muted", step.kind)),
+          h("span.clip", stepTitle(step)), step.name && h("small.muted", step.kind), step.copied && h("small.muted", "copied")),
         h("span.node-name.clip.muted", step.node),
         h("span.lane", h("span.bar", {
           class: `${step.status === "completed" ? (step.child ? "child" : step.kind === "model" ? "model" : "work") : tone(step.status)}`
@@ -89,6 +89,7 @@ export class Waterfall {
     return h("div.details.stack", step.status === "failed" && problem(step.error), facts([
       ["Status", badge(step.status)],
       ["Key", h("code", step.key)],
+      ["Copied", step.copied && "From an earlier run, without executing it"],
       ["Node", step.node],
       ["Started", new Date(step.started).toLocaleString()],
       ["Tokens", format.tokensInAndOut(usage)],

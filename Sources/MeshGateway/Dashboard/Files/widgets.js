@@ -19,13 +19,15 @@ const ICONS = {
 const TONES = {
   good: ["alive", "healthy", "ready", "completed"],
   busy: ["running", "starting", "joining"],
-  warn: ["suspect", "degraded", "input_required", "waiting", "draining"],
-  bad: ["dead", "failed", "unplaceable", "unreachable"],
+  warn: ["suspect", "degraded", "input_required", "waiting", "draining", "undoing"],
+  bad: ["dead", "failed", "unplaceable", "unreachable", "stalled"],
 };
 
 export const tone = (state) => Object.keys(TONES).find((name) => TONES[name].includes(state)) ?? "idle";
 export const stateName = (state) => (state === "input_required" ? "Needs input" : format.sentence(state));
 export const badge = (state) => h("span.badge", { class: tone(state) }, stateName(state));
+export const runBadge = (run) => badge(run.stalled ? "stalled" : run.undoing && !run.ended ? "undoing" : run.status);
+export const labelPairs = (run) => Object.entries(run.labels ?? {}).sort().map(([name, text]) => `${name}=${text}`);
 export const tag = (text) => h("span.tag", text);
 export const icon = (name) => svg("svg.icon", { viewBox: "0 0 24 24", "aria-hidden": "true" }, svg("path", { d: ICONS[name] }));
 export const time = (at) => h("time", { title: new Date(at).toLocaleString() }, format.relative(at));

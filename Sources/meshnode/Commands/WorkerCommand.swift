@@ -1,15 +1,14 @@
 internal import ArgumentParser
 internal import FoundationEssentials
 internal import Glibc
-internal import MeshAPI
-internal import MeshWorkers
 
 struct WorkerCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "worker", abstract: "Run Python agents, actors or Asya handlers as a worker.",
         discussion: """
             The arguments go to 'python -m meshnode worker', which needs the Python SDK. Python is MESHNODE_PYTHON, or \
-            else that of the active virtual environment, of ./.venv, or python3.
+            else that of the active virtual environment, of ./.venv, or python3. With --check it replays the open runs \
+            against the code, executes nothing, and exits with 1 if some would stall.
             """, helpNames: [])
 
     @Argument(parsing: .captureForPassthrough, help: ArgumentHelp("FILE.py, or MODULE:NAME.", valueName: "TARGET"))
@@ -60,31 +59,5 @@ enum PythonWorker {
 
     static func arguments(_ targets: [String], stopsWithInput: Bool) -> [String] {
         ["-c", (stopsWithInput ? self.watchInput : "") + self.start, "worker"] + targets
-    }
-}
-
-struct WorkersCommand: FolderCommand {
-    static let configuration = CommandConfiguration(commandName: "workers", abstract: "List the attached workers.")
-
-    private struct List: Decodable, Sendable { var workers: [WorkerView] }
-
-    @OptionGroup var client: ClientOptions
-    @OptionGroup var folder: FolderOptions
-
-    func run() async throws {
-        let (list, bytes) = try await self.withNode { try await $0.decoded(List.self, "/v1/workers") }
-        try self.output.show(bytes) {
-            var table = Table([
-                .flexible("INSTANCE", min: 12), .left("NODE"), .right("SLOTS"), .flexible("SERVES", min: 16),
-            ])
-            for worker in list.workers {
-                let names = worker.agents.map { worker.inactive.contains($0) ? "\($0) (inactive)" : $0 } + worker.actors
-                table.add([
-                    worker.instance, worker.node, worker.draining ? "draining" : "\(worker.busy)/\(worker.slots)",
-                    Human.text(names.joined(separator: ", ")),
-                ])
-            }
-            printLine(table.text(width: Terminal.width, color: Terminal.hasColor))
-        }
     }
 }

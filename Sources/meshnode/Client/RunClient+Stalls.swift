@@ -1,0 +1,49 @@
+internal import MeshAPI
+internal import MeshAgents
+
+extension RunClient {
+    private static let descendantsMax = 20
+
+    /// Says on standard error when the run, or a child that it waits for, stalls during `body`.
+    func reportingStalls<Result>(of id: String, _ body: () async throws -> Result) async throws -> Result {
+        let reporter = Task {
+            var (reported, pause) = (String?.none, Duration.seconds(1))
+            while true {
+                try await Task.sleep(for: pause)
+                pause = min(pause * 1.25, .seconds(10))
+                let notice: String?
+                do { notice = try await self.stalledRun(in: id)?.stallNotice } catch { continue }
+                if let notice, notice != reported { warn(raw: notice) }
+                reported = notice
+            }
+        }
+        defer { reporter.cancel() }
+        return try await body()
+    }
+
+    private func stalledRun(in id: String) async throws -> RunView? {
+        var wanted = [id][...]
+        for _ in 0...Self.descendantsMax {
+            guard let next = wanted.popFirst() else { break }
+            let run = try await self.run(next)
+            if run.stalled != nil { return run }
+            wanted += run.steps.filter { $0.ended == nil }.compactMap(\.child)
+        }
+        return nil
+    }
+}
+
+extension RunView {
+    /// What differs, and on a second line what resolves it. Nil unless the run is stalled.
+    var stallNotice: String? {
+        self.stalled.map {
+            printable("run \(self.id) of \(self.agent) is stalled: \($0.reason)") + "\n  " + self.stallRemedy
+        }
+    }
+
+    var stallRemedy: String {
+        let other =
+            self.undoing == true ? "cancel \(self.id), which skips the undo" : "retry \(self.id) [--accept-changes]"
+        return printable("it continues when code that fits attaches; otherwise: meshnode runs " + other)
+    }
+}

@@ -1,0 +1,60 @@
+internal import ArgumentParser
+internal import MeshAPI
+internal import MeshAgents
+internal import MeshClient
+
+struct RunsRetryCommand: FolderCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "retry", abstract: "Retry failed, canceled or stalled runs, or fork a run from a step.",
+        discussion: """
+            A retry is a new run that keeps the steps before the one that failed or stalled. That step and all later \
+            ones execute again. A stalled run ends as canceled. The command prints the new run's id and does not wait.
+            """)
+
+    @OptionGroup var client: ClientOptions
+    @OptionGroup var folder: FolderOptions
+    @OptionGroup var selection: RunSelection
+    @Option(help: ArgumentHelp("Fork any run: execute this step and all later ones again.", valueName: "STEP"))
+    var from: String?
+    @Flag(help: "Keep all recorded results although their arguments differ, and execute inserted steps late.")
+    var acceptChanges = false
+
+    func validate() throws {
+        guard self.from == nil || self.selection.id != nil else {
+            throw ValidationError("--from needs the id of a run")
+        }
+    }
+
+    func run() async throws {
+        try await self.withNode { node in
+            guard let id = self.selection.id else {
+                return try await self.selection.perform(
+                    .retry, acceptsChanges: self.acceptChanges, at: node, output: self.output)
+            }
+            let old = try await node.decoded(RunView.self, RunClient.path(ofRun: id)).value
+            var body = ["accept_changes": JSONValue.bool(self.acceptChanges)]
+            body["from"] = self.from.map(JSONValue.string)
+            let (new, bytes) = try await node.decoded(
+                RunView.self, RunClient.path(ofRun: old.id) + "/retry", method: "POST",
+                headers: [("Content-Type", "application/json")], body: JSON.encode(body), timeout: .seconds(45))
+            try self.output.show(bytes) {
+                printLine(printable(new.id))
+                for note in self.notes(old, new) { warn(raw: printable("[\(note)]")) }
+            }
+        }
+    }
+
+    private func notes(_ old: RunView, _ new: RunView) -> [String] {
+        let kept = Set(new.steps.filter { $0.copied == true }.map(\.key))
+        let others = old.steps.map(\.key).filter { !kept.contains($0) }
+        var notes = ["kept \(counted(kept.count, "step")) of \(old.id)"]
+        if !others.isEmpty {
+            let more = others.count > 10 ? " and \(others.count - 10) more" : ""
+            notes.append("executes again if the code asks for it: " + others.prefix(10).joined(separator: ", ") + more)
+        }
+        if self.acceptChanges {
+            notes.append("an inserted step executes now, so after the recorded steps that follow it in the code")
+        }
+        return notes + ["'meshnode runs watch \(new.id)' follows the new run"]
+    }
+}
