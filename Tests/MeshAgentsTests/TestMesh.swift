@@ -117,7 +117,7 @@ final class TestMesh: PartitionedMesh {
             }
         case .claim: return try await self.disturb(message, of: nil)
         case .begin(let attempt, _, _, _), .end(let attempt, _), .record(let attempt, _, _, _, _),
-            .cancelWait(let attempt, _), .park(let attempt, _, _), .finish(let attempt, _):
+            .cancelWait(let attempt, _), .park(let attempt, _, _, _), .finish(let attempt, _, _):
             return try await self.disturb(message, of: "\(message.path) \(attempt)")
         case .release where self.state.withLock({ $0.unreleased.remove(message.path) }) != nil:
             throw CancellationError()

@@ -40,7 +40,7 @@ extension Dispatcher {
         }
     }
 
-    func countStalledRuns() {
+    func updateGauges() {
         let counts = self.shared.state.withLock { state in
             var counts = Dictionary(uniqueKeysWithValues: state.stalledAgents.map { ($0, 0) })
             for run in state.backlog.stalled { counts[state.backlog.entries[run]?.work.agent ?? "", default: 0] += 1 }
@@ -48,5 +48,8 @@ extension Dispatcher {
             return counts
         }
         self.engine.telemetry?.metrics.setStalled(counts)
+        let node = self.engine.mesh.name(of: self.engine.mesh.localNode)
+        self.engine.telemetry?.metrics.setFrozen(
+            self.engine.workers?.workers.count { $0.node == node && $0.frozen == true } ?? 0)
     }
 }

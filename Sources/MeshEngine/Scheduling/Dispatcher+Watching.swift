@@ -28,7 +28,7 @@ extension Dispatcher {
             checked = now
             let old = watched.filter { now - $0.entry.since >= period }
             self.checkHosts(of: old)
-            self.countStalledRuns()
+            self.updateGauges()
             self.lookForCycles(from: old.filter { $0.entry.phase == .gated })
         }
     }

@@ -13,6 +13,8 @@ final class RunMetrics: Sendable {
 
     func countExecuting(_ change: Double) { Meter(label: "meshnode_agent_runs_executing").increment(by: change) }
 
+    func setFrozen(_ count: Int) { Meter(label: "meshnode_workers_frozen").set(count) }
+
     func setStalled(_ counts: [String: Int]) {
         for (agent, count) in Dictionary(counts.map { (self.label(agent: $0), $1) }, uniquingKeysWith: +) {
             Meter(label: "meshnode_runs_stalled", dimensions: [("agent", agent)]).set(count)

@@ -1,7 +1,6 @@
 internal import Logging
 internal import MeshAPI
 internal import MeshCore
-internal import Metrics
 internal import Synchronization
 
 /// One attached worker: its greeting, and the routing of its frames to their slots.
@@ -129,7 +128,7 @@ final class WorkerConnection: Sendable {
         let isFrozen =
             pulse.unanswered >= Self.unansweredMax
             && (pulse.hasEverAnswered || self.versions.values.contains { $0.source != nil })
-        guard self.noteFrozen(isFrozen) else { return }
+        guard self.state.withLock({ exchange(&$0.isFrozen, with: isFrozen) }) != isFrozen else { return }
         self.change { $0.frozen = isFrozen ? true : nil }
         self.hub.news.fire()
         guard isFrozen, let since = pulse.silentSince else {
@@ -142,13 +141,6 @@ final class WorkerConnection: Sendable {
         for slot in self.state.withLock({ Array($0.slots.values) }) where slot.opened > since && !slot.target.isActor {
             slot.close()
         }
-    }
-
-    /// Returns whether that is news.
-    private func noteFrozen(_ isFrozen: Bool) -> Bool {
-        guard self.state.withLock({ exchange(&$0.isFrozen, with: isFrozen) }) != isFrozen else { return false }
-        Meter(label: "meshnode_workers_frozen").increment(by: isFrozen ? 1 : -1)
-        return true
     }
 
     private func drain() {
@@ -280,7 +272,6 @@ final class WorkerConnection: Sendable {
         }
         self.outgoing.finish()
         self.closing.finish()
-        _ = self.noteFrozen(false)
         let slots = self.state.withLock { state in
             state.isOpen = false
             return Array(state.slots.values)
