@@ -246,9 +246,10 @@ public struct AgentService: Sendable {
     /// that has ended changes nothing.
     public func cancel(_ id: String) async throws -> RunHistory {
         try self.caller.checkMayChange()
-        guard SystemPath.isSegment(id) else { throw MeshError.noRun(id) }
-        if self.caller.role != .admin, try await self.record(of: id) == nil { throw MeshError.noRun(id) }
-        _ = try await self.actors.call(SystemPath.run(id), RunActor.Command.cancel, as: Ignored.self)
+        guard let record = try await self.record(of: id) else { throw MeshError.noRun(id) }
+        let isStuck = record.open?.undoing != nil && record.open?.stall != nil
+        _ = try await self.actors.call(
+            SystemPath.run(id), isStuck ? RunActor.Command.skipUndo : .cancel, as: Ignored.self)
         let since = ContinuousClock.now
         return try await self.last(from: try await self.latest(of: id)) {
             $0.end != nil || $0.record.open?.undoing != nil && .now - since > Self.undoWaitMax

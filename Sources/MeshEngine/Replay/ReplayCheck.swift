@@ -81,6 +81,7 @@ struct ReplayCheck: Sendable {
 
     /// How long the step may wait for the replay; nil if it need not. No step stands for the end of the function.
     func patience(for step: StepStart?) -> Duration? {
+        guard !self.expected.isEmpty else { return nil }
         if self.ownBlockers(of: step).first != nil { return Self.patience.own }
         return self.otherBlockers(of: step).contains { _ in true } ? Self.patience.others : nil
     }

@@ -17,6 +17,8 @@ struct RunActor: CommandActor {
         case cancel
         /// Stops the run like a cancel, but with an error.
         case fail(AgentError)
+        /// Ends a run that is undoing its steps.
+        case skipUndo
         case delete
         /// Answers the webhooks after the change.
         case webhooks(put: RunWebhook?, remove: String?)

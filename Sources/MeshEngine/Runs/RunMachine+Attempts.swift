@@ -75,7 +75,7 @@ extension RunMachine {
         self.noteStall(nil, step: nil)
     }
 
-    private mutating func noteStall(_ reason: String?, step: String?) {
+    mutating func noteStall(_ reason: String?, step: String?) {
         guard var open = self.record.open, reason != nil || open.stall != nil else { return }
         (open.stall, open.stallStep, open.trial) = (reason, step, nil)
         open.stallTried = reason == nil ? nil : open.claim?.at

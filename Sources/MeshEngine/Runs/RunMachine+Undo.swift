@@ -10,6 +10,7 @@ extension RunMachine {
         else { return false }
         if let questions = open.questions { self.settled(questions) }
         if let claim = open.claim { self.turn.notify(claim.host, of: .attempt(self.turn.runID)) }
+        self.noteStall(nil, step: nil)
         self.record.open?.undoing = stop
         self.record.open?.stop = nil
         self.record.open?.hasUndo = nil

@@ -124,6 +124,7 @@ struct RunMachine {
         case .takeOver: self.takeOver()
         case .discard: try self.discard()
         case .succeeded(let run, let isOpen): self.succeeded(by: run, isOpen: isOpen)
+        case .skipUndo: self.giveUpUndo(because: "it was canceled again while it waited for fitting code")
         case .undoOverdue: self.giveUpUndo(because: "no worker completed it within an hour")
         case .webhooks(let put, let remove): try self.changeWebhooks(put: put, remove: remove)
         case .fail(let error): self.stop(RunEnd(status: .failed, error: error))
@@ -229,11 +230,10 @@ struct RunMachine {
     }
 
     private mutating func cancel() {
-        guard let open = self.record.open else {
+        guard self.record.open != nil else {
             guard let successor = self.record.lineage?.successor else { return }
             return self.turn.tell(SystemPath.run(successor), RunActor.Command.cancel)
         }
-        if open.stall != nil { self.giveUpUndo(because: "it was canceled while it waited for fitting code") }
         self.stop(RunEnd(status: .canceled))
         if self.record.open?.hasUndo == true || self.record.open?.undoing != nil {
             self.turn.reply(true, entries: [Array("undoing".utf8)])
