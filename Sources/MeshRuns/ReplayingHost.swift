@@ -1,7 +1,7 @@
 /// A host whose replays the node checks: it stalls a run that does not ask for all of its recorded steps.
 package protocol ReplayingHost: RunHost {
-    /// Other code has written the journal, so a step that this code adds could stall the run.
-    var hasChanged: Bool { get }
+    /// Whether a step that the journal may lack can be added without stalling the run.
+    var mayAddSteps: Bool { get }
 
     /// Says that no further step whose key begins with `scope` will be asked for.
     func skip(_ scope: String)

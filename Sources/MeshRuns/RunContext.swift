@@ -133,12 +133,11 @@ public final class RunContext: Sendable {
             if elements.indices.contains(index) { _ = try await self.replay(only: index, of: elements, contexts, body) }
             try await host.stall(at: failure, because: "branch \(index) was recorded as failed, and does not fail now")
         }
-        let results = await self.branches(elements, contexts, body) { if case .failure = $0 { true } else { false } }
-            .sorted { $0.index < $1.index }
+        let results = await self.branches(elements, contexts, body) { $0.isFailure }.sorted { $0.index < $1.index }
         // On a replay a canceled branch may end first, so the cause is looked for among all of them.
         for case (let index, .failure(let error)) in results where !(error is CancellationError) {
-            if let host, !host.hasChanged {
-                _ = try await host.step(self.start("failure", key: failure), once: false) { _ in index }
+            if let host, host.mayAddSteps, results.count(where: \.result.isFailure) > 1 {
+                _ = try await host.step(self.start("sequence", key: failure), once: false) { _ in index }
             }
             throw error
         }
@@ -270,6 +269,8 @@ public final class RunContext: Sendable {
 }
 
 extension Result {
+    fileprivate var isFailure: Bool { if case .failure = self { true } else { false } }
+
     fileprivate var isCancellation: Bool {
         if case .failure(let error) = self { error is CancellationError } else { false }
     }

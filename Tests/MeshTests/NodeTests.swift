@@ -103,7 +103,7 @@ struct NodeTests {
         #expect(try await client.run(Counting(), 3, key: "once").id == run.id)
         #expect(await code { try await client.run(Counting(), 4, key: "once") } == "conflict")
         let files = [InputFile(name: "a.txt", bytes: [0x61])]
-        #expect(await code { try await client.run(Counting(), 3, files: files) } == "invalid_argument")
+        #expect(try await client.ask(reading, "", files: files) == ["a.txt": [0x61]])
         #expect(await code { try await client.ask(AgentReference<String, Int>("Doubler"), "x") } == "invalid_argument")
         #expect(try await client.agents["Doubler"]?.tags == ["math"])
     }

@@ -180,6 +180,10 @@ let booking = FunctionAgent("booking") { (ticket: Int, run) in
     return try await run.ask(Hanging(), ticket)
 }
 
+let reading = FunctionAgent("reading") { (_: String, run) in
+    Dictionary(uniqueKeysWithValues: try await run.files().map { ($0.name, $0.bytes) })
+}
+
 let tagged = FunctionAgent("tagged") { (_: Int, run) -> [String?] in
     _ = try await run.receive("go", as: Bool.self)
     return [run.user, run.labels["batch"]]
@@ -187,5 +191,5 @@ let tagged = FunctionAgent("tagged") { (_: Int, run) -> [String?] in
 
 let samples: [any Agent] = [
     Doubler(), Failing(), Hanging(), Counting(), afterHanging, failsAfterHanging, combining, racing, failingSequence,
-    parent, summing, mistaken, approving, arithmetic, panel, tallying, impatient, persistent, booking, tagged,
+    parent, summing, mistaken, approving, arithmetic, panel, tallying, impatient, persistent, booking, tagged, reading,
 ]

@@ -20,6 +20,9 @@ extension RunContext {
     /// Sends a `progress` event to the run's readers. It is not recorded.
     public func progress(_ value: some Encodable & Sendable) { try? self.agentHost.report(progress: value) }
 
+    /// Fetches the images and documents that came with the run's input. In one process there are none.
+    public func files() async throws -> [InputFile] { try await (self.host as? WorkerRun)?.files() ?? [] }
+
     /// Waits for a person's answer. After `timeout` it throws `question_expired`.
     public func askPerson<Value: Decodable>(
         _ prompt: String, for type: Value.Type = Value.self, timeout: Duration? = nil

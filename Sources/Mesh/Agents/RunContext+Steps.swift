@@ -76,8 +76,6 @@ extension AgentHost {
         for (key, undo) in undos {
             do { try await undo(self) } catch let error as AgentError { failures.append("\(key): \(error.message)") }
         }
-        guard failures.isEmpty else {
-            throw AgentError(.undoFailed, "not all steps were undone: \(failures.joined(separator: "; "))")
-        }
+        guard failures.isEmpty else { throw AgentError(.undoFailed, failures.joined(separator: "; ")) }
     }
 }

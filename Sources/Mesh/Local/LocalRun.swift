@@ -104,8 +104,9 @@ final class LocalRun: AgentHost, StepOutput {
         guard !undos.isEmpty else { return nil }
         // The run's own task has been canceled.
         do { try await Task { try await self.execute(undos.reversed()) }.value } catch {
-            self.system.logger.warning("run \(self.id) of \(self.agent): \(error)")
-            return AgentError(thrown: error)
+            let failure = AgentError(.undoFailed, "not every step was undone: \(error)")
+            self.system.logger.warning("run \(self.id) of \(self.agent): \(failure)")
+            return failure
         }
         return nil
     }

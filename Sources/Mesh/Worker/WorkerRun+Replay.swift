@@ -2,9 +2,9 @@ internal import MeshAPI
 internal import MeshRuns
 internal import Synchronization
 
-// What keeps a replay honest after a deploy, and the replay that undoes a canceled run.
+// Replays on changed code, and the replay that undoes a canceled run.
 extension WorkerRun: ReplayingHost {
-    var hasChanged: Bool { self.start.changed == true }
+    var mayAddSteps: Bool { self.start.changed != true && self.start.undo == nil && self.setup.checks == nil }
 
     func skip(_ scope: String) {
         // The node would end the whole worker for a longer key, and no step can have one.

@@ -12,6 +12,8 @@ final class WorkerRun: AgentHost, StepOutput, Work {
         var isStopped = false
         /// A chunk was lost, so the run must not complete.
         var failure: AgentError?
+        /// Gives each request for a file a key of its own.
+        var fileRequests = 0
         /// The waits whose values other code may have recorded, until these are decoded.
         var replayed: Set<String> = []
         var patches: [String: (task: Task<Void, Never>, answer: Result<Bool, any Error>?)] = [:]
@@ -21,6 +23,7 @@ final class WorkerRun: AgentHost, StepOutput, Work {
     }
 
     let start: NodeFrame.Run
+    let setup: WorkerSetup
     /// Whether the node knows the frames of the feature `deploys`.
     let hasDeploys: Bool
     let state = Mutex(State())
@@ -28,7 +31,6 @@ final class WorkerRun: AgentHost, StepOutput, Work {
     let progressed = Signal(period: .seconds(60))
     private let number: Int
     private let writer: FrameWriter
-    private let setup: WorkerSetup
 
     init(_ number: Int, _ frame: NodeFrame.Run, hasDeploys: Bool, writer: FrameWriter, setup: WorkerSetup) {
         (self.start, self.number, self.hasDeploys) = (frame, number, hasDeploys)
@@ -85,7 +87,7 @@ final class WorkerRun: AgentHost, StepOutput, Work {
     func receive(_ line: [UInt8], type: String) {
         guard case .answer(let key, let answer)? = try? JSON.decode(NodeFrame.self, from: line) else { return }
         self.state.withLock { state in
-            if self.hasChanged, case .result(let result) = answer, result.replayed == true {
+            if self.start.changed == true, case .result(let result) = answer, result.replayed == true {
                 state.replayed.insert(key)
             }
             return state.answers[key]
@@ -152,6 +154,19 @@ final class WorkerRun: AgentHost, StepOutput, Work {
         let answer = try await self.result(
             of: .ask(WorkerFrame.Ask(prompt, schema: schema, timeout: timeout)), key: step.key)
         return try convert(answer ?? .null, code: .invalidResponse, as: "the answer")
+    }
+
+    func files() async throws -> [InputFile] {
+        var files: [InputFile] = []
+        for (index, file) in (self.start.files ?? []).enumerated() {
+            let number = self.state.withLock { exchange(&$0.fileRequests, with: $0.fileRequests + 1) }
+            let content = try await self.result(of: .file(index: index), key: "file:\(number)")
+            guard let bytes = content?.string.flatMap(Base64.decode) else {
+                throw AgentError(.invalidResponse, "the node has not sent the file \(file.name)")
+            }
+            files.append(InputFile(name: file.name, bytes: bytes, mediaType: file.mediaType))
+        }
+        return files
     }
 
     // MARK: Children
