@@ -184,7 +184,7 @@ paths:
     post:
       operationId: retryRuns
       tags: [Runs]
-      summary: 'Retry the failed, canceled or stalled runs that match.'
+      summary: 'Retry the failed or stalled runs that match, or with `status=canceled` the canceled ones.'
       description: 'Needs at least one filter, in the query or the body. An event stream has `progress`, and then `done` or `error`.'
       parameters:
         - {$ref: '#/components/parameters/Owner'}
@@ -2107,7 +2107,7 @@ components:
     RunVersion: {name: version, in: query, schema: {type: string}}
     RunUser: {name: user, in: query, schema: {type: string}}
     RunSince: {name: since, in: query, schema: {type: string}, description: 'The earliest start, as a date or in RFC 3339.'}
-    RunUntil: {name: until, in: query, schema: {type: string}, description: 'The latest start, as a date or in RFC 3339.'}
+    RunUntil: {name: until, in: query, schema: {type: string}, description: 'The first start that does not match, as a date or in RFC 3339.'}
     RunWords: {name: q, in: query, schema: {type: string}, description: 'Words of the input, output or error.'}
     IdempotencyKey:
       name: Idempotency-Key

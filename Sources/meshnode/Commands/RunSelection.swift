@@ -20,7 +20,7 @@ struct RunSelection: ParsableArguments {
         var subject: String {
             switch self {
             case .cancel: "open"
-            case .retry: "failed, canceled or stalled"
+            case .retry: "failed or stalled"
             case .delete: "ended"
             }
         }
@@ -80,6 +80,9 @@ struct RunSelection: ParsableArguments {
             printLine("\(counted(outcome.count, "run")) \(self.dryRun ? "would be " : "")\(action.participle)")
             if outcome.count + failed == 0 {
                 warn(raw: "No \(action.subject) run matches; 'meshnode runs list' takes the same filter.")
+                if action == .retry {
+                    warn(raw: "A run is retried only once, and a canceled one with --status canceled.")
+                }
             }
             if let undoing = outcome.undoing, undoing > 0 {
                 warn(raw: "Still undoing steps: \(counted(undoing, "run")); 'meshnode runs list' shows which.")

@@ -8,7 +8,8 @@ struct RunsRetryCommand: FolderCommand {
         commandName: "retry", abstract: "Retry failed, canceled or stalled runs, or fork a run from a step.",
         discussion: """
             A retry is a new run that keeps the steps before the one that failed or stalled. That step and all later \
-            ones execute again. A stalled run ends as canceled. The command prints the new run's id and does not wait.
+            ones execute again. A stalled run ends as canceled. The command prints the new run's id and does not wait. \
+            With a filter it retries the failed and the stalled runs, or with --status canceled the canceled ones.
             """)
 
     @OptionGroup var client: ClientOptions
@@ -31,23 +32,25 @@ struct RunsRetryCommand: FolderCommand {
                 return try await self.selection.perform(
                     .retry, acceptsChanges: self.acceptChanges, at: node, output: self.output)
             }
-            let old = try await node.decoded(RunView.self, RunClient.path(ofRun: id)).value
             var body = ["accept_changes": JSONValue.bool(self.acceptChanges)]
             body["from"] = self.from.map(JSONValue.string)
             let (new, bytes) = try await node.decoded(
-                RunView.self, RunClient.path(ofRun: old.id) + "/retry", method: "POST",
+                RunView.self, RunClient.path(ofRun: id) + "/retry", method: "POST",
                 headers: [("Content-Type", "application/json")], body: JSON.encode(body), timeout: .seconds(45))
-            try self.output.show(bytes) {
-                printLine(printable(new.id))
-                for note in self.notes(old, new) { warn(raw: printable("[\(note)]")) }
-            }
+            try self.output.show(bytes) { printLine(printable(new.id)) }
+            guard self.output.isText,
+                let old = try? await node.decoded(RunView.self, RunClient.path(ofRun: new.forkedFrom ?? id)).value
+            else { return }
+            for note in self.notes(old, new) { warn(raw: printable("[\(note)]")) }
         }
     }
 
     private func notes(_ old: RunView, _ new: RunView) -> [String] {
-        let kept = Set(new.steps.filter { $0.copied == true }.map(\.key))
-        let others = old.steps.map(\.key).filter { !kept.contains($0) }
-        var notes = ["kept \(counted(kept.count, "step")) of \(old.id)"]
+        let copied = new.steps.filter { $0.copied == true }
+        let (keys, children) = (Set(copied.map(\.key)), copied.count { $0.child != nil })
+        let others = old.steps.filter { !keys.contains($0.key) && !["undo", "body"].contains($0.kind) }.map(\.key)
+        var notes = ["kept \(counted(copied.count - children, "step")) of \(old.id)"]
+        if children > 0 { notes.append("retried \(counted(children, "child", "children")) in the same way") }
         if !others.isEmpty {
             let more = others.count > 10 ? " and \(others.count - 10) more" : ""
             notes.append("executes again if the code asks for it: " + others.prefix(10).joined(separator: ", ") + more)
