@@ -225,7 +225,7 @@ class Schedules(NodeCase):
 
         flow = document("Flow", "typed", flow=ECHO, input_schema={"type": "integer"})
         self.refuse(self.define(flow, schedule(input="one")), 1, "schedule defined", "breaks the contract")
-        self.refuse(self.define(flow, schedule(timezone="Europe/Bonn")), 1, "definitions.yaml", "unknown time zone")
+        self.refuse(self.define(flow, schedule(timezone="Europe/Bonn")), 1, "line 3", "unknown time zone")
         self.refuse(self.define(flow, schedule(cron=YEARLY)), 1, "either cron or every")
         self.request("GET", "/v1/agents/typed", status=404)
         result = self.succeed(self.define(schedule(every="1h")))
