@@ -1,12 +1,25 @@
-"""Schedules of agents while their leaders are killed, and while a member is not upgraded."""
+"""Schedules of agents while leaders are killed, runs continue as new, and a member is not upgraded."""
 
 import json
 import os
 import pathlib
 import unittest
 
+from sdk_support import start_worker
 from support import MeshCase
 from test_schedules import ECHO, document, due
+
+ENDLESS = """
+from meshnode import AgentMesh, Context
+
+mesh = AgentMesh()
+
+
+@mesh.agent()
+async def endless(turn: int, ctx: Context) -> None:
+    await ctx.sleep(0.1)
+    await ctx.continue_as_new(turn + 1)
+"""
 
 
 class ScheduleFailover(MeshCase):
@@ -47,6 +60,26 @@ class ScheduleFailover(MeshCase):
             times = sorted(map(due, runs))[: last["sent"]]
             self.assertEqual(times, [times[0] + 1000 * number for number in range(last["sent"])], name)
 
+    def test_a_run_that_continues_as_new_stays_open(self):
+        node = self.mesh.create("alpha")
+        (self.mesh.folder / "endless.py").write_text(ENDLESS)
+        start_worker(self.mesh, [node], "endless.py")
+        plan = {"agent": "endless", "input": 0, "every_ms": 1000}
+
+        def view():
+            return node.request("GET", "/v1/schedules/endless").json
+
+        def latest_runs():
+            runs = node.request("GET", "/v1/runs?label=schedule=endless&limit=500").json["runs"]
+            return [run["status"] for run in sorted(runs, key=due) if "continued_as" not in run]
+
+        node.request("PUT", "/v1/schedules/endless", json.dumps(plan))
+        node.wait_until("four are skipped", lambda: view()["skipped"] >= 4)
+        self.assertEqual(view()["sent"], 1)
+        node.request("PUT", "/v1/schedules/endless", json.dumps({**plan, "overlap": "replace"}))
+        node.wait_until("three have replaced another", lambda: view()["sent"] >= 3)
+        node.wait_until("those are canceled", lambda: latest_runs()[:3] == ["canceled"] * 3)
+
     def test_new_options_wait_for_the_last_member(self):
         new, self.mesh.binary = self.mesh.binary, str(pathlib.Path(os.environ["MESHNODE_67B6FA7"]).resolve())
         old = self.mesh.create("alpha")
@@ -70,8 +103,9 @@ class ScheduleFailover(MeshCase):
         self.succeed(node.command("schedule", "set", "other", *counter))
         self.assertEqual(set(json.loads(node.command("schedule", "list", "-o", "json").stdout)), {"plain", "other"})
 
+        address = old.address
         self.assertEqual(old.stop(), 0)
-        old.start("--bind", old.address)
+        old.start("--bind", address)
         node.wait_until("the mesh is upgraded", lambda: node.command(*agent).returncode == 0)
         sent = node.request("GET", "/v1/schedules/plain").json["sent"]
         node.wait_until("a run starts", lambda: node.request("GET", "/v1/schedules/runs").json["sent"])

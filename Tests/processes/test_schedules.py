@@ -227,6 +227,7 @@ class Schedules(NodeCase):
         self.refuse(self.define(flow, schedule(input="one")), 1, "schedule defined", "breaks the contract")
         self.refuse(self.define(flow, schedule(timezone="Europe/Bonn")), 1, "line 3", "unknown time zone")
         self.refuse(self.define(flow, schedule(cron=YEARLY)), 1, "either cron or every")
+        self.refuse(self.define(flow, schedule(labels={"a b": "c"})), 1, "not a valid name for a label")
         self.request("GET", "/v1/agents/typed", status=404)
         result = self.succeed(self.define(schedule(every="1h")))
         self.assertIn("the agent 'typed' does not exist", result.stdout + result.stderr)

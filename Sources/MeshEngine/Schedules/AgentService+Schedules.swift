@@ -8,11 +8,14 @@ extension AgentService {
     ///
     /// - Parameter pending: definitions that are applied together with the schedule.
     package func check(_ run: ScheduledRun, of schedule: String, beside pending: [ActorDefinition] = []) throws {
+        let start = run.start(of: schedule, created: 0, due: 0)
+        // These limits hold also while the agent does not exist.
+        _ = try RunTags.of(start)
         let key = AgentCatalog.key(of: run.agent)
         guard let stored = pending.first(where: { $0.name == key }).flatMap(StoredAgent.init) else {
-            return try self.check(run.start(of: schedule, created: 0, due: 0))
+            return try self.check(start)
         }
-        let violations = try self.catalog.load(stored).inputSchema?.violations(in: run.input) ?? []
+        let violations = try self.catalog.load(stored).inputSchema?.violations(in: start.input) ?? []
         guard violations.isEmpty else {
             throw MeshError(
                 .invalidArgument,

@@ -11,7 +11,6 @@ package struct ScheduledRun: Decodable, Sendable {
     private var start: RunStart
 
     package var agent: String { self.start.agent }
-    var input: JSONValue { self.start.input }
 
     package init(_ fields: FieldReader) throws {
         self.start = RunStart(
