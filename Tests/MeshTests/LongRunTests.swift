@@ -122,11 +122,63 @@ struct LongRunTests {
             #expect(try await client.info(of: run.id).stalled?.reason.contains("is not a String") == true)
             let retried = try await client.retry(run.id, output: String.self)
             #expect(try await client.info(of: retried.id).forkedFrom == run.id)
-            try await retried.signal("go", with: "for ")
             #expect(try await retried.output == "for seven")
             try await client.pin("retyped", to: "2")
             #expect(try await client.versions.filter(\.isPinned).map(\.version) == ["2"])
         }
+    }
+
+    @Test("a retry goes on after the failure that canceled other branches")
+    func failedBranch() async throws {
+        let (isDown, drafts) = (Shared(true), Shared(0))
+        let agent = FunctionAgent("branching") { (_: Int, run) in
+            try await run.all([true, false]) { isWaiting, branch -> Int in
+                guard isWaiting else {
+                    return try await branch.step("call") { _ in
+                        try await eventually("the draft is recorded") { drafts.value > 1 }
+                        if isDown.value { throw Failing.Refusal() }
+                        return 2
+                    }
+                }
+                try await branch.step("draft") { _ in
+                    drafts.change {
+                        $0 += 1
+                        return 0
+                    }
+                }
+                return try await branch.step("slow") { _ in
+                    guard isDown.value else { return 1 }
+                    drafts.change { $0 += 1 }
+                    return try await Hanging().execute(0, in: branch)
+                }
+            }
+        }
+        try await self.serving(agent, "1") {
+            let run = try await WithNode.client.run(agent, 0)
+            #expect(await code { try await run.output } == "handler_error")
+            isDown.change { $0 = false }
+            #expect(try await WithNode.client.retry(run.id, output: [Int].self).output == [1, 2])
+            #expect(drafts.value == 2)
+        }
+    }
+
+    @Test("a replay repeats neither the tries of a step nor their timeouts")
+    func durableTries() async throws {
+        let tries = Shared<[String]>([])
+        let agent = FunctionAgent("trying") { (_: Int, run) in
+            let policy = RetryPolicy(attempts: 2, delay: .zero)
+            let error = await code {
+                try await run.step("slow", timeout: .milliseconds(20), retry: policy) { step in
+                    tries.change { $0.append(step.key) }
+                    return try await Hanging().execute(0, in: run)
+                }
+            }
+            return try await run.receive("go", as: String.self) + (error ?? "")
+        }
+        let run = try await self.parked(agent)
+        try await run.signal("go", with: "a ")
+        #expect(try await self.serving(agent, "1") { try await run.output } == "a step_timeout")
+        #expect(tries.value == ["slow#0", "slow#0~2"])
     }
 
     @Test("runs are found by their labels, and canceled, retried and deleted together")
@@ -145,7 +197,7 @@ struct LongRunTests {
         #expect(await code { try await client.cancelRuns(matching: RunFilter(agent: "")) } == "invalid_argument")
         #expect(try await client.cancelRuns(matching: filter, dryRun: true).count == 1)
         #expect(try await client.cancelRuns(matching: filter).count == 1)
-        #expect(try await client.retryRuns(matching: filter).count == 1)
+        #expect(try await client.retryRuns(matching: RunFilter(status: .canceled, labels: labels)).count == 1)
         #expect(try await client.cancelRuns(matching: filter).count == 1)
         let total = Shared(0)
         let deleted = try await client.deleteRuns(matching: filter) { _, all in total.change { $0 = all } }

@@ -61,7 +61,9 @@ extension NodeClient {
         try await self.bulk("cancel?" + filter.query(with: ["dry_run": dryRun ? "true" : nil]), progress)
     }
 
-    /// Retries the failed, canceled and stalled runs that match, each once. The filter needs a condition.
+    /// Retries the failed and stalled runs that match, each once. The filter needs a condition.
+    ///
+    /// Canceled runs are retried only if the filter has that status.
     @discardableResult
     public func retryRuns(
         matching filter: RunFilter, acceptChanges: Bool = false, dryRun: Bool = false, progress: BulkProgress? = nil
