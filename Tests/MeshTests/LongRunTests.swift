@@ -196,9 +196,15 @@ struct LongRunTests {
         #expect(await code { try await client.cancelRuns(matching: RunFilter()) } == "invalid_argument")
         #expect(await code { try await client.cancelRuns(matching: RunFilter(agent: "")) } == "invalid_argument")
         #expect(try await client.cancelRuns(matching: filter, dryRun: true).count == 1)
-        #expect(try await client.cancelRuns(matching: filter).count == 1)
+        func cancelOne() async throws {
+            #expect(try await client.cancelRuns(matching: filter).count == 1)
+            try await eventually("it has ended") {
+                try await client.runs(matching: filter).runs.allSatisfy(\.status.isFinal)
+            }
+        }
+        try await cancelOne()
         #expect(try await client.retryRuns(matching: RunFilter(status: .canceled, labels: labels)).count == 1)
-        #expect(try await client.cancelRuns(matching: filter).count == 1)
+        try await cancelOne()
         let total = Shared(0)
         let deleted = try await client.deleteRuns(matching: filter) { _, all in total.change { $0 = all } }
         #expect(deleted.count == 3 && total.value == 3)

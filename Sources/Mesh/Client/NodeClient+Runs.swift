@@ -54,6 +54,8 @@ extension NodeClient {
     // MARK: Bulk commands
 
     /// Cancels the open runs that match. The filter needs a condition. With `dryRun`, it only counts them.
+    ///
+    /// Runs that were executing may end a moment after this returns.
     @discardableResult
     public func cancelRuns(matching filter: RunFilter, dryRun: Bool = false, progress: BulkProgress? = nil)
         async throws -> BulkResult
