@@ -47,7 +47,7 @@ CHANGES = {
     "result": ("10)", "10, returns=int)", "pay#0"),
     "answer": ("bool", "Cart", "ask#0"),
     "shortened": ("answer =", "return\nanswer =", "ask#0"),
-    "input": ("order: str", "order: int", None),
+    "input": ("order: str", "order: int", "reserve#0"),
 }
 
 
