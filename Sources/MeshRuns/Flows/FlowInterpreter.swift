@@ -20,7 +20,10 @@ public struct FlowInterpreter: Sendable {
     private var timeout = Self.timeoutDefault
 
     /// An interpreter serves one execution of one run.
-    package init(callTool: @escaping ToolCaller = { try await $2.call($0, $1) }) { self.callTool = callTool }
+    public init(callTool: @escaping ToolCaller) { self.callTool = callTool }
+
+    /// An interpreter that calls each tool as an agent.
+    public init() { self.init { try await $2.call($0, $1) } }
 
     /// Returns the flow's output.
     public func run(_ flow: FlowNode, _ input: JSONValue, in run: RunContext) async throws -> JSONValue {
