@@ -68,6 +68,8 @@ TABLE = {
         GET /v1/serving
         GET /v1/serving/{name}
         GET /v1/workers
+        GET /v1/workers/check
+        GET /v1/versions
         GET /v1/rag/pipelines
     """,
     INVOKE: """
@@ -76,6 +78,11 @@ TABLE = {
         DELETE /v1/runs/{id}
         POST /v1/runs/{id}/cancel
         POST /v1/runs/{id}/resume
+        POST /v1/runs/{id}/retry
+        POST /v1/runs/{id}/signals/{name}
+        POST /v1/runs/cancel
+        POST /v1/runs/retry
+        POST /v1/runs/delete
         GET /v1/ws/agent/{name}
         DELETE /v1/memory/{name}/history/{session}
         DELETE /v1/memory/{name}/episodic

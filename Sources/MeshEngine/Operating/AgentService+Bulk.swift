@@ -45,6 +45,8 @@ public struct BulkCommand: Sendable {
 extension AgentService {
     private enum Effect: Sendable {
         case changed
+        /// It was canceled, and has not ended yet.
+        case stopping(String)
         case undoing
         /// Another command, or the command for its parent, has got there first.
         case skipped
@@ -52,6 +54,8 @@ extension AgentService {
     }
 
     private static let errorsMax = 20
+    /// For the canceled runs that were executing, or have steps to undo.
+    private static let stopWaitMax = Duration.seconds(10)
 
     /// - Parameter progress: gets the number of runs that are done, and of all.
     public func perform(_ command: BulkCommand, progress: (_ done: Int, _ total: Int) async throws -> Void) async throws
@@ -81,6 +85,22 @@ extension AgentService {
         let total = rounds.reduce(0) { $0 + $1.count }
         guard !command.isDryRun else { return BulkCommand.Outcome(count: total) }
         var (outcome, done, told) = (BulkCommand.Outcome(), 0, ContinuousClock.now)
+        var stopping: [String] = []
+        func note(_ effect: Effect) async throws {
+            switch effect {
+            case .changed: outcome.count += 1
+            case .stopping(let id): return stopping.append(id)
+            case .undoing: (outcome.count, outcome.undoing) = (outcome.count + 1, outcome.undoing + 1)
+            case .skipped: break
+            case .failed(let failure):
+                outcome.failed += 1
+                if outcome.errors.count < Self.errorsMax { outcome.errors.append(failure) }
+            }
+            done += 1
+            guard done == total || .now - told >= .milliseconds(250) else { return }
+            told = .now
+            try await progress(done, total)
+        }
         try await progress(0, total)
         for ids in rounds {
             try await forEach(ids, atOnce: command.action == .retry ? 8 : 64) { id in
@@ -88,22 +108,30 @@ extension AgentService {
                     try Task.checkCancellation()
                     return .failed(BulkCommand.Outcome.Failure(run: id, error: AgentError(wrapping: error)))
                 }
-            } then: { (effect: Effect) in
-                switch effect {
-                case .changed: outcome.count += 1
-                case .undoing: (outcome.count, outcome.undoing) = (outcome.count + 1, outcome.undoing + 1)
-                case .skipped: break
-                case .failed(let failure):
-                    outcome.failed += 1
-                    if outcome.errors.count < Self.errorsMax { outcome.errors.append(failure) }
-                }
-                done += 1
-                guard done == total || .now - told >= .milliseconds(250) else { return }
-                told = .now
-                try await progress(done, total)
+            } then: {
+                try await note($0)
             }
         }
+        let deadline = ContinuousClock.now + Self.stopWaitMax
+        try await forEach(stopping, atOnce: 64) {
+            try await self.end(ofCanceled: $0, by: deadline)
+        } then: {
+            try await note($0)
+        }
         return outcome
+    }
+
+    private func end(ofCanceled id: String, by deadline: ContinuousClock.Instant) async throws -> Effect {
+        var backoff = PollBackoff(for: deadline - .now)
+        while let open = try await self.actors.record(of: id)?.open {
+            guard try await backoff.wait() else {
+                return open.hasUndo == true || open.undoing != nil ? .undoing : .changed
+            }
+        }
+        guard let error = try await self.find(id, detail: .none)?.end?.error, error.has(.undoFailed) else {
+            return .changed
+        }
+        return .failed(BulkCommand.Outcome.Failure(run: id, error: error))
     }
 
     /// The retry of a failed parent includes its children, so it comes first. A stalled child comes before its parent,
@@ -133,7 +161,7 @@ extension AgentService {
         switch command.action {
         case .cancel:
             let answer = try await self.actors.call(SystemPath.run(id), RunActor.Command.cancel, as: Ignored.self)
-            return answer.entries.isEmpty ? .changed : .undoing
+            return answer.entries.isEmpty ? .changed : .stopping(id)
         case .retry:
             guard let record = try await self.record(of: id), record.lineage?.next == nil,
                 record.open == nil ? record.status != .completed : record.open?.stall != nil

@@ -13,7 +13,7 @@ struct RunActor: CommandActor {
         case watch(node: String)
         /// Ends the step of an open question.
         case answer(StepEnd)
-        /// An entry follows the answer if the run has steps to undo.
+        /// An entry follows the answer if the run has not ended at once.
         case cancel
         /// Stops the run like a cancel, but with an error.
         case fail(AgentError)

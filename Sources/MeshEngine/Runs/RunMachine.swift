@@ -235,9 +235,7 @@ struct RunMachine {
             return self.turn.tell(SystemPath.run(successor), RunActor.Command.cancel)
         }
         self.stop(RunEnd(status: .canceled))
-        if self.record.open?.hasUndo == true || self.record.open?.undoing != nil {
-            self.turn.reply(true, entries: [Array("undoing".utf8)])
-        }
+        if self.record.open != nil { self.turn.reply(true, entries: [Array("stopping".utf8)]) }
     }
 
     /// Cancels the children and the timers of the open waits, and records nothing.
