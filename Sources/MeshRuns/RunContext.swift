@@ -131,7 +131,10 @@ public final class RunContext: Sendable {
         var failure: String { "\(contexts[0].scope)failed/branch" }
         if let host, let index = try await host.recordedResult(of: failure)?.integer {
             if elements.indices.contains(index) { _ = try await self.replay(only: index, of: elements, contexts, body) }
-            try await host.stall(at: failure, because: "branch \(index) was recorded as failed, and does not fail now")
+            let reason = "branch \(index) was recorded as failed, and does not fail now"
+            try await host.stall(at: failure, because: reason)
+            // The node cannot stall runs. Running the branch once more would repeat its steps under new keys.
+            throw AgentError(.unsupported, reason, hint: "upgrade the node, which then stalls such a run")
         }
         let results = await self.branches(elements, contexts, body) { $0.isFailure }.sorted { $0.index < $1.index }
         // On a replay a canceled branch may end first, so the cause is looked for among all of them.

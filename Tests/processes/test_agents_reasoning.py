@@ -80,13 +80,14 @@ class Reasoning(AgentCase):
             self.assertIn("drop what exceeds the context", self.ask(agent)["steps"][0]["warnings"][0])
         self.assertEqual(len(proxy.requests), 4)
 
-    def test_a_pipe_gets_no_withdrawn_text_and_a_cut_call_is_no_cut_answer(self) -> None:
+    def test_a_pipe_gets_text_as_it_streams_and_a_cut_call_is_no_cut_answer(self) -> None:
         withdrawn = stream(claude("It is lost")[:-2])
         model = self.model(stream(claude(None, "max_tokens")), withdrawn, stream(claude("It is here.")))
         result = self.succeed(
             self.node.command("run", self.agent(model, primary=CLAUDE, tools=[webhook_tool(model)]), "hi")
         )
-        self.assertEqual(result.stdout, "It is here.\n")
+        self.assertEqual(result.stdout, "It is lost\nIt is here.\n")
+        self.assertIn("the text above was withdrawn", result.stderr)
         self.assertIn("the call of lookup was cut off", result.stderr)
         self.assertNotIn("the answer was cut", result.stderr)
 

@@ -69,6 +69,13 @@ class Documents(MemoryCase):
         self.rag(root, "remove", name, "hr/")
         self.assertEqual(self.stored(name), {})
 
+    def test_ingest_from_a_new_checkout_replaces_the_documents(self) -> None:
+        name, root = self.pipeline(), self.directory({"one/kb/a.md": b"old", "two/kb/a.md": b"new"})
+        self.rag(root / "one", "ingest", name, "kb")
+        shutil.rmtree(root / "one")
+        self.assertIn("replaces the document of", self.rag(root / "two", "ingest", name, "kb").stderr)
+        self.assertEqual(self.stored(name), {"kb/a.md": "new"})
+
     def test_sync_takes_over_documents_without_a_path(self) -> None:
         name, root = self.pipeline(), self.directory({"kb/a.md": b"new", "kb/b.md": b"b"})
         for source in ["kb/a.md", "./kb/a.md", "kb/deleted.md", "faq"]:

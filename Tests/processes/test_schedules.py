@@ -6,6 +6,7 @@ import json
 import os
 import shutil
 import signal
+import socket
 import struct
 import time
 import unittest
@@ -43,7 +44,7 @@ class Schedules(NodeCase):
         cls.zones.mkdir()
         for area in ("Africa", "America", "Asia", "Australia", "Etc", "Europe"):
             (cls.zones / area).symlink_to(f"/usr/share/zoneinfo/{area}")
-        cls.node = cls.mesh.create("alpha", environment={"TZDIR": str(cls.zones)})
+        cls.node = cls.mesh.create("alpha", "--http", "127.0.0.1:0", environment={"TZDIR": str(cls.zones)})
 
     def request(self, method, path, body=None, status=200):
         response = self.node.request(method, path, None if body is None else json.dumps(body))
@@ -94,6 +95,18 @@ class Schedules(NodeCase):
         self.assertIn("both", [view["name"] for view in self.request("GET", "/v1/schedules")["schedules"]])
         self.request("DELETE", "/v1/schedules/both", status=204)
         self.request("DELETE", "/v1/schedules/both", status=404)
+
+    def test_set_passes_over_a_node_that_is_down(self):
+        self.flow("spare")
+        self.addCleanup(self.node.request, "DELETE", "/v1/schedules/spare")
+        with socket.socket() as down:
+            down.bind(("127.0.0.1", 0))
+            nodes = f"127.0.0.1:{down.getsockname()[1]},{self.node.addresses['http']}"
+            for target, field in [("spare", "agent"), ("someone", "to")]:
+                arguments = ["--to", target, "--cron", YEARLY, "--node", nodes]
+                token = ["--token-file", self.node.data / "admin.token"]
+                self.succeed(self.node.command("schedule", "set", "spare", *arguments, *token))
+                self.assertEqual(self.view("spare")["schedule"][field], target)
 
     def test_bad_input_changes_nothing(self):
         self.flow("strict", input_schema={"type": "integer"})

@@ -8,6 +8,8 @@ internal import MeshRuntime
 struct ScheduleStarter: ActorHandlers, ActorHandler {
     /// How long one turn waits for a run that is replaced. The schedule then asks again.
     private static let cancelTimeout = Duration.seconds(5)
+    /// After these the run may exist, or another try may start it.
+    private static let passingCodes: [MeshError.Code] = [.unavailable, .overloaded, .deadlineExceeded, .internalError]
 
     let service: AgentService
     let logger: Logger
@@ -39,7 +41,7 @@ struct ScheduleStarter: ActorHandlers, ActorHandler {
             guard !Task.isCancelled else { throw .crashed("the node stopped the start") }
             let failure = error as? MeshError
             let message = failure?.message ?? "\(error)"
-            if let failure, [.unavailable, .overloaded, .deadlineExceeded].contains(failure.code) {
+            if let failure, Self.passingCodes.contains(failure.code) {
                 outcome = .unavailable(message)
             } else {
                 outcome = .refused(message)
@@ -54,6 +56,7 @@ struct ScheduleStarter: ActorHandlers, ActorHandler {
         guard let run = try ScheduledRun(plan: JSON.decode(JSONValue.self, from: request.plan.utf8)) else {
             return .refused("the schedule names no agent")
         }
+        try self.service.checkMayStartScheduledRuns()
         let (created, due) = (request.created, request.due)
         if let id = try await self.service.existing(run, of: name, created: created, due: due) {
             return .started(run: id)

@@ -49,6 +49,8 @@ enum ModelFailure: Error {
     /// The server does not offer the API that the request was written for.
     var lacksAPI: Bool {
         switch self {
+        // These come from a proxy, never from the model's server.
+        case .status(501...502, _, _): true
         case .status(let status, let error, _): (300..<500).contains(status) && status != 429 && !error.isAboutRequest
         case .malformed: true
         default: false

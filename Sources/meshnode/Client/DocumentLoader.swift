@@ -28,11 +28,12 @@ struct DocumentLoader {
 
     private let node: NodeAPI
     private let route: String
+    private let assumesMoves: Bool
     private(set) var paths: DocumentPaths
     private(set) var report = Report()
 
-    init(pipeline: String, node: NodeAPI) async throws {
-        (self.node, self.route) = (node, Self.route(of: pipeline))
+    init(pipeline: String, node: NodeAPI, assumesMoves: Bool = false) async throws {
+        (self.node, self.route, self.assumesMoves) = (node, Self.route(of: pipeline), assumesMoves)
         self.paths = DocumentPaths(try await node.documents(of: pipeline))
     }
 
@@ -114,7 +115,8 @@ struct DocumentLoader {
 
     private mutating func ingest(_ path: String) async throws -> String {
         let bytes = try Self.content(of: path)
-        let (target, identity) = (self.paths.target(of: path), DocumentPaths.identity(of: path))
+        let target = self.paths.target(of: path, assumesMoves: self.assumesMoves)
+        let identity = DocumentPaths.identity(of: path)
         // A slow model embeds about two passages a second.
         let result = try await self.node.decoded(
             RAGPipeline.Ingested.self, self.route + query(["source": target.source, "path": identity]), method: "PUT",

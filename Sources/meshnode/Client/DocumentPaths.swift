@@ -32,7 +32,8 @@ struct DocumentPaths {
         self.byPath[Self.path(of: old)]?.removeAll { $0 == source }
     }
 
-    func target(of given: String) -> Target {
+    /// - Parameter assumesMoves: a document with this source whose file is not here is replaced, and not kept beside it.
+    func target(of given: String, assumesMoves: Bool) -> Target {
         let path = Self.identity(of: given)
         let known = self.byPath[path] ?? []
         if let source = known.first(where: { self.bySource[$0]?.path != nil }) ?? known.first(where: { $0 == given })
@@ -44,7 +45,9 @@ struct DocumentPaths {
             return Target(source: source, note: note, duplicates: others)
         }
         guard let other = self.bySource[given].map(Self.path) else { return Target(source: given) }
-        guard !given.hasPrefix("/") else { return Target(source: given, note: "replaces the document of \(other)") }
+        if given.hasPrefix("/") || assumesMoves && Self.isGone(other) {
+            return Target(source: given, note: "replaces the document of \(other)")
+        }
         // A file that has moved cannot be told from one of another machine.
         let advice =
             Self.isGone(other) ? "; if that file has moved here, remove its document with 'meshnode rag remove'" : ""

@@ -31,7 +31,8 @@ struct RAGIngestCommand: FolderCommand {
     func run() async throws {
         let files = try DocumentLoader.files(at: self.paths)
         try await self.withNode { node in
-            var loader = try await DocumentLoader(pipeline: self.pipeline, node: node)
+            // A job that ingests from a new checkout each time must not add a copy each time.
+            var loader = try await DocumentLoader(pipeline: self.pipeline, node: node, assumesMoves: true)
             try await loader.ingest(files, named: self.paths)
             try self.output.show(loader.report) {
                 let (count, chunks) = (

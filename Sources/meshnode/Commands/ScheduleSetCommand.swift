@@ -67,7 +67,7 @@ struct ScheduleSetCommand: ScheduleClient {
         let (view, bytes): (ScheduleView, [UInt8])
         if isAgent || self.timezone != nil || self.catchUp != nil {
             let headers = [("Content-Type", "application/json"), ("Idempotency-Key", MessageCourier.newKey())]
-            (view, bytes) = try await self.withNode { node in
+            (view, bytes) = try await self.withAnyNode { node in
                 try await node.decoded(
                     ScheduleView.self, route, method: "PUT", headers: headers, body: Array(plan.utf8),
                     timeout: .seconds(40))
@@ -85,16 +85,20 @@ struct ScheduleSetCommand: ScheduleClient {
 
     private var mayBeAgent: Bool { ActorDefinition.isDottedName(self.to) }
 
+    private func withAnyNode<Result>(_ body: (NodeAPI) async throws -> Result) async throws -> Result {
+        try await RunClient(addresses: self.addresses()).ask(body)
+    }
+
     private func hasActor() async throws -> Bool {
         let path = try ActorPath(self.to)
-        return try await self.withNode { node in
+        return try await self.withAnyNode { node in
             try await !node.decoded(ExplainView.self, "/v1/explain\(path)").value.definition.isEmpty
         }
     }
 
     private func targetsAgent() async throws -> Bool {
         guard self.mayBeAgent else { return false }
-        let definitions = try await self.withNode { try await DefinitionCatalog(at: $0).definitions }
+        let definitions = try await self.withAnyNode { try await DefinitionCatalog(at: $0).definitions }
         let path = try ActorPath(self.to)
         let isActor = definitions.contains {
             $0.kind == ActorDefinition.actorKind && (try? PathPattern($0.path))?.matches(path) == true

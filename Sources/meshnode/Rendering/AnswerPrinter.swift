@@ -1,4 +1,3 @@
-internal import Glibc
 internal import MeshAPI
 internal import MeshAgents
 
@@ -7,42 +6,28 @@ struct AnswerPrinter {
     private let run: String
     /// Otherwise only the output is printed, at the end.
     private let streams: Bool
-    /// A model's text is printed when its step has ended, and can no longer be withdrawn.
-    private let holdsText: Bool
     private let output: ([UInt8]) -> Void
     private let note: (String) -> Void
     /// The step whose text was printed last, what was printed of it, and how much of that is still valid.
     private var step: String?
     private var printed: [UInt8] = []
     private var confirmed = 0
-    private var held: [UInt8] = []
     private var isMidLine = false
     private var warnings: Set<String> = []
 
     init(
-        run: String, streams: Bool = true, holdsText: Bool = !Self.readerSeesNotes,
-        output: @escaping ([UInt8]) -> Void = printRaw,
+        run: String, streams: Bool = true, output: @escaping ([UInt8]) -> Void = printRaw,
         note: @escaping (String) -> Void = { warn(raw: Style.faint.applied(to: $0, color: Terminal.hasColor)) }
     ) {
         self.run = run
         self.streams = streams
         self.output = output
         self.note = note
-        self.holdsText = holdsText
-    }
-
-    /// Whoever reads standard output also learns from standard error that text was withdrawn.
-    static var readerSeesNotes: Bool {
-        var (output, errors) = (stat(), stat())
-        // Each call fills one struct.
-        guard unsafe fstat(STDOUT_FILENO, &output) == 0, unsafe fstat(STDERR_FILENO, &errors) == 0 else { return false }
-        return Terminal.isInteractive || (output.st_dev, output.st_ino) == (errors.st_dev, errors.st_ino)
     }
 
     mutating func receive(_ kind: RunEvent.Kind, _ event: RunEvent.Body) {
         let isOwn = event.run == self.run
         let prefix = isOwn ? "" : "\(event.agent): "
-        if isOwn { self.settle(after: kind, event) }
         for warning in kind == .step ? event.data["warnings"]?.array ?? [] : []
         where self.warnings.insert(warning.text).inserted {
             self.say(prefix + warning.text)
@@ -82,28 +67,11 @@ struct AnswerPrinter {
         }
     }
 
-    private mutating func settle(after kind: RunEvent.Kind, _ event: RunEvent.Body) {
-        switch kind {
-        case .reset where event.step == self.step: self.held = []
-        case .step where event.step == self.step && event.data["ended"] != .null: self.release()
-        case .completed, .failed, .canceled, .inputRequired: self.release()
-        default: break
-        }
-    }
-
-    private mutating func release() { self.write(exchange(&self.held, with: [])) }
-
     /// Printed text cannot be taken back. After a reset, text that repeats it is skipped, and other text starts anew.
     private mutating func add(_ chunk: [UInt8], of step: String?) {
         if step != self.step {
-            self.release()
             self.endLine()
             (self.step, self.printed, self.confirmed) = (step, [], 0)
-        }
-        // A function may stream for as long as it runs, so its chunks never wait.
-        if self.holdsText, step?.split(separator: "/").last?.hasPrefix("model#") == true {
-            self.held += chunk
-            return
         }
         let repeated = self.printed[self.confirmed...].prefix(chunk.count)
         if !chunk.starts(with: repeated) { self.dropWithdrawn() }

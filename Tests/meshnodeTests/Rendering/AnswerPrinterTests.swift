@@ -9,7 +9,7 @@ struct AnswerPrinterTests {
     /// Nil stands for a reset.
     static func printed(_ chunks: [String?]) -> String {
         var bytes: [UInt8] = []
-        var printer = AnswerPrinter(run: "r", holdsText: false, output: { bytes += $0 }, note: { _ in })
+        var printer = AnswerPrinter(run: "r", output: { bytes += $0 }, note: { _ in })
         func send(_ kind: RunEvent.Kind, _ data: JSONValue) {
             printer.receive(kind, RunEvent.Body(run: "r", agent: "a", attempt: 1, step: "model#0", data: data))
         }
