@@ -4,13 +4,15 @@ A Python block is saved under the name in its first line. A command that ends wi
 prints that text, and the shell waits for each worker to attach.
 """
 
+import contextlib
 import os
 import re
 import shlex
+import signal
 import subprocess
 import sys
 
-from support import MARK, PATIENCE, ROOT, MeshCase, Spawned
+from support import MARK, PATIENCE, ROOT, MeshCase
 
 PAGE = (ROOT / "docs" / "guides" / "changing.md").read_text()
 FILE = re.compile(r"^```python\n# (\S+)\n(.*?)^```$", re.MULTILINE | re.DOTALL)
@@ -20,13 +22,18 @@ WORKER = re.compile(r"^(meshnode worker \S+) &(.*)$", re.MULTILINE)
 SHOWS = """
 shows() {
     for _ in {1..150}; do
-        output=$(eval "$2" 2>&1) || { echo "$output"; return 1; }
+        output=$(set +x; eval "$2" 2>&1) || { echo "$output"; return 1; }
         [[ "$output" != *"$1"* ]] || return 0
         sleep 0.1
     done
     return 1
 }
 """
+
+
+def kill_group(group):
+    with contextlib.suppress(ProcessLookupError):
+        os.killpg(group, signal.SIGKILL)
 
 
 class Changing(MeshCase):
@@ -51,14 +58,22 @@ class Changing(MeshCase):
         with (folder / "transcript").open("w") as output:
             command = ["bash", "-eux", "-c", SHOWS + script]
             process = subprocess.Popen(
-                command, stdin=subprocess.DEVNULL, stdout=output, stderr=output, cwd=folder, env=environment
+                command,
+                stdin=subprocess.DEVNULL,
+                stdout=output,
+                stderr=output,
+                cwd=folder,
+                env=environment,
+                process_group=0,
             )
-        shell = Spawned(process, folder / "transcript")
-        self.mesh.spawned.append(shell)
+        self.addCleanup(process.wait)
+        # The workers are in the shell's process group.
+        self.addCleanup(kill_group, process.pid)
         try:
-            status = process.wait(3 * PATIENCE)
+            status = process.wait(PATIENCE)
         except subprocess.TimeoutExpired:
             status = "timed out"
+        runs = node.command("runs", "list").stdout
         logs = "".join(file.read_text() for file in folder.glob("worker.*"))
-        self.assertEqual(status, 0, shell.text()[-3000:] + logs[-3000:])
+        self.assertEqual(status, 0, (folder / "transcript").read_text()[-3000:] + logs[-3000:] + runs)
         self.assertEqual(re.findall("refunded .*", logs), ["refunded the receipt for chair"])

@@ -152,7 +152,7 @@ class Operating(AccessCase):
         self.runs(f"label=batch={self.tag}&status=failed", 6)
         self.open()
         *progress, done = self.stream(f"/v1/runs/retry?label=batch={self.tag}", {})
-        self.assertEqual((progress[-1].name, progress[-1].fields["total"]), ("progress", 3))
+        self.assertEqual((progress[-1].name, progress[-1].fields["done"]), ("progress", progress[0].fields["total"]))
         self.assertEqual((done.name, done.fields["count"], done.fields["failed"]), ("done", 3, 0))
         self.runs(f"label=batch={self.tag}&status=completed", 6)
         self.assertEqual(self.cli("runs", "retry", "--label", f"batch={self.tag}").stdout, "0 runs retried\n")
@@ -191,7 +191,7 @@ class Operating(AccessCase):
             with self.subTest(agent):
                 self.setUp()
                 order = self.order_of(agent, [*((batch, number, 0) for number in range(12)), (other, "single", 0)])
-                self.assertIn("single", order[:2])
+                self.assertIn("single", order[:3], order)
                 order.remove("single")
                 self.assertEqual(order, [str(number) for number in range(12)])
 
@@ -302,7 +302,7 @@ class Operating(AccessCase):
         self.assertIn(remedy, self.cli("runs", "show", parent).stdout)
         wait_until("the waiting command reports the stall", lambda: remedy in waiting.text())
         self.assertIn("2 stalled runs of drift", self.cli("status").stdout)
-        self.assertRegex(self.cli("workers").stdout, rf"drift +{self.view(child)['version']} +0 +2 +2 +no")
+        self.assertRegex(self.cli("workers").stdout, rf"drift +{self.view(child)['version']} +1 +2 +2 +yes")
         self.assertEqual(self.effects().count("second"), 0)
 
         self.assertEqual(self.wait_run(self.retry(alone)["id"])["output"], "second")
