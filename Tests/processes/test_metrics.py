@@ -60,13 +60,13 @@ class Metrics(MeshCase):
         seen = 0
         for place, expression in expressions():
             for name in named_in(expression):
-                # test_observability.py checks the metrics of runs.
-                if not name.startswith("meshnode_agent_"):
+                # test_observability.py and test_operating.py check the metrics of runs.
+                if not name.startswith(("meshnode_agent_", "meshnode_runs_")):
                     self.assertIn(name, samples, f"{place}: {expression}")
                 seen += 1
         self.assertGreater(seen, 40)
         documented = set(re.findall(r"`((?:meshnode|process)_[a-z0-9_]+)", (ROOT / "docs" / "reference" / "metrics.md").read_text()))
-        absent = {name for name in documented - set(types) if not name.startswith(("meshnode_gpu_", "meshnode_serving_", "meshnode_agent_"))}
+        absent = {name for name in documented - set(types) if not name.startswith(("meshnode_gpu_", "meshnode_serving_", "meshnode_agent_", "meshnode_runs_"))}
         self.assertEqual(absent, set(), "docs/reference/metrics.md; those of GPUs are there where a GPU is")
         self.assertEqual(set(types) - documented, set(), "not in docs/reference/metrics.md")
 

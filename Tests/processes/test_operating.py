@@ -50,6 +50,9 @@ class Operating(AccessCase):
     def view(self, run):
         return self.get(f"/v1/runs/{run}")
 
+    def wait_metric(self, sample):
+        wait_until(f"the metrics have {sample}", lambda: sample.encode() in self.node.request("GET", "/metrics").body)
+
     def block(self, agent, **fields):
         run = self.start(agent, f"{self.tag} blocker", **fields)
         wait_until("the first run executes", self.effects)
@@ -157,6 +160,16 @@ class Operating(AccessCase):
         self.runs(f"label=batch={self.tag}&status=completed", 6)
         self.assertEqual(self.cli("runs", "retry", "--label", f"batch={self.tag}").stdout, "0 runs retried\n")
         self.assertEqual(sorted(self.effects()), sorted(["greet", "reserve", "charge", "ship"] * 3))
+
+    def test_a_bulk_command_names_the_runs_that_it_could_not_change(self):
+        headers = {"Meshnode-Provider-Name": "openai", "Meshnode-Provider-Key": "sk-not-stored"}
+        body = {"input": self.tag, "labels": {"batch": self.tag}}
+        keyed = self.post_run("pay", body, headers=headers)["id"]
+        self.post_run("pay", body)
+        self.runs(f"label=batch={self.tag}&status=failed", 2)
+        result = self.node.command("runs", "retry", "--label", f"batch={self.tag}")
+        self.refuse(result, 1, keyed, "provider key", "1 run could not be retried")
+        self.assertEqual(result.stdout, "1 run retried\n")
 
     def test_a_key_changes_only_its_own_runs(self):
         key, run = self.key(), self.block("free", labels={"batch": self.tag})
@@ -278,6 +291,7 @@ class Operating(AccessCase):
         )
         self.assertIn("is frozen and gets no new runs", self.cli("status").stdout)
         self.assertRegex(self.cli("workers").stdout, r"alpha +frozen ")
+        self.wait_metric("meshnode_workers_frozen 1")
         self.open()
         self.wait_run(run)
 
@@ -304,6 +318,7 @@ class Operating(AccessCase):
         self.assertIn("2 stalled runs of drift", self.cli("status").stdout)
         self.assertRegex(self.cli("workers").stdout, rf"drift +{self.view(child)['version']} +1 +2 +2 +yes")
         self.assertEqual(self.effects().count("second"), 0)
+        self.wait_metric('meshnode_runs_stalled{agent="drift"} 2')
 
         self.assertEqual(self.wait_run(self.retry(alone)["id"])["output"], "second")
         self.assertEqual(self.view(alone)["status"], "canceled")
