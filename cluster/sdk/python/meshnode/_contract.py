@@ -23,8 +23,8 @@ class AgentSpec(BaseModel):
     name: str
     description: str = ""
     tags: list[str] = Field(default_factory=list)
-    version: str = "0.1.0"
-    """Runs stay with the version that started them. Unless one is given, it is a digest of the agent's source."""
+    version: str | None = "0.1.0"
+    """Runs stay with the version that started them. Unless one is given, they use a digest of the agent's source."""
     on_new_version: Literal["replay", "wait"] = "replay"
     """What an open run does while no worker has its version: replay on other code, or wait."""
     namespace: str | None = None

@@ -168,7 +168,7 @@ class Handler:
         contract = self.spec.model_dump(exclude={"timeout", "mcp", "hold_slot"}, exclude_none=True)
         contract.update(streaming=self.streaming, invocable=self.invocable)
         if "version" not in self.spec.model_fields_set:
-            del contract["version"]
+            del contract["version"]  # The default is not a given version.
         if self.spec.hold_slot:
             contract["hold_slot"] = True
         if not self.spec.mcp:

@@ -1,4 +1,4 @@
-"""The digests of an agent's source and of a step's arguments."""
+"""The digests of an agent's source and of a step's arguments, and results under changed code."""
 
 import os
 import subprocess
@@ -9,9 +9,10 @@ from datetime import date
 from pathlib import Path
 from typing import Any
 
-from pydantic import BaseModel, Field, SecretStr
+import pytest
+from pydantic import BaseModel, Field, SecretStr, TypeAdapter
 
-from meshnode import AgentMesh
+from meshnode import AgentMesh, InvalidOutput, _results
 from meshnode._arguments import digest
 
 FILES = {
@@ -90,3 +91,14 @@ def test_other_arguments_extend_the_digest_of_earlier_releases() -> None:
     different = [Cart(items={"a"}), Cart(items={"a"}, due=date(2030, 1, 2)), Basket({"a"}, ["x"]), b"a", [b"a"]]
     assert len({of(each) for each in different}) == len(different)
     assert {of(each).partition(".")[0] for each in different} == {released}
+
+
+def test_a_kept_type_is_checked_against_changed_code() -> None:
+    record, _ = _results.record(Cart(items={"a"}), None, "it", keep_types=True)
+    assert isinstance(record, dict)
+    assert _results.restore(record, TypeAdapter(Cart), "it", has_changed=True).items == {"a"}
+    with pytest.raises(InvalidOutput, match="does not match its annotation"):
+        _results.restore(record, TypeAdapter(int), "it", has_changed=True)
+    older = {"typed": record["typed"].replace('"items"', '"things"')}
+    with pytest.raises(InvalidOutput, match="lacks the field 'items' of Cart"):
+        _results.restore(older, None, "it", has_changed=True)

@@ -2,7 +2,7 @@
 
 import asyncio
 
-from meshnode import AgentMesh, Context, MeshError
+from meshnode import AgentMesh, BlockingContext, Context, InputFile, MeshError
 from meshnode.testing import FakeNode, crash_at_every_step
 
 
@@ -117,3 +117,18 @@ async def test_steps_have_the_events_and_kinds_of_a_real_node(mesh: AgentMesh) -
         ("count", False, True),
         ("child", True, True),
     ]
+
+
+async def test_a_handler_and_its_child_read_the_files_of_the_run(mesh: AgentMesh) -> None:
+    @mesh.agent(version=None)
+    def child(_: str, ctx: BlockingContext) -> list[str]:
+        return [file.read().decode() for file in ctx.files]
+
+    @mesh.agent
+    async def parent(text: str, ctx: Context) -> list[object]:
+        [file] = ctx.files
+        return [file.media_type, file.size, await file.read(), await ctx.call(child, text), await ctx.call(child, "")]
+
+    async with FakeNode(mesh):
+        output = await mesh.call(parent, "read", files=[InputFile("note.txt", b"tea")])
+    assert output == ["text/plain", 3, "tea", ["tea"], []]

@@ -73,8 +73,6 @@ class _API:
         name, key = self._contract(request.match_info["name"])["name"], request.headers.get("Idempotency-Key", "")
         if (run := self._node.keys.get((name, key))) is None:
             body = {**await request.json(), "ephemeral": request.headers.get("Meshnode-Delivery") == "ephemeral"}
-            if body.get("files"):
-                raise _refusal(web.HTTPBadRequest, "invalid_argument", f"{name} is a Function, which takes no files")
             if body.get("on_busy", "queue") != "queue":
                 raise _lacking("on_busy")
             run = FakeRun(self._node, name, body)

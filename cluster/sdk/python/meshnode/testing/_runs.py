@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import base64
+import mimetypes
 import time
 import uuid
 from dataclasses import dataclass, field
@@ -60,6 +61,11 @@ def failure(code: str, message: str) -> Frame:
     return {"error": {"code": code, "message": message}}
 
 
+def _describe(file: Frame) -> Frame:
+    media_type = file.get("media_type") or mimetypes.guess_type(file["name"])[0] or "application/octet-stream"
+    return {"name": file["name"], "media_type": media_type, "size": len(base64.b64decode(file["data"]))}
+
+
 class FakeRun:
     def __init__(
         self, node: FakeNode, agent: str, request: Frame, parent: FakeRun | None = None, key: str = ""
@@ -95,6 +101,8 @@ class FakeRun:
         node.runs[self.id] = self
         if parent is not None:
             self.request = {**{name: parent.request.get(name) for name in _INHERITED}, **request}
+            if request.get("input") == parent.request.get("input"):
+                self.request.setdefault("files", parent.request.get("files"))
             parent.steps[key].child = self
             parent._announce(key)
         self._emit("started", None, self.view())
@@ -141,6 +149,8 @@ class FakeRun:
         self._asked, self._skipped = set(), []
         names = ("session", "context", "labels", "user")
         given = {name: self.request[name] for name in names if self.request.get(name) is not None}
+        if files := self.request.get("files"):
+            given["files"] = [_describe(file) for file in files]
         if self.undoing:
             given["undo"] = self._undoable()
         parent = {"parent": self.parent.id} if self.parent else {}
@@ -218,6 +228,8 @@ class FakeRun:
         elif kind == "patch":
             # The code does not change in a test, so no run is older than a patch.
             self._send("result", key=key, value=True)
+        elif kind == "file":
+            self._send("result", key=key, value=self.request["files"][frame["index"]]["data"])
         elif kind == "skip":
             self._skipped.append(key)
         elif kind == "stall":
@@ -343,6 +355,7 @@ class FakeRun:
             self._diverge(f"the handler ended without the recorded step '{key}'")
         elif "continue" in frame and self.outcome is None:
             request = {**self.request, "input": frame["continue"].get("input"), "continued_from": self.id}
+            request["files"] = None
             self.successor = FakeRun(self.node, self.agent, request, self.parent, self.key)
             self.successor.signals, self.successor.signal_keys = self.signals, self.signal_keys
             self.end({"output": None})
