@@ -184,7 +184,7 @@ paths:
     post:
       operationId: retryRuns
       tags: [Runs]
-      summary: 'Retry the failed or stalled runs that match, or with `status=canceled` the canceled ones.'
+      summary: 'Retry the failed runs that match, or those of `stalled=true` or `status=canceled`.'
       description: 'Needs at least one filter, in the query or the body. An event stream has `progress`, and then `done` or `error`.'
       parameters:
         - {$ref: '#/components/parameters/Owner'}

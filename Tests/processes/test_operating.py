@@ -154,8 +154,9 @@ class Operating(AccessCase):
             self.ask("checkout", self.tag, status="failed", labels={"batch": self.tag})
         self.runs(f"label=batch={self.tag}&status=failed", 6)
         self.open()
+        self.assertEqual(self.request("POST", f"/v1/runs/retry?label=batch={self.tag}&dry_run=true")["count"], 3)
         *progress, done = self.stream(f"/v1/runs/retry?label=batch={self.tag}", {})
-        self.assertEqual((progress[-1].name, progress[-1].fields["done"]), ("progress", progress[0].fields["total"]))
+        self.assertEqual((progress[-1].name, progress[-1].fields["done"]), ("progress", 3))
         self.assertEqual((done.name, done.fields["count"], done.fields["failed"]), ("done", 3, 0))
         self.runs(f"label=batch={self.tag}&status=completed", 6)
         self.assertEqual(self.cli("runs", "retry", "--label", f"batch={self.tag}").stdout, "0 runs retried\n")
@@ -261,6 +262,9 @@ class Operating(AccessCase):
                     self.request("POST", f"/v1/runs/{action}?{query}", status=400)
         for arguments, word in {
             ("cancel",): "filter",
+            ("cancel", ""): "is empty",
+            ("show", ""): "is empty",
+            ("signal", run, "add", "-8"): "-- -8",
             ("cancel", "--agent", "free", "--user", ""): "--user is empty",
             ("cancel", run, "--dry-run"): "--dry-run",
             ("retry", "--agent", "free", "--from", "x"): "--from needs",
@@ -322,7 +326,8 @@ class Operating(AccessCase):
 
         self.assertEqual(self.wait_run(self.retry(alone)["id"])["output"], "second")
         self.assertEqual(self.view(alone)["status"], "canceled")
-        self.cli("runs", "retry", child)
+        self.assertEqual(self.cli("runs", "retry", "--agent", "drift").stdout, "0 runs retried\n")
+        self.assertIn("a renamed step executes again", self.cli("runs", "retry", child).stderr)
         self.assertEqual(waiting.process.wait(PATIENCE), 0, waiting.text())
         self.assertEqual(sorted(self.effects()), ["first", "first", "second", "second", "zero", "zero"])
         self.assertNotIn("stalled", self.cli("status").stdout)

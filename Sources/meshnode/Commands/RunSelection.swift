@@ -20,7 +20,7 @@ struct RunSelection: ParsableArguments {
         var subject: String {
             switch self {
             case .cancel: "open"
-            case .retry: "failed or stalled"
+            case .retry: "failed"
             case .delete: "ended"
             }
         }
@@ -50,6 +50,7 @@ struct RunSelection: ParsableArguments {
     @Flag(help: "Count the runs that match the filter, and change nothing.") var dryRun = false
 
     func validate() throws {
+        _ = try self.id.map(runID)
         let parameters = self.filter.parameters
         guard self.id == nil else {
             guard parameters.isEmpty, !self.dryRun else {
@@ -81,7 +82,10 @@ struct RunSelection: ParsableArguments {
             if outcome.count + failed == 0 {
                 warn(raw: "No \(action.subject) run matches; 'meshnode runs list' takes the same filter.")
                 if action == .retry {
-                    warn(raw: "A run is retried only once, and a canceled one with --status canceled.")
+                    warn(
+                        raw:
+                            "Others need --stalled or --status canceled. A run is retried once, and a child with its parent."
+                    )
                 }
             }
             if let undoing = outcome.undoing, undoing > 0 {

@@ -53,7 +53,7 @@ struct RunsShowCommand: FolderCommand {
 
     @OptionGroup var client: ClientOptions
     @OptionGroup var folder: FolderOptions
-    @Argument(help: "The id of the run.") var id: String
+    @Argument(help: "The id of the run.", transform: runID) var id: String
 
     func run() async throws {
         try await self.withNode { node in
@@ -85,7 +85,7 @@ struct RunsWatchCommand: FolderCommand {
 
     @OptionGroup var client: ClientOptions
     @OptionGroup var folder: FolderOptions
-    @Argument(help: "The id of the run.") var id: String
+    @Argument(help: "The id of the run.", transform: runID) var id: String
 
     func run() async throws {
         let runs = RunClient(addresses: try self.addresses())
@@ -129,9 +129,13 @@ struct RunsCancelCommand: FolderCommand {
             printLine(printable("\(run.id) \(state)"))
         }
         if let error = run.error, error.code == "undo_failed" {
-            throw CommandFailure(
-                "not every step was undone: \(printable(error.message))",
-                hint: "'meshnode runs show \(run.id)' lists the steps")
+            throw CommandFailure(printable(error.message), hint: "'meshnode runs show \(run.id)' lists the steps")
+        }
+        if self.output.isText, run.status == .failed {
+            warn(
+                raw:
+                    "The cancel has undone nothing, and a bulk retry may still take the run; 'meshnode runs delete' prevents that."
+            )
         }
     }
 }
@@ -153,4 +157,10 @@ struct RunsDeleteCommand: FolderCommand {
             try self.output.show(["id": id, "change": "deleted"]) { printLine(printable("\(id) deleted")) }
         }
     }
+}
+
+/// Refuses what an unset shell variable leaves.
+@Sendable func runID(_ text: String) throws -> String {
+    guard !text.isEmpty else { throw ValidationError("the id of the run is empty; 'meshnode runs list' shows the ids") }
+    return text
 }

@@ -10,7 +10,7 @@ struct RunsResumeCommand: FolderCommand {
 
     @OptionGroup var client: ClientOptions
     @OptionGroup var folder: FolderOptions
-    @Argument(help: "The id of the run.") var id: String
+    @Argument(help: "The id of the run.", transform: runID) var id: String
     @Argument(help: "The answer: text, yes or no, or JSON, as the question expects.") var text: String?
     @Option(help: ArgumentHelp("The answer as JSON, instead of text.", valueName: "JSON")) var input: String?
     @Flag(help: "Answer true.") var approve = false
@@ -28,8 +28,9 @@ struct RunsResumeCommand: FolderCommand {
     func run() async throws {
         let runs = RunClient(addresses: try self.addresses())
         var input = JSONValue.bool(self.approve)
+        let open = try await runs.run(self.id).questions.filter { $0.id == self.question ?? $0.id }
+        let question = open.first
         if let text = self.text {
-            let question = try await runs.run(self.id).questions.first { $0.id == self.question ?? $0.id }
             input = question?.input(from: text) ?? .string(text)
         } else if let json = self.input {
             guard let value = try? JSON.decode(JSONValue.self, from: json.utf8) else {
@@ -38,10 +39,15 @@ struct RunsResumeCommand: FolderCommand {
             }
             input = value
         }
-        let (run, bytes) = try await runs.resume(self.id, input, to: self.question, by: self.by, comment: self.comment)
+        // Named, so that the answer goes to the question that is printed.
+        let target = open.count == 1 ? question?.id : self.question
+        let (run, bytes) = try await runs.resume(self.id, input, to: target, by: self.by, comment: self.comment)
         try self.output.show(bytes) {
             let next = run.question.map { "it still waits for question \($0.id): \($0.prompt)" }
-            printLine(printable("answered; " + (next ?? "'meshnode runs watch \(run.id)' follows the run")))
+            printLine(
+                printable(
+                    "answered\(question.map { " question \($0.id) (\($0.prompt))" } ?? ""); "
+                        + (next ?? "'meshnode runs watch \(run.id)' follows the run")))
         }
     }
 }

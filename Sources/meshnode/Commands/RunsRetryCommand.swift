@@ -2,6 +2,7 @@ internal import ArgumentParser
 internal import MeshAPI
 internal import MeshAgents
 internal import MeshClient
+internal import MeshRuns
 
 struct RunsRetryCommand: FolderCommand {
     static let configuration = CommandConfiguration(
@@ -9,7 +10,7 @@ struct RunsRetryCommand: FolderCommand {
         discussion: """
             A retry is a new run that keeps the steps before the one that failed or stalled. That step and all later \
             ones execute again. A stalled run ends as canceled. The command prints the new run's id and does not wait. \
-            With a filter it retries the failed and the stalled runs, or with --status canceled the canceled ones.
+            With a filter it retries the failed runs, or those of --stalled or --status canceled.
             """)
 
     @OptionGroup var client: ClientOptions
@@ -32,6 +33,7 @@ struct RunsRetryCommand: FolderCommand {
                 return try await self.selection.perform(
                     .retry, acceptsChanges: self.acceptChanges, at: node, output: self.output)
             }
+            let wasStalled = try await node.decoded(RunView.self, RunClient.path(ofRun: id)).value.stalled != nil
             var body = ["accept_changes": JSONValue.bool(self.acceptChanges)]
             body["from"] = self.from.map(JSONValue.string)
             let (new, bytes) = try await node.decoded(
@@ -41,19 +43,28 @@ struct RunsRetryCommand: FolderCommand {
             guard self.output.isText,
                 let old = try? await node.decoded(RunView.self, RunClient.path(ofRun: new.forkedFrom ?? id)).value
             else { return }
-            for note in self.notes(old, new) { warn(raw: printable("[\(note)]")) }
+            for note in self.notes(old, new, wasStalled: wasStalled) { warn(raw: printable("[\(note)]")) }
         }
     }
 
-    private func notes(_ old: RunView, _ new: RunView) -> [String] {
+    private func notes(_ old: RunView, _ new: RunView, wasStalled: Bool) -> [String] {
         let copied = new.steps.filter { $0.copied == true }
         let (keys, children) = (Set(copied.map(\.key)), copied.count { $0.child != nil })
-        let others = old.steps.filter { !keys.contains($0.key) && !["undo", "body"].contains($0.kind) }.map(\.key)
+        let others = old.steps.map(\.key).filter { key in
+            !keys.contains(key) && key != WorkerFrame.body && !key.hasPrefix(WorkerFrame.undoPrefix)
+                && !key.hasSuffix("~wait") && !key.hasSuffix("/timeout")
+        }
         var notes = ["kept \(counted(copied.count - children, "step")) of \(old.id)"]
         if children > 0 { notes.append("retried \(counted(children, "child", "children")) in the same way") }
         if !others.isEmpty {
             let more = others.count > 10 ? " and \(others.count - 10) more" : ""
             notes.append("executes again if the code asks for it: " + others.prefix(10).joined(separator: ", ") + more)
+        }
+        if wasStalled {
+            notes.append("a renamed step executes again, and the undo of its earlier execution is dropped")
+        }
+        if self.from != nil, !wasStalled, !old.status.isFinal {
+            notes.append("both runs go on; 'meshnode runs cancel \(old.id)' ends the earlier one")
         }
         if self.acceptChanges {
             notes.append("an inserted step executes now, so after the recorded steps that follow it in the code")

@@ -8,7 +8,7 @@ struct RunsSignalCommand: FolderCommand {
 
     @OptionGroup var client: ClientOptions
     @OptionGroup var folder: FolderOptions
-    @Argument(help: "The id of the run.") var id: String
+    @Argument(help: "The id of the run.", transform: runID) var id: String
     @Argument(help: "The name of the signal.") var name: String
     @Argument(help: "JSON, or else text; - reads it from standard input. Default null.") var input: String?
     @Option(help: ArgumentHelp("A repeated command with the same key sends nothing.", valueName: "KEY"))

@@ -10,6 +10,9 @@ public enum UsageText {
         if let word = self.unexpected(in: first) {
             lines.insert("  " + self.mend(of: word, in: lines), at: 1)
         }
+        if let option = first.split(separator: "Unknown option '").dropFirst().first, Double(option.dropLast()) != nil {
+            lines.insert("  write -- before a negative number, and after all flags: -- \(option.dropLast())", at: 1)
+        }
         return lines.joined(separator: "\n")
     }
 

@@ -106,7 +106,8 @@ export function runPage({ name: id, signal }) {
 
   async function retry() {
     const consequence = `A new run keeps the steps before the one that ${run.stalled ? "stalled" : "did not complete"}. `
-      + "That step and all later ones execute again, with their effects.";
+      + "That step and all later ones execute again, with their effects."
+      + (run.stalled ? " A step that was renamed also executes again." : "");
     if (!await confirmed("Retry this run?", consequence, "Retry run")) return;
     reportAction(null);
     await api(url`/v1/runs/${id}/retry`, { body: {} }).then((next) => { location.hash = url`#/runs/${next.id}`; }, reportAction);
