@@ -48,6 +48,8 @@ public final class RunContext: Sendable {
     /// The start of the keys of this branch's steps.
     private let scope: String
     private let counts = Mutex<[String: Int]>([:])
+    /// The key of this branch's latest step, if that waits for a signal.
+    private let lastReceive = Mutex<String?>(nil)
 
     package init(
         _ host: any RunHost, scope: String = "", input: JSONValue? = nil, variables: [String: JSONValue]? = nil
@@ -187,6 +189,9 @@ public final class RunContext: Sendable {
         guard
             let first = results.first(where: { wins($0.result) }) ?? results.first(where: { !$0.result.isCancellation })
         else { throw CancellationError() }
+        for loser in contexts.reversed() where loser !== contexts[first.index] {
+            if let key = loser.lastReceive.withLock({ $0 }) { await self.host.returnSignal(of: key) }
+        }
         _ = try await self.host.step(start, once: false) { _ in JSONValue.integer(first.index) }
         return try first.result.get()
     }
@@ -261,12 +266,15 @@ public final class RunContext: Sendable {
 
     /// Each name has a count of its own, so a wait for another signal is another step.
     package func start(receiving name: String) -> StepIdentity {
-        self.start("signal", name: name, key: self.key("receive:\(name)"))
+        let step = self.start("signal", name: name, key: self.key("receive:\(name)"))
+        self.lastReceive.withLock { $0 = step.key }
+        return step
     }
 
     package func start(_ kind: String, name: String? = nil, key: String? = nil, input: JSONValue? = nil) -> StepIdentity
     {
-        StepIdentity(
+        self.lastReceive.withLock { $0 = nil }
+        return StepIdentity(
             key: key ?? "\(self.scope)\(kind)#\(self.count(kind))", kind: kind, name: name, input: input)
     }
 }

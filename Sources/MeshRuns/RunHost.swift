@@ -22,6 +22,8 @@ package protocol RunHost: AnyObject, Sendable {
     func ask(_ prompt: String, schema: JSONValue, timeout: Duration?, as step: StepIdentity) async throws -> Answer
     /// Waits for the next signal with this name, and returns its input. After `timeout` it throws `signal_timeout`.
     func receive(_ name: String, timeout: Duration?, as step: StepIdentity) async throws -> JSONValue
+    /// The function does not use the signal that this step has received, so the next step that waits for it gets it.
+    func returnSignal(of key: String) async
     /// Starts a run without a parent, and returns its id. A repeat with the same `id` starts no second run.
     func detach(_ flow: FlowNode, _ input: JSONValue, variables: [String: JSONValue], id: String) async throws -> String
     /// The number of branches in progress has changed by `count`. A function begins as one branch.
@@ -32,6 +34,8 @@ extension RunHost {
     package var node: (any NodeRun)? { nil }
 
     package func addBranches(_ count: Int) {}
+
+    package func returnSignal(of key: String) async {}
 
     package func receive(_ name: String, timeout: Duration?, as step: StepIdentity) async throws -> JSONValue {
         throw AgentError(.unsupported, "only a run on a mesh can receive signals")

@@ -123,6 +123,7 @@ TABLE = {
         POST /v1/workflows/register
         POST /v1/tools/execute
         POST /v1/agents/{name}/check
+        PUT /v1/agents/{name}/version
         POST /v1/rag/ingest
         POST /v1/rag/pipelines
         GET /v1/rag/pipelines/{name}

@@ -146,6 +146,8 @@ final class WorkerRun: AgentHost, StepOutput, Work {
         return try await self.result(of: .receive(WorkerFrame.Receive(name, timeout: timeout)), key: step.key) ?? .null
     }
 
+    func returnSignal(of key: String) async { try? self.send(.cancel(key: key)) }
+
     func sleep(for duration: Duration, as step: StepIdentity) async throws {
         _ = try await self.result(of: .sleep(milliseconds: duration.timerMilliseconds), key: step.key)
     }

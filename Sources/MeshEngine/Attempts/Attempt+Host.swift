@@ -59,7 +59,24 @@ extension Attempt: RunHost {
     }
 
     func receive(_ name: String, timeout: Duration?, as step: StepIdentity) async throws -> JSONValue {
-        let end = try await self.wait(StepStart(step)) {
+        self.state.withLock { $0.receives[step.key] = name }
+        do { return try Self.recorded(try await self.signal(name, timeout: timeout, as: step)).value } catch {
+            // The signal may have come just before the cancel.
+            if Task.isCancelled, !self.isOver { await Task { await self.returnSignal(of: step.key) }.value }
+            throw error
+        }
+    }
+
+    func returnSignal(of key: String) async {
+        guard let name = self.state.withLock({ $0.receives.removeValue(forKey: key) }) else { return }
+        if self.recordedEnd(of: key) == nil { await self.refresh() }
+        guard let end = self.recordedEnd(of: key), end.error == nil else { return }
+        let signal = RunSignal(name: name, input: end.result ?? RawJSON.null)
+        try? await self.commit(.returnSignal(attempt: self.number, key: key, signal))
+    }
+
+    private func signal(_ name: String, timeout: Duration?, as step: StepIdentity) async throws -> StepEnd {
+        try await self.wait(StepStart(step)) {
             guard !self.service.settings.isEphemeral else {
                 throw AgentError(.notDurable, "an ephemeral run cannot wait for a signal", hint: "make a durable call")
             }
@@ -67,7 +84,6 @@ extension Attempt: RunHost {
             try self.service.engine.checkUpgraded(for: "signals")
             return .signal(name: name, timeout: timeout?.timerMilliseconds)
         }
-        return try Self.recorded(end).value
     }
 
     /// Makes the run's completion start another with this input.

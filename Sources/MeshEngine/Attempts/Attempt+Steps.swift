@@ -36,7 +36,7 @@ extension Attempt {
                     return await self.observing(start) { StepEnd(key: start.key, error: .outcomeUnknown(start)) }
                 }
                 try await self.holdLease()
-                let step = RunStep(start, run: self.identity, live: live)
+                let step = RunStep(key: start.key, idempotencyKey: self.idempotencyKey(of: start), live: live)
                 return await self.observing(start) { await self.end(of: step, live, body) }
             }
             try await self.commit(.end(attempt: self.number, step: step.end), reporting: step)
@@ -74,7 +74,9 @@ extension Attempt {
                 try? await self.commit(.begin(attempt: self.number, ordinal: ordinal, step: start, wait: nil))
             }
             defer { announcer.cancel() }
-            let step = RunStep(start, run: self.identity, live: live) { announcer.start() }
+            let step = RunStep(key: start.key, idempotencyKey: self.idempotencyKey(of: start), live: live) {
+                announcer.start()
+            }
             return await self.observing(start) { await self.end(of: step, live, body) }
         }
         let lasted = (ContinuousClock.now - since).wholeMilliseconds
@@ -108,7 +110,9 @@ extension Attempt {
         return try await self.service.live.withLiveStep(named: name, body)
     }
 
-    private var identity: String { self.state.withLock { $0.history.record.identity(of: self.id) } }
+    private func idempotencyKey(of step: StepStart) -> String {
+        self.state.withLock { $0.history.record.idempotencyKey(of: step, in: self.id) }
+    }
 
     /// The end of a step that the run actor carries out: a child run, a sleep, a question or a signal.
     func wait(_ start: StepStart, prompt: String? = nil, for makeWait: () throws -> RunActor.Wait) async throws
@@ -195,7 +199,7 @@ extension Attempt {
     }
 
     /// Also in a canceled task, which still records its partial text. Throws unless the command was accepted.
-    private func commit(_ command: RunActor.Command, reporting step: Telemetry.Step? = nil, lease: Duration? = nil)
+    func commit(_ command: RunActor.Command, reporting step: Telemetry.Step? = nil, lease: Duration? = nil)
         async throws
     {
         guard !self.state.withLock({ $0.isOver }) else { throw CancellationError() }

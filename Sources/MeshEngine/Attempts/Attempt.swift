@@ -73,6 +73,8 @@ final class Attempt: Sendable {
         /// New steps that wait for the replay.
         var held = 0
         var stall: RunStall?
+        /// The names of the signals that the function has asked for, by their steps' keys.
+        var receives: [String: String] = [:]
         /// The worker has ended the function, so the steps in progress will never end.
         var hasReturned = false
         /// The function is replayed to undo its steps, and has not begun with that.
@@ -241,7 +243,7 @@ final class Attempt: Sendable {
     }
 
     /// A run actor that cannot be reached does not interrupt the step in progress.
-    private func refresh() async {
+    func refresh() async {
         let count = self.state.withLock { $0.history.count }
         do {
             let page = try await self.service.actors.journal(of: self.id, from: count)
@@ -251,8 +253,10 @@ final class Attempt: Sendable {
                     state.isOver = true
                     return
                 }
+                // Another read may have been faster.
+                guard page.record.journal.count >= state.history.count else { return }
                 state.history.record = page.record
-                for entry in page.entries { state.history.apply(entry) }
+                for entry in page.entries.dropFirst(state.history.count - count) { state.history.apply(entry) }
             }
         } catch {}
     }

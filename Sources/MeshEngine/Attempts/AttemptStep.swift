@@ -33,10 +33,10 @@ extension RunStep {
     /// Streams a model's reasoning to readers. It is not recorded, and is no part of the step's text.
     package func reasoning(_ text: String) { (self.output as? AttemptStep)?.reasoning(text) }
 
-    /// `run` must differ between two runs that had the same id, one after the other.
-    convenience init(_ start: StepStart, run: String, live: LiveStep, announce: @escaping @Sendable () -> Void = {}) {
+    convenience init(key: String, idempotencyKey: String, live: LiveStep, announce: @escaping @Sendable () -> Void = {})
+    {
         self.init(
-            key: start.key, idempotencyKey: digest(run, start.of ?? start.key),
+            key: key, idempotencyKey: idempotencyKey,
             output: AttemptStep(live: live, announce: announce))
     }
 }

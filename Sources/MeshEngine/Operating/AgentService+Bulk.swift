@@ -6,7 +6,7 @@ public struct BulkCommand: Sendable {
     public enum Action: String, CaseIterable, Sendable {
         /// Of the open runs.
         case cancel
-        /// Of the failed and the stalled runs, and of the canceled ones if the filter has that status.
+        /// Of the failed runs, or of the canceled or the stalled ones if the filter says so. Ended children go with their parents.
         case retry
         /// Of the runs that have ended.
         case delete
@@ -134,20 +134,22 @@ extension AgentService {
         return .failed(BulkCommand.Outcome.Failure(run: id, error: error))
     }
 
-    /// The retry of a failed parent includes its children, so it comes first. A stalled child comes before its parent,
-    /// which waits for it. Within a round the oldest is first, as in a session.
+    /// A stalled child comes before its parent, which waits for it. Within a round the oldest is first, as in a session.
     private func retryRounds(_ filter: RunFilter) async throws -> [[String]] {
-        var (ended, stalled, ids) = (filter, filter, [String]())
-        (ended.status, stalled.isStalled) = (filter.status ?? .failed, true)
-        if ended.status == .failed || ended.status == .canceled { ids += try await self.ids(matching: ended) }
-        if filter.isStalled != false { ids += try await self.ids(matching: stalled) }
+        var filter = filter
+        // The retry of a stalled run may execute a renamed step again, so it must be asked for.
+        if filter.isStalled != true {
+            filter.status = filter.status ?? .failed
+            guard filter.status == .failed || filter.status == .canceled else { return [] }
+        }
+        let ids = try await self.ids(matching: filter)
         var runs: [(id: String, round: Int, created: UInt64, isOrdered: Bool)] = []
         try await forEach(ids, atOnce: 64) {
             ($0, try await self.record(of: $0))
         } then: { id, record in
-            guard let record, record.lineage?.next == nil else { return }
-            let depth = record.parent?.depth ?? 0
-            runs.append((id, record.open == nil ? depth : -1 - depth, record.created, record.session != nil))
+            // A parent may have handled the failure of its child.
+            guard let record, record.lineage?.next == nil, record.open != nil || record.parent == nil else { return }
+            runs.append((id, -(record.parent?.depth ?? 0), record.created, record.session != nil))
         }
         runs.sort { $0.created < $1.created }
         return Dictionary(grouping: runs, by: \.round).sorted { $0.key < $1.key }
@@ -169,7 +171,12 @@ extension AgentService {
             _ = try await self.retry(id, acceptsChanges: command.acceptsChanges)
         case .delete:
             // A child has gone with its parent.
-            do { try await self.delete(id) } catch let error as MeshError where error.code == .notFound {}
+            do { try await self.delete(id) } catch let error as MeshError
+                where [.notFound, .conflict].contains(error.code)
+            {
+                // The first run of a lineage stays while that is open.
+                if error.code == .conflict { return .skipped }
+            }
         }
         return .changed
     }

@@ -15,6 +15,7 @@ extension AgentService {
         try self.caller.checkMayChange()
         try self.engine.checkUpgraded(for: "retries")
         guard var history = try await self.find(id, detail: .all) else { throw MeshError.noRun(id) }
+        try self.checkMayUse(history.agent)
         if step == nil, history.status == .completed, history.record.lineage?.next != nil {
             history = try await self.actors.history(of: try await self.latest(of: id)) ?? history
         }
@@ -25,9 +26,8 @@ extension AgentService {
         let parent = takesOver && history.record.open != nil ? history.record.parent : nil
         var lineage = Lineage(forkedFrom: history.id)
         if takesOver { lineage.origin = history.record.lineage?.origin ?? history.id }
-        // A step that may have taken effect gets the same idempotency key again.
-        if step == nil { lineage.identity = history.identityForRetry }
         let plan = try RetryPlan(history, from: step, acceptsChanges: acceptsChanges)
+        if step == nil { lineage.keepKeys(of: history, plan) }
         let copy = Copy(
             id: retry, parent: parent, lineage: lineage, takesOver: takesOver, acceptsChanges: acceptsChanges)
         do { try await self.start(copy, of: history, plan) } catch {
@@ -82,14 +82,27 @@ extension AgentService {
 
     /// Leaves the new run, and the retries of its children, on hold.
     private func start(_ copy: Copy, of history: RunHistory, _ plan: RetryPlan) async throws {
+        let signals = plan.signals.isEmpty ? [] : [JSON.encode(SignalQueue(waiting: plan.signals))]
+        guard plan.children.count <= AgentLimits.openStepsMax, signals.first?.count ?? 0 <= Self.copyMax.bytes else {
+            throw MeshError(
+                .tooLarge,
+                "a retry of \(history.id) would repeat more than \(AgentLimits.openStepsMax) children, or more than \(Self.copyMax.bytes >> 10) KiB of signals",
+                hint: "name a step to retry from, or start a new run")
+        }
         var request = try await self.request(toRetry: history)
         (request.parent, request.lineage) = (copy.parent, copy.lineage)
-        var (fork, steps, children) = (RunFork(code: history.record.writer), plan.kept, [(Copy, RunHistory)]())
+        if copy.parent != nil {
+            request.timeout = history.record.timeout ?? history.record.open?.timeout ?? request.timeout
+        }
+        let budgets = (copy.parent?.budgets ?? []) + (request.budget == nil ? [] : [copy.id])
+        var (fork, steps, children) = (
+            RunFork(code: history.record.writer), plan.kept, [(Copy, RunHistory, RetryPlan)]()
+        )
         for var step in plan.children {
             guard let id = step.start.child,
                 let child = try await self.actors.history(of: try await self.latest(of: id))
             else { continue }
-            (step.start.copy, step.end) = (.exact, nil)
+            (step.start.copy, step.end) = (.resumed, nil)
             if child.status == .completed {
                 step.end = StepEnd(key: step.start.key, result: RawJSON(child.output ?? .null), at: child.end?.at ?? 0)
             } else {
@@ -100,27 +113,28 @@ extension AgentService {
                 }
                 let parent = RunParent(
                     run: copy.id, agent: history.agent, step: step.start.key, depth: (copy.parent?.depth ?? 0) + 1,
-                    gates: (copy.parent?.gates ?? []) + request.gates.map(\.path))
+                    gates: (copy.parent?.gates ?? []) + request.gates.map(\.path),
+                    budgets: budgets.isEmpty ? nil : budgets)
+                let plan = try RetryPlan(child, from: nil, acceptsChanges: copy.acceptsChanges)
+                var lineage = Lineage(forkedFrom: child.id)
+                lineage.keepKeys(of: child, plan)
                 let retry = Copy(
                     id: self.id(ofRetryOf: child.id), parent: parent,
-                    lineage: Lineage(forkedFrom: child.id, identity: child.identityForRetry), takesOver: true,
+                    lineage: lineage, takesOver: true,
                     acceptsChanges: copy.acceptsChanges)
                 fork.children.append(
                     RunFork.Child(step: step.start.key, old: child.id, new: retry.id, progress: child.record.progress))
-                children.append((retry, child))
+                children.append((retry, child, plan))
                 step.start.child = retry.id
             }
             steps.append(step)
         }
         request.fork = fork
-        let signals = plan.signals.isEmpty ? [] : [JSON.encode(SignalQueue(waiting: plan.signals))]
         let (admission, _): (RunActor.Admission, _) = try await self.actors.call(
             run: copy.id, .start(request), entries: signals)
         guard admission != .backlogIsFull else { throw MeshError.backlogIsFull(history.agent, self.settings) }
         try await self.write(steps.sorted { $0.index < $1.index }, of: history, to: copy)
-        for (retry, child) in children {
-            try await self.start(retry, of: child, try RetryPlan(child, from: nil, acceptsChanges: copy.acceptsChanges))
-        }
+        for (retry, child, plan) in children { try await self.start(retry, of: child, plan) }
     }
 
     /// With the agent's current definition, which may have the fix.
@@ -186,9 +200,14 @@ extension AgentService {
     }
 }
 
-extension RunHistory {
-    /// Nil if steps were undone: executing them again must have an effect.
-    fileprivate var identityForRetry: String? {
-        self.steps.values.contains { $0.start.kind == "undo" } ? nil : self.record.identity(of: self.id)
+extension Lineage {
+    /// Beyond this, all steps get new idempotency keys.
+    private static let undoneMax = 1_000
+
+    /// A step that may have taken effect gets the same idempotency key again.
+    fileprivate mutating func keepKeys(of run: RunHistory, _ plan: RetryPlan) {
+        let undone = (run.record.lineage?.undone ?? []) + plan.undone.map(Self.mark)
+        guard undone.count <= Self.undoneMax else { return }
+        (self.identity, self.undone) = (run.record.identity(of: run.id), undone.isEmpty ? nil : undone)
     }
 }

@@ -9,6 +9,8 @@ struct RetryPlan {
     private(set) var children: [RunHistory.Step] = []
     /// The signals that the other steps had received.
     private(set) var signals: [RunSignal] = []
+    /// The keys of the steps that were undone, or of their first tries.
+    private(set) var undone: [String] = []
 
     init(_ history: RunHistory, from name: String?, acceptsChanges: Bool) throws(MeshError) {
         let all = history.orderedSteps
@@ -19,9 +21,12 @@ struct RetryPlan {
                 .map { String(($0.start.of ?? $0.start.key).dropFirst(WorkerFrame.undoPrefix.count)) })
         var marks = [StepStart.Copy?](repeating: .exact, count: steps.count)
         var redone: Range<Int>?
+        // A signal that the retry begins at is not received again, so that a better one can take its place.
+        var discarded: Int?
         if let name {
             let cut = try Self.position(of: name, in: steps)
             let key = steps[cut].start.key
+            discarded = cut
             for (index, other) in steps.map(\.start.key).enumerated()
             where index >= cut || other.hasPrefix(key + "/") || key.hasPrefix(other + "/") {
                 marks[index] = nil
@@ -29,6 +34,8 @@ struct RetryPlan {
         } else if let open = history.record.open {
             let cut = acceptsChanges ? nil : steps.firstIndex { $0.start.key == open.stallStep }
             if let cut { Self.redo(cut..<cut + 1, of: steps, in: &marks) }
+        } else if history.end?.error?.has(.invalidInput) == true, steps.last?.start.kind == "signal" {
+            (marks[steps.count - 1], discarded) = (nil, steps.count - 1)
         } else if let failures = Self.failures(in: steps, before: history.end?.error) {
             Self.redo(failures, of: steps, in: &marks)
             redone = failures
@@ -39,14 +46,16 @@ struct RetryPlan {
             guard let mark = marks[index], step.end != nil, !isUndone else {
                 // A child behind a step that is executed again may not be called at all.
                 let isDue = index >= redone?.lowerBound ?? .max && (!isAfterGap || step.start.isBeside == true)
-                self.leaveOut(step, retriesChild: isDue)
+                if index != discarded { self.leaveOut(step, retriesChild: isDue) }
+                if isUndone, step.hasSucceeded { self.undone.append(step.start.of ?? step.start.key) }
                 isAfterGap = isAfterGap || step.start.kind != "timeout"
                 continue
             }
             var step = step
             // What follows an undone step may have used its result.
             let isSpare = mark == .spare || step.start.copy == .spare || isAfterGap && !undone.isEmpty
-            step.start.copy = isSpare ? .spare : acceptsChanges || step.start.copy == .loose ? .loose : .exact
+            let inherited = step.start.copy ?? .exact
+            step.start.copy = isSpare ? .spare : acceptsChanges ? .loose : inherited
             self.kept.append(step)
         }
     }
@@ -83,8 +92,18 @@ struct RetryPlan {
         guard let last = cause ?? steps.lastIndex(where: { !$0.hasSucceeded }),
             cause != nil || !steps[last...].contains(where: isSettled)
         else { return nil }
+        func isDecision(_ step: RunHistory.Step) -> Bool {
+            step.hasSucceeded && ReplayCheck.decisionKinds.contains(step.start.kind)
+        }
+        // The loser of a race has not failed.
+        if cause == nil, steps[last].end?.error == .canceled,
+            steps[last...].contains(where: { isDecision($0) && $0.start.kind == "race" })
+        {
+            return nil
+        }
         var first = last
         for index in (0..<last).reversed() {
+            if isDecision(steps[index]) { break }
             let isInner = steps[index].start.key.hasPrefix(steps[last].start.key + "/")
             if isSettled(steps[index]), steps[index + 1].start.isBeside != true, !isInner { break }
             if !steps[index].hasSucceeded { first = index }

@@ -62,6 +62,12 @@ extension RunMachine {
             return self.turn.reply(false)
         }
         self.setNext(retry)
+        if let open = self.record.open, open.admitted > 0, let session = open.gates.first, session.isSession,
+            let path = session.actor
+        {
+            // The retry goes before the messages that came after this run.
+            self.turn.tell(path, GateActor.Command.enter(run: retry, capacity: 1, returns: true))
+        }
         self.finish(RunEnd(status: .canceled))
         let signals = self.takeSignals()
         self.turn.tell(SystemPath.run(retry), RunActor.Command.takeOver, entries: signals)

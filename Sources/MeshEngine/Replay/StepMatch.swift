@@ -11,6 +11,8 @@ enum StepMatch {
     init(_ start: StepStart, prompt: String?, with known: RunHistory.Step, in history: RunHistory, check: ReplayCheck?)
     {
         let (old, key, isChanged) = (known.start, start.key, check?.isChanged == true)
+        // Changes were accepted for the code that took the retry over, and not for later code.
+        let isAccepted = old.copy == .loose && (history.record.copiedCode != nil || !isChanged)
         var reason: String?
         if old.kind != start.kind || check != nil && old.name != start.name {
             reason = "step \(key) was recorded as \(Self.title(old)), and is now \(Self.title(start))"
@@ -18,14 +20,14 @@ enum StepMatch {
             asked != prompt && (isChanged || Self.withoutTimes(asked) != Self.withoutTimes(prompt))
         {
             reason = "step \(key) asked \(Self.quoted(asked)), and now asks \(Self.quoted(prompt))"
-        } else if !Self.agree(old.digest, start.digest, isChanged: isChanged), old.copy != .loose || prompt != nil {
+        } else if !Self.agree(old.digest, start.digest, isChanged: isChanged), !isAccepted || prompt != nil {
             reason = "step \(key) was recorded with a different input"
         }
         guard let reason else {
             self = .same
             return
         }
-        let givesWay = old.copy == .spare || old.copy == .loose && prompt != nil && old.kind == start.kind
+        let givesWay = old.copy == .spare || isAccepted && prompt != nil && old.kind == start.kind
         self = givesWay ? .replaces : .differs(RunStall(at: key, reason))
     }
 

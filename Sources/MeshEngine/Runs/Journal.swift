@@ -33,6 +33,8 @@ struct StepStart: Codable, Sendable {
         case exact
         /// The function need not ask for it, and executes it anew if it differs.
         case spare
+        /// The function need not ask for it. It is a child that was retried with its parent.
+        case resumed
         /// The function need not ask for it, and gets its result even if the arguments differ.
         case loose
     }

@@ -15,14 +15,24 @@ struct Lineage: Codable, Sendable {
     var forkedFrom: String?
     /// The run that has taken over.
     var next: String?
-    /// Only in the first run.
+    /// Only in the first run: the latest, and whether that is open.
     var latest: String?
+    var isOpen: Bool?
     /// What the idempotency keys of steps are made of, if they are those of an earlier run.
     var identity: String?
+    /// A digest for each time that a step was undone. Executing it again must have an effect, so it gets another key.
+    var undone: [String]?
 
-    private enum CodingKeys: String, CodingKey { case origin, continuedFrom, forkedFrom, next, latest, identity }
+    private enum CodingKeys: String, CodingKey {
+        case origin, continuedFrom, forkedFrom, next, latest, isOpen, identity, undone
+    }
 
     var successor: String? { self.latest ?? self.next }
+
+    /// The same for a step and for its undo.
+    static func mark(_ key: String) -> String {
+        String(digest(String(key.trimmingPrefix(WorkerFrame.undoPrefix))).prefix(10))
+    }
 
     static func tooFast(_ id: String) -> MeshError {
         MeshError(.unavailable, "run \(id) continues as new runs faster than they can be followed", hint: "try again")
@@ -32,6 +42,13 @@ struct Lineage: Codable, Sendable {
 extension RunRecord {
     /// Differs between two runs that had the same id, one after the other.
     func identity(of run: String) -> String { self.lineage?.identity ?? "\(run) \(self.created)" }
+
+    /// The same in every execution of the step, also in a retry of the run.
+    func idempotencyKey(of step: StepStart, in run: String) -> String {
+        let key = step.of ?? step.key
+        let count = self.lineage?.undone.map { [mark = Lineage.mark(key)] in $0.count { $0 == mark } } ?? 0
+        return digest(self.identity(of: run) + (count == 0 ? "" : " \(count)"), key)
+    }
 }
 
 extension RunMachine {
@@ -54,7 +71,7 @@ extension RunMachine {
 
     mutating func setNext(_ run: String) {
         var lineage = self.record.lineage ?? Lineage()
-        lineage.next = run
+        (lineage.next, lineage.isOpen) = (run, lineage.origin == nil ? true : nil)
         self.record.lineage = lineage
     }
 
@@ -67,6 +84,7 @@ extension RunMachine {
         // An idempotency key may have created another run with this id.
         guard self.record.lineage?.next != nil else { return }
         self.record.lineage?.latest = run
+        self.record.lineage?.isOpen = isOpen ? true : nil
         guard !isOpen else { return self.turn.cancelTimer("expiry") }
         self.turn.setTimer("expiry", after: self.record.retention, RunActor.Command.expired)
     }

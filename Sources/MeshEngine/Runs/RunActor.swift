@@ -44,6 +44,8 @@ struct RunActor: CommandActor {
         /// Ends a step, and begins it first unless `begin` has arrived. It has lasted for `milliseconds`.
         case record(attempt: Int, ordinal: Int, start: StepStart, end: StepEnd, milliseconds: UInt64)
         case cancelWait(attempt: Int, key: String)
+        /// Records a step that has received the signal as canceled, and puts the signal first in the queue.
+        case returnSignal(attempt: Int, key: String, RunSignal)
         /// `entries` is the length of the journal that the attempt has seen.
         case park(attempt: Int, entries: Int, stall: String?, step: String? = nil)
         /// The exchange for the session follows as an entry.
@@ -60,8 +62,8 @@ struct RunActor: CommandActor {
         case timedOut
         case stopOverdue
         case retryStalled
-        /// A worker of this version has attached since the run stalled.
-        case tryVersion(String?)
+        /// A stalled run tries the first of these, and forgets that it has tried the others.
+        case tryCode([WorkerVersion])
         case undoOverdue
         /// Removes a retry that has not begun.
         case discard
@@ -129,7 +131,8 @@ struct RunActor: CommandActor {
         }
         switch command {
         case .start(let request): turn = try RunMachine.start(request, turn, self.engine)
-        case .claim, .renew, .release, .begin, .end, .record, .cancelWait, .park, .finish: turn.reply(Verdict.stale)
+        case .claim, .renew, .release, .begin, .end, .record, .cancelWait, .returnSignal, .park, .finish:
+            turn.reply(Verdict.stale)
         case .admitted(let gate, _): turn.leave(Gate(path: gate, capacity: 1))
         case .indexed(let slot): turn.updateIndex(slot, nil)
         case .signal: turn.reply(SignalReceipt.noRun)

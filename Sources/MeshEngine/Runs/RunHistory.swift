@@ -141,7 +141,7 @@ public struct RunHistory: Sendable {
             let code = self.record.writer?.name.map { "a worker of version \($0)" } ?? "the code that began it"
             let other =
                 open.undoing == nil
-                ? "continue on the new code with 'meshnode runs retry \(self.id) --accept-changes'"
+                ? "continue on the new code with 'meshnode runs retry \(self.id) --accept-changes', which executes a renamed step again"
                 : "end it without the undo with 'meshnode runs cancel \(self.id)'"
             return "code that matches its journal: \(stall). Start \(code), or \(other)"
         }
@@ -158,7 +158,10 @@ public struct RunHistory: Sendable {
             if step.start.kind == "question" {
                 return "an answer to question \(RunMachine.question(at: step.start.key, of: self.id))"
             }
-            if step.start.kind == "signal" { return "the signal \(step.start.name ?? "")" }
+            if step.start.kind == "signal" {
+                let others = open.unreceived.map { " (it has signals for \($0.joined(separator: ", ")))" } ?? ""
+                return "the signal \(step.start.name ?? "")\(others)"
+            }
             if let child = step.start.child { return "run \(child) of \(step.start.name ?? "")" }
             let name = step.start.name.map { " (\($0))" } ?? ""
             return "step \(step.start.key)\(name)"

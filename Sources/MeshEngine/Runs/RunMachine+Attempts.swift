@@ -47,6 +47,8 @@ extension RunMachine {
                 self.record.open?.canceledWaits = (open.canceledWaits ?? []) + [key]
             }
             self.cancelWait(key)
+        case .returnSignal(let attempt, let key, let signal) where self.isCurrent(attempt):
+            self.putBack(signal, of: key)
         case .park(let attempt, let entries, let stall, let step) where self.isCurrent(attempt):
             return self.park(entries: entries, stall: stall, step: step)
         case .finish(let attempt, let end, let next) where self.isCurrent(attempt):
@@ -77,6 +79,9 @@ extension RunMachine {
 
     mutating func noteStall(_ reason: String?, step: String?) {
         guard var open = self.record.open, reason != nil || open.stall != nil else { return }
+        let tried = [open.claim?.code ?? WorkerVersion(version: nil, source: nil), open.trial].compactMap(\.self)
+        open.tried =
+            reason == nil ? nil : ((open.tried ?? []).filter { !tried.contains($0) } + tried).suffix(RunWork.triesMax)
         (open.stall, open.stallStep, open.trial) = (reason, step, nil)
         open.stallTried = reason == nil ? nil : open.claim?.at
         self.record.open = open

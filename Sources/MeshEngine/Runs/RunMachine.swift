@@ -128,13 +128,14 @@ struct RunMachine {
         case .undoOverdue: self.giveUpUndo(because: "no worker completed it within an hour")
         case .webhooks(let put, let remove): try self.changeWebhooks(put: put, remove: remove)
         case .fail(let error): self.stop(RunEnd(status: .failed, error: error))
-        case .delete, .expired: try self.delete()
+        case .delete: try self.delete()
+        case .expired: if self.record.lineage?.isOpen != true { try self.delete() }
         case .claim:
             let verdict = self.handleAttempt(command)
             let definition = verdict == .stale ? nil : self.turn.state[RunActor.definitionKey]
             let isRead = self.record.open?.isScheduled == true
             self.turn.reply(verdict, entries: definition.flatMap { isRead ? [$0] + self.snapshot() : nil } ?? [])
-        case .renew, .release, .begin, .end, .record, .cancelWait, .park, .finish:
+        case .renew, .release, .begin, .end, .record, .cancelWait, .returnSignal, .park, .finish:
             let verdict = self.handleAttempt(command)
             self.turn.reply(verdict)
         case .admitted(let gate, let history): self.admitted(by: gate, history: history)
@@ -165,9 +166,10 @@ struct RunMachine {
             }
             self.turn.setTimer("stop", after: end - self.turn.now, RunActor.Command.stopOverdue)
         case .retryStalled: if self.record.open?.isParked == true { self.wake() }
-        case .tryVersion(let version):
+        case .tryCode(let codes):
             guard self.record.open?.isParked == true, self.record.open?.stall != nil else { return }
-            self.record.open?.trial = version
+            self.record.open?.trial = codes.first
+            self.record.open?.tried?.removeAll(where: codes.contains)
             self.wake()
         }
     }
@@ -287,6 +289,7 @@ struct RunMachine {
         (end.parentBlob, end.files, end.sessionBlob, end.findings) = (nil, nil, nil, nil)
         self.append(.finished(end))
         (self.record.status, self.record.budget) = (end.status, open.budget)
+        if self.record.parent != nil, end.status != .completed { self.record.timeout = open.timeout }
         self.record.open = nil
         if let slot = self.record.slot { self.turn.updateIndex(slot, self.record.oldIndexEntry(of: self.turn.runID)) }
     }
@@ -306,6 +309,12 @@ struct RunMachine {
         guard self.record.open == nil else {
             throw MeshError(
                 .conflict, "run \(self.turn.runID) has not ended",
+                hint: "cancel it first: 'meshnode runs cancel \(self.turn.runID)'")
+        }
+        if let lineage = self.record.lineage, lineage.isOpen == true {
+            throw MeshError(
+                .conflict,
+                "run \(self.turn.runID) goes on as \(lineage.successor ?? ""), which is reached through its id",
                 hint: "cancel it first: 'meshnode runs cancel \(self.turn.runID)'")
         }
         self.record.journal.removeSegments(in: &self.turn)

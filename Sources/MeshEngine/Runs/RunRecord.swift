@@ -29,8 +29,11 @@ struct RunRecord: Codable, Sendable {
         /// The step at which it differs, and when the attempt that found this began.
         var stallStep: String?
         var stallTried: UInt64?
-        /// The version that the next attempt of a stalled run tries.
-        var trial: String?
+        /// The code on which it has stalled so far, and the code that its next attempt tries.
+        var tried: [WorkerVersion]?
+        var trial: WorkerVersion?
+        /// Some names of the signals that it has not received.
+        var unreceived: [String]?
         /// Without a worker of its version, the run waits.
         var waitsForVersion: Bool?
         /// The steps that wait for a signal, in order. Never empty.
@@ -71,7 +74,7 @@ struct RunRecord: Codable, Sendable {
             case gates, admitted, history, timeout, watchers, dispatch, isScheduled, due, claim, failures, isParked
             case wasParked, stall, waits, sleepEnd, place, canceledWaits, questions, timeoutDue, timeoutLeft, budget
             case spent, needsWorker, stop, usage, unreported, waitStarts, stallStep, stallTried, trial
-            case waitsForVersion, receivers, hasUndo, undoing, hold
+            case waitsForVersion, receivers, hasUndo, undoing, hold, tried, unreceived
         }
 
         /// The gate that must admit the run before it can go on.
@@ -178,11 +181,12 @@ struct RunRecord: Codable, Sendable {
     var lineage: Lineage?
     /// Of a run that has ended, for its retry.
     var budget: Budget?
+    var timeout: UInt64?
 
     private enum CodingKeys: String, CodingKey {
         case agent, session, parent, fingerprint, created, retention, status, attempts, journal, order, slot, trace
         case open, owner, tokensPerDay, keyMarker, attachments, digitsDigest, tags, isDetached, code, copiedCode
-        case lineage, budget
+        case lineage, budget, timeout
     }
 
     /// The code that a replay is compared with.

@@ -43,6 +43,25 @@ enum SignalReceipt: Codable, Sendable {
 extension RunMachine {
     private var signals: SignalQueue { (try? self.turn.load(SignalQueue.key)) ?? SignalQueue() }
 
+    private mutating func save(_ queue: SignalQueue) {
+        self.turn.store(queue, as: SignalQueue.key)
+        self.record.open?.unreceived =
+            queue.waiting.isEmpty ? nil : Array(Set(queue.waiting.map(\.name)).sorted().prefix(4))
+    }
+
+    mutating func putBack(_ signal: RunSignal, of key: String) {
+        var queue = self.signals
+        guard case let token = digest(self.turn.runID, key).prefix(16) + " returned",
+            !queue.tokens.contains(String(token))
+        else { return }
+        (queue.waiting, queue.tokens) = (
+            [signal] + queue.waiting, (queue.tokens + [String(token)]).suffix(SignalQueue.countMax)
+        )
+        self.save(queue)
+        self.append(.ended(StepEnd(key: key, error: .canceled, at: self.turn.now)))
+        self.deliverSignals()
+    }
+
     mutating func receive(_ signal: RunSignal, token: String) throws(MeshError) {
         var queue = self.signals
         if let known = queue.tokens.first(where: { $0.hasPrefix(token.prefix { $0 != " " }) }) {
@@ -67,7 +86,7 @@ extension RunMachine {
                         <= SignalQueue.bytesMax
         else { return self.turn.reply(SignalReceipt.full) }
         queue.tokens = (queue.tokens + [token]).suffix(SignalQueue.countMax)
-        self.turn.store(queue, as: SignalQueue.key)
+        self.save(queue)
         self.deliverSignals()
         self.turn.reply(SignalReceipt.stored)
     }
@@ -92,7 +111,7 @@ extension RunMachine {
         for receiver in self.record.open?.receivers ?? [] {
             guard let index = queue.waiting.firstIndex(where: { $0.name == receiver.name }) else { continue }
             let signal = queue.waiting.remove(at: index)
-            self.turn.store(queue, as: SignalQueue.key)
+            self.save(queue)
             self.turn.cancelTimer(Self.timer(ofSleep: receiver.key))
             self.endWait(StepEnd(key: receiver.key, result: signal.input))
         }
@@ -110,7 +129,7 @@ extension RunMachine {
         guard var queue = bytes.flatMap({ try? JSON.decode(SignalQueue.self, from: $0) }) else { return }
         let own = self.signals
         (queue.waiting, queue.tokens) = (queue.waiting + own.waiting, queue.tokens + own.tokens)
-        self.turn.store(queue, as: SignalQueue.key)
+        self.save(queue)
     }
 }
 

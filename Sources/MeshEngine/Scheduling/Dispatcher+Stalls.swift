@@ -3,33 +3,35 @@ internal import MeshCore
 internal import MeshWorkers
 internal import Synchronization
 
-// A stalled run tries each worker that attaches after its last attempt began.
+// A stalled run tries the code of each attached worker once, and again when another worker with that code attaches.
 extension Dispatcher {
     private static let triesAtOnce = 16
 
     func offerStalledRuns() {
         let (workers, now) = (self.engine.workers?.workers.filter { !$0.draining } ?? [], wallClock())
-        let tries = self.shared.state.withLock { state -> [(run: String, entry: Backlog.Entry, version: String?)] in
+        let tries = self.shared.state.withLock { state -> [(String, Backlog.Entry, [WorkerVersion])] in
             state.arrivals = Dictionary(workers.map { ($0.instance, state.arrivals[$0.instance] ?? now) }) { $1 }
-            guard let latest = state.arrivals.values.max() else { return [] }
-            let tries = state.backlog.stalled.compactMap { run -> (String, Backlog.Entry, String?)? in
-                guard let entry = state.backlog.entries[run], case .stalled(let since) = entry.work.stage,
-                    since < latest
-                else { return nil }
-                let fresh = workers.filter {
-                    $0.agents.contains(entry.work.agent) && state.arrivals[$0.instance] ?? 0 > since
+            guard !state.backlog.stalled.isEmpty else { return [] }
+            var arrivals: [String: [WorkerVersion: UInt64]] = [:]
+            for worker in workers {
+                for agent in worker.agents where !worker.inactive.contains(agent) {
+                    let code = worker.versions?[agent] ?? WorkerVersion(version: nil, source: nil)
+                    let latest = max(arrivals[agent]?[code] ?? 0, state.arrivals[worker.instance] ?? 0)
+                    arrivals[agent, default: [:]][code] = latest
                 }
-                let versions = fresh.map { $0.versions?[entry.work.agent]?.name }
-                guard let first = versions.first else { return nil }
-                return (run, entry, versions.contains(entry.work.need?.version) ? entry.work.need?.version : first)
+            }
+            let tries = state.backlog.stalled.compactMap { run -> (String, Backlog.Entry, [WorkerVersion])? in
+                guard let entry = state.backlog.entries[run] else { return nil }
+                let codes = Self.untried(by: entry.work, among: arrivals[entry.work.agent] ?? [:])
+                return codes.isEmpty ? nil : (run, entry, codes)
             }
             for (run, entry, _) in tries { state.backlog.move(run, from: entry, to: .taken) }
             return tries
         }
         guard !tries.isEmpty else { return }
         self.engine.tasks.spawn {
-            try? await forEach(tries, atOnce: Self.triesAtOnce) { run, entry, version in
-                let command = RunActor.Command.tryVersion(version)
+            try? await forEach(tries, atOnce: Self.triesAtOnce) { run, entry, codes in
+                let command = RunActor.Command.tryCode(codes)
                 guard (try? await self.engine.actors.call(SystemPath.run(run), command, as: Ignored.self)) == nil
                 else { return }
                 var taken = entry
@@ -38,6 +40,14 @@ extension Dispatcher {
             } then: { _ in
             }
         }
+    }
+
+    /// The run's own version comes first.
+    private static func untried(by work: RunWork, among arrivals: [WorkerVersion: UInt64]) -> [WorkerVersion] {
+        guard case .stalled(let since, let tried) = work.stage else { return [] }
+        let codes = arrivals.filter { $1 > since || !tried.contains($0) && tried.count < RunWork.triesMax }.keys
+        let own = codes.filter { $0.name == work.need?.version }
+        return work.need?.waits == true ? own : own + codes.filter { !own.contains($0) }
     }
 
     func updateGauges() {

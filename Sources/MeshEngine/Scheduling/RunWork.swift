@@ -12,8 +12,8 @@ struct RunWork: Codable, Equatable, Sendable {
         case ready(due: UInt64?)
         /// An attempt on this node has claimed it.
         case claimed(host: String, token: String)
-        /// It waits for a worker that has attached after this time.
-        case stalled(since: UInt64)
+        /// It waits for a worker with other code, or one that has attached after this time.
+        case stalled(since: UInt64, tried: [WorkerVersion])
 
         private enum CodingKeys: String, CodingKey { case gated, ready, claimed, stalled }
     }
@@ -21,12 +21,14 @@ struct RunWork: Codable, Equatable, Sendable {
     /// What a run asks of its worker; see `Engine.route`.
     struct Need: Codable, Hashable, Sendable {
         var version: String?
+        /// Tells workers apart whose code has changed under one given version.
+        var source: String?
         var hasBegun: Bool?
         /// No other version will do.
         var waits: Bool?
         var suspicion: Int?
 
-        private enum CodingKeys: String, CodingKey { case version, hasBegun, waits, suspicion }
+        private enum CodingKeys: String, CodingKey { case version, source, hasBegun, waits, suspicion }
     }
 
     /// Runs that wait for the same thing.
@@ -37,6 +39,8 @@ struct RunWork: Codable, Equatable, Sendable {
     }
 
     static let prefix = "w/"
+    /// A stalled run tries no more kinds of code than this, until a new worker attaches.
+    static let triesMax = 16
 
     var agent: String
     var owner: String?
@@ -66,7 +70,7 @@ extension RunRecord {
             stage = .gated(suspect: self.parent?.gates.isEmpty == false ? gate.path : nil)
         } else if open.isParked {
             guard open.stall != nil else { return nil }
-            stage = .stalled(since: open.stallTried ?? 0)
+            stage = .stalled(since: open.stallTried ?? 0, tried: open.tried ?? [])
         } else {
             stage = .ready(due: open.due)
         }
@@ -81,8 +85,10 @@ extension RunRecord {
         guard self.attempts > 0 || open.undoing != nil else {
             return self.code?.version.map { RunWork.Need(version: $0) }
         }
+        let code = open.trial ?? self.code
         return RunWork.Need(
-            version: open.trial ?? self.code?.name, hasBegun: true, waits: open.waitsForVersion,
+            version: code?.name, source: code?.version == nil ? nil : code?.source, hasBegun: true,
+            waits: open.waitsForVersion,
             suspicion: open.failures < 2 ? nil : open.failures == 2 ? 1 : AgentRoute.suspicionMax)
     }
 }

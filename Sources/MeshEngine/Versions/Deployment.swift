@@ -35,6 +35,7 @@ extension Engine {
                 || need.hasBegun == true && self.deployment(of: agent)?.waits == true
         {
             (route.version, route.isShared) = (version, need.hasBegun != true)
+            if attached.contains(WorkerVersion(version: version, source: need.source)) { route.source = need.source }
         } else if attached.contains(where: { $0.version != nil }) {
             (route.version, route.isShared) = (self.deployment(of: agent)?.current(among: attached), true)
         }

@@ -113,7 +113,7 @@ final class WorkerExecution: Sendable {
                 do {
                     switch try WorkerLine(line) {
                     case .frame(.finish(let outcome)): return outcome
-                    case .frame(let frame): try self.handle(frame)
+                    case .frame(let frame): try await self.handle(frame)
                     case .refused(let key, let error):
                         try self.checkIsFree(key)
                         self.spawn(key, frames: nil) { throw error }
@@ -152,7 +152,7 @@ final class WorkerExecution: Sendable {
         throw AgentError(.invalidArgument, "its key is in use")
     }
 
-    private func handle(_ frame: WorkerFrame) throws {
+    private func handle(_ frame: WorkerFrame) async throws {
         switch frame {
         case .drain: self.attempt.change { $0.shouldYield = !self.isEphemeral }
         case .stopped, .finish: break
@@ -164,7 +164,7 @@ final class WorkerExecution: Sendable {
         case .end(let key, let outcome):
             if key == WorkerFrame.body { try self.checkIsFree(key) }
             self.state.withLock { $0.open[key] }?.frames?.yield(.end(outcome))
-        case .cancel(let key): self.cancel(key)
+        case .cancel(let key): await self.cancel(key)
         case .skip(let key): self.attempt.change { $0.replay?.skip(prefix: key) }
         case .stall(let key, let reason): self.attempt.note(RunStall(at: key, String(reason.prefix(1_024))))
         case .step(let key, let step):
@@ -191,17 +191,25 @@ final class WorkerExecution: Sendable {
     }
 
     /// Code that does not fit the journal must not cancel a question or a child that fitting code waits for.
-    private func cancel(_ key: String) {
-        guard let task = self.state.withLock({ $0.open[key] })?.task else { return }
-        let (start, isSafe) = self.attempt.state.withLock { state in
+    private func cancel(_ key: String) async {
+        let (task, attempt) = (self.state.withLock { $0.open[key] }?.task, self.attempt)
+        let (start, isSafe, isReceive) = attempt.state.withLock { state in
             let start = state.history.steps[key]?.start
-            return (start, state.stall == nil && state.replay?.patience(for: start) == nil)
+            return (start, state.stall == nil && state.replay?.patience(for: start) == nil, state.receives[key] != nil)
         }
-        guard let start, !isSafe else { return task.cancel() }
-        self.attempt.service.engine.tasks.spawn { [attempt = self.attempt] in
+        guard task != nil || isReceive else { return }
+        let cancel: @Sendable () async -> Void = {
+            task?.cancel()
+            // The signal is back in the queue before the function's next step.
+            guard isReceive else { return }
+            await task?.value
+            await attempt.returnSignal(of: key)
+        }
+        guard let start, !isSafe else { return await cancel() }
+        attempt.service.engine.tasks.spawn {
             guard let outcome = try? await attempt.awaitReplay(before: start) as RunStall?? else { return }
             if let stall = outcome { return attempt.note(stall) }
-            if attempt.state.withLock({ $0.stall == nil }) { task.cancel() }
+            if attempt.state.withLock({ $0.stall == nil }) { await cancel() }
         }
     }
 

@@ -35,6 +35,8 @@ public struct AgentRoute: Codable, Hashable, Sendable {
     public var agent: String
     /// The `WorkerVersion.name` that they must have. Nil admits all.
     public var version: String?
+    /// The source that they must have. Nil admits all.
+    public var source: String?
     /// Also admits the workers without a given version.
     public var isShared = false
     /// Above 0 for a run that may be the one that crashes its workers. It then shares a worker with few others of its kind.
@@ -43,6 +45,7 @@ public struct AgentRoute: Codable, Hashable, Sendable {
     public init(_ agent: String) { self.agent = agent }
 
     func admits(_ code: WorkerVersion?) -> Bool {
-        self.version == nil || self.version == code?.name || self.isShared && code?.version == nil
+        guard self.source == nil || self.source == code?.source else { return false }
+        return self.version == nil || self.version == code?.name || self.isShared && code?.version == nil
     }
 }

@@ -139,8 +139,11 @@ public final class WorkerHub: Sendable {
                 guard let slot = self.openSlot(on: connection, for: target) else { continue }
                 defer { slot.close() }
                 return try await body(slot.channel)
-            case .remote(let node, _):
-                let result = try await self.pipes.withPipe(to: node, request: JSON.encode(target)) { pipe -> Result? in
+            case .remote(let node, let chosen):
+                // A node that reports no versions knows no routes.
+                let knowsRoutes = self.state.withLock { $0.table.worker(chosen, on: node)?.versions } != nil
+                let request = JSON.encode(knowsRoutes ? target : target.general)
+                let result = try await self.pipes.withPipe(to: node, request: request) { pipe -> Result? in
                     guard let name = try? await pipe.receive() else { return nil }
                     let instance = String(decoding: name, as: UTF8.self)
                     defer { self.change { $0.release(grant, of: target) } }

@@ -55,6 +55,11 @@ async def run_branches(execution: Execution, scope: Scope, key: str, starts: Seq
     if decisive is None and decided is None:
         return (tuple if kind == "zip" else list)(task.result() for task in tasks)
 
+    for task in reversed(tasks) if kind == "race" else ():
+        # A signal that has lost the race stays for the next wait.
+        if task is not decisive and not task.cancelled() and task in execution.last_receives:
+            execution.cancel(execution.last_receives[task])
+
     async def number() -> int | None:
         return tasks[decisive] if decisive else None
 

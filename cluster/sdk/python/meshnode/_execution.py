@@ -7,6 +7,7 @@ import contextlib
 import logging
 import threading
 import time
+import weakref
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, NamedTuple, NoReturn
 
@@ -63,6 +64,8 @@ class Execution:
         """Nothing more may be sent about its steps, not even that they were canceled."""
         self.busy_tasks: list[asyncio.Task[Any]] = []
         """The tasks that are inside a step's function."""
+        self.last_receives: weakref.WeakKeyDictionary[asyncio.Task[Any], str] = weakref.WeakKeyDictionary()
+        """For each task whose latest request is the wait for a signal, its key."""
         self.listeners: dict[str, Callable[[Frame], None]] = {}
         """Receivers of a child's chunks, by key."""
         self.has_deploys = "deploys" in connection.features
@@ -118,12 +121,19 @@ class Execution:
         self.send(kind, key, fields, field, value)
         answer: asyncio.Future[Frame] = self.loop.create_future()
         self.requests[key], self.active_at = Request(kind, answer, scope), time.monotonic()
+        task = asyncio.current_task()
+        assert task is not None
+        if kind == "receive":
+            self.last_receives[task] = key
+        else:
+            self.last_receives.pop(task, None)
         try:
             return await answer
         except asyncio.CancelledError:
             self.requests.pop(key, None)
             is_over = not answer.cancelled() and answer.done() and answer.result()["type"] == "result"
-            if kind in ("step", "call", "sleep", "ask", "receive") and not is_over:
+            # A signal that has come too late returns to the run's queue.
+            if kind == "receive" or (kind in ("step", "call", "sleep", "ask") and not is_over):
                 self.cancel(key)
             raise
 

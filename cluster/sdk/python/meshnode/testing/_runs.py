@@ -302,6 +302,10 @@ class FakeRun:
             if step.child is not None:
                 step.child.stop({}, "canceled")
             self._announce(key, has_ended=True)
+        elif step is not None and step.frame["type"] == "receive" and step.result and "value" in step.result:
+            self.signals.insert(0, (step.frame["name"], step.result["value"]))
+            step.result, step.is_canceled = None, True
+            self._deliver_signals()
 
     def _undoable(self) -> list[str]:
         """Newest first."""

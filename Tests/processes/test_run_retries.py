@@ -1,0 +1,143 @@
+"""A retry repeats no effect and loses no signal, also together with children, races, undo, sessions and other code."""
+
+import unittest
+
+from support import wait_until
+from test_run_engine import EngineCase
+
+AGENTS = """
+async def effect(ctx: Context, name: str) -> None:
+    await note(f"{name}.{ctx.idempotency_key}")
+
+async def need(gate: str) -> None:
+    if not os.path.exists(gate):
+        raise ConnectionError(f"{gate} is down")
+
+@mesh.agent
+async def listening(text: str, ctx: Context) -> list[str]:
+    await ctx.receive("go")
+    return [await ctx.race([ctx.receive("a"), ctx.receive("b")]) for _ in range(2)]
+
+@mesh.agent
+async def buying(text: str, ctx: Context) -> None:
+    async def pay() -> None:
+        await effect(ctx, "pay")
+        await until("bank")
+
+    await ctx.with_options(undo=lambda _: None).step("reserve", effect, ctx, "reserve")
+    await ctx.step("pay", pay)
+
+@mesh.agent
+async def slow(text: str, ctx: Context) -> None:
+    await ctx.step("begin", note, "slow.begin")
+    await ctx.sleep(600)
+
+@mesh.agent
+async def racing(text: str, ctx: Context) -> str:
+    await ctx.race([("slow", text), ctx.receive("win")])
+    await ctx.step("report", need, "reports")
+    return "done"
+
+@mesh.agent
+async def counting(total: int, ctx: Context) -> int:
+    if (amount := await ctx.receive("add", int)) == 0:
+        return total
+    await ctx.continue_as_new(total + amount)
+
+@mesh.agent
+async def failing(text: str, ctx: Context) -> None:
+    await ctx.step("call", need, "never")
+
+@mesh.agent
+async def forgiving(text: str, ctx: Context) -> str:
+    try:
+        await ctx.call("failing", text)
+    except Exception:
+        return "handled"
+"""
+CHANGING = """
+@mesh.agent(version="1")
+async def chat(text: str, ctx: Context) -> None:
+    await ctx.step("prepare", lambda prompt: None, PROMPT)
+    if text == "first":
+        await ctx.receive("go")
+    await ctx.step("reply", note, f"chat.{text}")
+"""
+
+
+class Retries(EngineCase):
+    @classmethod
+    def setUpClass(cls):
+        super().setUpClass()
+        cls.worker(AGENTS)
+
+    def signal(self, run, name, value=None):
+        self.request("POST", f"/v1/runs/{run}/signals/{name}", {"input": value}, status=202)
+
+    def retry(self, run, **body):
+        return self.request("POST", f"/v1/runs/{run}/retry", body, status=202)["id"]
+
+    def test_a_signal_that_loses_a_race_stays_for_the_next_wait(self):
+        run = self.start("listening")
+        self.signal(run, "a", "A")
+        self.signal(run, "b", "B")
+        wait_until("it names them", lambda: "go (it has signals for a, b)" in self.view(run)["waiting_for"])
+        self.signal(run, "go")
+        self.assertEqual(sorted(self.wait_run(run)["output"]), ["A", "B"])
+
+    def test_only_a_step_that_was_undone_gets_a_new_idempotency_key(self):
+        run = self.start("buying")
+        wait_until("it pays", lambda: self.notes("pay"))
+        self.cancel(run)
+        self.wait_run(run, "canceled")
+        self.open("bank")
+        self.wait_run(self.retry(run))
+        self.assertEqual([len(self.notes(name)) for name in ("reserve", "pay")], [2, 2])
+        self.assertEqual([len(set(self.notes(name))) for name in ("reserve", "pay")], [2, 1])
+
+    def test_a_race_that_was_decided_is_not_run_again(self):
+        run = self.start("racing")
+        wait_until("the child sleeps", lambda: "sleep" in str(self.get("/v1/runs?agent=slow")["runs"]))
+        self.signal(run, "win")
+        self.wait_run(run, "failed")
+        self.open("reports")
+        self.assertEqual(self.wait_run(self.retry(run))["output"], "done")
+        self.assertEqual(len(self.get("/v1/runs?agent=slow")["runs"]), 1)
+
+    def test_the_first_id_outlasts_a_cleanup_and_an_invalid_signal(self):
+        run = self.start("counting", 0)
+        self.signal(run, "add", 3)
+        second = self.wait_run(run)["continued_as"]
+        self.assertEqual(self.request("POST", "/v1/runs/delete?agent=counting")["count"], 0)
+        self.signal(run, "add", "three")
+        self.wait_run(second, "failed")
+        retry = self.retry(run)
+        self.signal(run, "add", 0)
+        self.assertEqual(self.wait_run(retry)["output"], 3)
+
+    def test_a_bulk_retry_leaves_a_child_whose_parent_has_handled_its_failure(self):
+        self.assertEqual(self.ask("forgiving")["output"], "handled")
+        self.assertEqual(self.request("POST", "/v1/runs/retry?agent=failing")["count"], 0)
+
+    def test_a_stalled_run_keeps_its_place_in_its_session_and_finds_code_that_is_attached(self):
+        old = self.worker(f"PROMPT = 'old'\n{CHANGING}")
+        first, second = (self.start("chat", text, session="ann") for text in ("first", "second"))
+        other = self.start("chat", "first")
+        wait_until("they wait", lambda: all("signal" in self.view(run)["waiting_for"] for run in (first, other)))
+        self.end(old)
+        self.worker(f"PROMPT = 'new'\n{CHANGING}")
+        self.signal(first, "go")
+        wait_until("it has stalled", lambda: "runs retry" in self.view(first)["waiting_for"])
+        self.assertEqual(self.request("POST", "/v1/runs/retry?agent=chat")["count"], 0)
+        self.retry(first, accept_changes=True)
+        self.wait_run(second)
+        self.assertEqual(self.notes("chat"), ["chat.first", "chat.second"])
+
+        # The version is the same, and the source is neither of the two.
+        self.worker(f"PROMPT = 'old'  # restored\n{CHANGING}")
+        self.signal(other, "go")
+        self.wait_run(other)
+
+
+if __name__ == "__main__":
+    unittest.main()
