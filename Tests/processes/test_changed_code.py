@@ -10,6 +10,7 @@ import os
 import random
 import textwrap
 from collections import Counter
+from contextlib import suppress
 from typing import Annotated, TypedDict
 
 from agent_support import AgentCase
@@ -87,8 +88,11 @@ class ChangedCode(AgentCase):
         async def as_cart(ctx, name, value) -> Cart:
             return Cart(item=await effect(ctx, name, value))
 
-        mesh = AgentMesh(data=self.node.data, drain_timeout=0)
-        exec("".join(sources), {"mesh": mesh, "Context": Context, "Cart": Cart, "effect": effect, "as_cart": as_cart})
+        mesh, modules = AgentMesh(data=self.node.data, drain_timeout=0), {"asyncio": asyncio, "suppress": suppress}
+        exec(
+            "".join(sources),
+            {"mesh": mesh, "Context": Context, "Cart": Cart, "effect": effect, "as_cart": as_cart} | modules,
+        )
         return mesh
 
     def effects_of(self, agent):
@@ -100,6 +104,10 @@ class ChangedCode(AgentCase):
         new = {name: old[name].replace(*(indented(each) for each in CHANGES[name][:2])) for name in CHANGES}
         new["patched"] = definition("patched", ORIGINAL.replace(PAY, f'if await ctx.patched("a"): {CHECK}{PAY}'))
         new["appended"] = definition("appended", ORIGINAL + CHECK)
+        old["unlimited"], new["unlimited"] = (
+            definition("unlimited", f"with suppress(TimeoutError): await {wait}{ORIGINAL}")
+            for wait in ("asyncio.wait_for(ctx.sleep(600), 0.3)", "ctx.sleep(600)")
+        )
         new.update({name: old[name].replace("10", "20") for name in ("accepted", "redone")})
         async with self.deploy(old.values()):
             runs = {name: await client.start(name, "first") for name in old}
@@ -112,6 +120,7 @@ class ChangedCode(AgentCase):
                     self.assertEqual((info.status, info.stalled and info.stalled.step), ("running", step), info)
                     self.assertIn("meshnode runs retry", info.waiting_for)
                     self.assertEqual(self.effects_of(name), ["reserve", "pay"])
+            self.assertEqual((await settled(runs["unlimited"])).stalled.step, "sleep#0")
             await runs["patched"].result()
             await (await client.start("patched", "second")).wait()
             self.assertEqual(self.effects_of("patched"), ["reserve", "pay", "send", "reserve", "check", "pay"])
@@ -123,7 +132,7 @@ class ChangedCode(AgentCase):
             self.assertEqual((await (await runs["redone"].retry()).wait()).status, "input_required")
             self.assertEqual(self.effects_of("redone"), ["reserve", "pay", "pay"])
         async with self.deploy(old.values()):
-            for name in CHANGES:
+            for name in [*CHANGES, "unlimited"]:
                 await runs[name].result()
                 self.assertEqual(self.effects_of(name), ["reserve", "pay", "send"], name)
 
@@ -281,6 +290,37 @@ class ChangedCode(AgentCase):
                 infos = await asyncio.gather(*map(settled, some))
                 self.assertEqual([(info.output, info.stalled) for info in infos[:3]], [("yes", None)] * 3)
         self.assertEqual((infos[3].stalled.step, effects), ("own#0", before))
+
+    @with_mesh
+    async def test_a_graph_continues_after_one_of_its_parallel_nodes(self, mesh):
+        saver = MeshSaver(mesh)
+        self.addCleanup(saver.close)
+
+        @mesh.agent
+        def halfway(ctx: BlockingContext) -> list[str]:
+            builder, config = StateGraph(Log), {"configurable": {"thread_id": ctx.run_id}}
+
+            def quick(_):
+                ctx.sleep(0.3)  # The next step comes after the checkpoint before this node has been saved.
+                return {"log": [ctx.step("quick", str, "a")]}
+
+            builder.add_node("quick", quick).add_edge(START, "quick")
+            builder.add_node("slow", lambda _: {"log": [ctx.receive("go")]}).add_edge(START, "slow")
+            graph = builder.compile(checkpointer=saver)
+            return graph.invoke(None if saver.get_tuple(config) else {"log": []}, config)["log"]
+
+        async def is_halfway():
+            found = await saver.aget_tuple({"configurable": {"thread_id": run.id}})
+            return found and any(write[1:] == ("log", ["a"]) for write in found.pending_writes)
+
+        mesh.drain_timeout = 0
+        async with mesh:
+            run = await mesh.start(halfway)
+            await eventually(is_halfway)
+        await run.signal("go", "b")
+        async with mesh:
+            info = await settled(run)
+        self.assertEqual((info.stalled, info.output), (None, ["a", "b"]))
 
 
 def indented(text):

@@ -6,7 +6,6 @@ import asyncio
 import contextlib
 import logging
 import threading
-import time
 import weakref
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, NamedTuple, NoReturn
@@ -74,8 +73,6 @@ class Execution:
         self.continuation: Frame | None = None
         """The `continue` of the `finish` frame."""
         self.requests: dict[str, Request] = {}
-        self.active_at = 0.0
-        """When the last request was sent or answered."""
         self.timeouts = Timeouts(self)
         self.undo = None if frame.get("undo") is None else Undo(self, frame["undo"])
         self._suspended: list[asyncio.Future[NoReturn]] = []
@@ -93,12 +90,11 @@ class Execution:
             if listener := self.listeners.get(frame["key"]):
                 listener(frame)
         elif kind in ("result", "execute", "recorded", "absent"):
-            self.active_at = time.monotonic()
             request = self.requests.pop(frame["key"], None)
             if request is not None and not request.answer.done():
+                self.timeouts.note_activity(request.scope)
                 request.answer.set_result(frame)
         elif kind == "canceled":
-            self.active_at = time.monotonic()
             self.timeouts.note_canceled(frame["key"])
 
     def stop(self) -> None:
@@ -120,7 +116,8 @@ class Execution:
             await self.suspend()
         self.send(kind, key, fields, field, value)
         answer: asyncio.Future[Frame] = self.loop.create_future()
-        self.requests[key], self.active_at = Request(kind, answer, scope), time.monotonic()
+        self.requests[key] = Request(kind, answer, scope)
+        self.timeouts.note_activity(scope)
         task = asyncio.current_task()
         assert task is not None
         if kind == "receive":

@@ -29,7 +29,7 @@ _KEYED_MODULES = frozenset(
 
 
 class Scope:
-    __slots__ = ("_counts", "_outer", "created_by", "package", "prefix", "timeouts", "timers")
+    __slots__ = ("_counts", "_outer", "active_at", "created_by", "package", "prefix", "timeouts", "timers")
 
     def __init__(self, package: str, timeouts: Timeouts, prefix: str = "", outer: Scope | None = None) -> None:
         self.package = package
@@ -37,6 +37,8 @@ class Scope:
         self.created_by: tuple[str, Scope] | None = None
         """For the scope of a task: the top-level package of its function, and its creator's scope."""
         self.prefix, self.timeouts, self._outer = prefix, timeouts, outer
+        self.active_at = 0.0
+        """When a request in or below this scope was last sent or answered. Kept only while a replay needs it."""
         self.timers: list[Timer] = []
         """The timeouts that were started in this scope, the oldest first. Some may have ended."""
         self._counts: dict[str, int] = {}

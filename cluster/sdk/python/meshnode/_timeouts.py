@@ -25,9 +25,12 @@ if TYPE_CHECKING:
 
 # asyncio has no hook for timeouts, so they are recognized by the callbacks of their timers.
 _CALLBACKS = {("asyncio.tasks", "_release_waiter"), ("asyncio.timeouts", "_on_timeout")}
+_SLEEP_CALLBACK = ("asyncio.futures", "_set_result_unless_cancelled")
 _POLL_SECONDS, _POLL_SECONDS_MAX = 0.002, 0.1
 # How long other tasks under a timeout may be silent before it fires. The node stalls a silent replay after 2 s.
 _PATIENCE_SECONDS = 1
+# How long changed code may wait for nothing but canceled steps before its run stalls.
+_STUCK_SECONDS = 3
 
 
 class Timer:
@@ -67,6 +70,8 @@ class Timeouts:
         self._execution = execution
         self.tasks: weakref.WeakKeyDictionary[asyncio.Task[Any], Scope] = weakref.WeakKeyDictionary()
         """The tasks that have a scope of their own."""
+        self.sleeps_until = 0.0
+        """The loop's time at which the last `asyncio.sleep` ends."""
         self._canceled: set[str] = set()
         self._helpers: set[asyncio.Task[Any]] = set()
 
@@ -78,6 +83,12 @@ class Timeouts:
         if execution.undo is not None and execution.undo.suspends(timer.scope):
             return True
         return any(each.kind == "end" and timer.scope in each.scopes for each in execution.requests.values())
+
+    def note_activity(self, scope: Scope | None) -> None:
+        if self._canceled and scope is not None:
+            now = time.monotonic()
+            for each in scope.chain():
+                each.active_at = now
 
     def note_cancel(self, key: str) -> None:
         """The handler has canceled a step."""
@@ -96,28 +107,38 @@ class Timeouts:
         """The node has answered that an earlier execution canceled the step."""
         self._canceled.add(key)
         if (request := self._execution.requests.get(key)) is not None and request.scope is not None:
+            self.note_activity(request.scope)
             self._spawn(self._fire_again(key, request.scope))
 
     async def _fire_again(self, key: str, scope: Scope) -> None:
         execution, pause = self._execution, _POLL_SECONDS
-        position: int | None = None
+        position, has_peeked = None, False
         while key in execution.requests:
-            active_at = execution.active_at
+            since = time.monotonic()
             await asyncio.sleep(pause)
             pause = min(pause * 2, _POLL_SECONDS_MAX)
-            if key not in execution.requests or not (timers := _active(scope)):
-                continue
-            if position is None:
+            if key not in execution.requests:
+                return
+            if (timers := _active(scope)) and not has_peeked:
                 recorded = await execution.request("peek", f"{key}/timeout", {})
-                if (position := _json.decode(recorded.get("value") or "0")) is None:
-                    return
-            elif position < len(timers) and active_at == execution.active_at and self._has_settled(timers[position]):
-                execution.active_at = time.monotonic()
-                timers[position].expire()
+                position, has_peeked = _json.decode(recorded.get("value") or "0"), True
+            elif position is not None and position < len(timers):
+                if timers[position].scope.active_at < since and self._has_settled(timers[position]):
+                    self.note_activity(scope)
+                    timers[position].expire()
+            elif self._is_stuck(scope.chain()[-1]):
+                await execution.stall(key, f"the code waits for step {key}, which the earlier code canceled")
+
+    def _is_stuck(self, root: Scope) -> bool:
+        """Whether changed code has lost what canceled a step, such as its timeout."""
+        execution = self._execution
+        idle = min(time.monotonic() - root.active_at, execution.loop.time() - self.sleeps_until)
+        only_waits = execution.requests.keys() <= self._canceled and not execution.busy_tasks
+        return execution.has_changed and only_waits and idle > _STUCK_SECONDS
 
     def _has_settled(self, timer: Timer) -> bool:
         """Whether all that runs under the timer has replayed its steps, and waits for one that was canceled."""
-        if time.monotonic() - self._execution.active_at > _PATIENCE_SECONDS:
+        if time.monotonic() - timer.scope.active_at > _PATIENCE_SECONDS:
             return True
         below = {key: each.scopes for key, each in self._execution.requests.items() if timer.scope in each.scopes}
         blocked = {scope for scopes in below.values() for scope in scopes}
@@ -148,9 +169,13 @@ def watch_timers(loop: asyncio.AbstractEventLoop) -> None:
 def _schedule(
     schedule: Callable[..., asyncio.TimerHandle], when: float, callback: Any, *arguments: Any, **options: Any
 ) -> asyncio.TimerHandle:
-    scope = current_scope.get()
-    if scope is None or (getattr(callback, "__module__", ""), getattr(callback, "__name__", "")) not in _CALLBACKS:
+    if (scope := current_scope.get()) is None:
         return schedule(when, callback, *arguments, **options)
+    if (name := (getattr(callback, "__module__", ""), getattr(callback, "__name__", ""))) not in _CALLBACKS:
+        handle = schedule(when, callback, *arguments, **options)
+        if name == _SLEEP_CALLBACK and isinstance(handle, asyncio.TimerHandle):
+            scope.timeouts.sleeps_until = max(scope.timeouts.sleeps_until, handle.when())
+        return handle
     timer = Timer(scope, callback, arguments)
     timer.handle = schedule(when, timer.expire, **options)
     scope.timers = [*(each for each in scope.timers if each.is_active), timer]

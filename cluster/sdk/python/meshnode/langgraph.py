@@ -8,6 +8,7 @@ import builtins
 import contextlib
 import hashlib
 import secrets
+import weakref
 from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Iterable, Iterator, Sequence
 from typing import Any, TypeVar
 
@@ -28,7 +29,7 @@ from . import _json
 from ._context import current_context
 from ._entries import Space
 from ._errors import Conflict, NotFound
-from ._graph_steps import steps_of
+from ._graph_steps import GraphSteps, steps_of
 from ._http import Transport
 from ._mesh import AgentMesh
 from ._threads import LoopThread, block, block_iterating
@@ -62,6 +63,9 @@ class MeshSaver(BaseCheckpointSaver[str]):
             self._mesh._transport = Transport(lambda: mesh._transport.find())
         self._keys, self._artifacts = Space(self._mesh, "kv"), Space(self._mesh, "artifacts")
         self._thread = LoopThread("MeshSaver")
+        # By thread, because LangGraph saves the writes of parallel nodes outside the run's context.
+        self._steps: weakref.WeakValueDictionary[str, GraphSteps] = weakref.WeakValueDictionary()
+        self._saving: weakref.WeakValueDictionary[str, asyncio.Lock] = weakref.WeakValueDictionary()
 
     def __enter__(self) -> MeshSaver:
         return self
@@ -198,19 +202,22 @@ class MeshSaver(BaseCheckpointSaver[str]):
             self._list(_config(thread, namespace, get_checkpoint_id(config)), limit=1)
         ) as found:
             newest = await anext(found, None)
-        if newest is not None and (context := current_context.get()) is not None:
-            stored = []
-            with contextlib.suppress(NotFound):
-                stored = _json.decode((await self._artifacts.get(self._steps_key(thread))).value)
-            steps_of(context).resume(context, stored)
+        if (context := current_context.get()) is not None:
+            steps = self._steps[thread] = steps_of(context)
+            if newest is not None:
+                stored = []
+                with contextlib.suppress(NotFound):
+                    stored = _json.decode((await self._artifacts.get(self._steps_key(thread))).value)
+                steps.resume(context, stored)
         return newest
 
     async def _save_steps(self, thread: str) -> None:
-        if (context := current_context.get()) is not None:
-            steps, key = steps_of(context), self._steps_key(thread)
-            while len(prefixes := sorted(steps.prefixes.copy())) > steps.saved.get(key, 0):
-                await self._artifacts.put(key, _json.encode(prefixes))
-                steps.saved[key] = len(prefixes)
+        if (steps := self._steps.get(thread)) is not None and steps.prefixes:
+            key = self._steps_key(thread)
+            async with self._saving.setdefault(thread, asyncio.Lock()):
+                if len(prefixes := sorted(steps.prefixes.copy())) > steps.saved.get(key, 0):
+                    await self._artifacts.put(key, _json.encode(prefixes))
+                    steps.saved[key] = len(prefixes)
 
     async def _list(
         self,

@@ -64,6 +64,21 @@ async def inner_fires(ctx: Context) -> None:
     await asyncio.wait_for(inner(), 60)
 
 
+async def beside_a_busy_task(ctx: Context) -> None:
+    async def limited() -> None:
+        await asyncio.wait_for(helper(ctx), LIMIT)
+
+    async def busy() -> None:
+        while True:
+            await ctx.history()
+
+    task = asyncio.create_task(busy())
+    try:
+        await asyncio.create_task(limited())
+    finally:
+        task.cancel()
+
+
 WAITS: dict[str, Callable[[Context], Awaitable[Any]]] = {
     "step": lambda ctx: asyncio.wait_for(ctx.step("hang", hang), LIMIT),
     "call": lambda ctx: asyncio.wait_for(ctx.call("stuck"), LIMIT),
@@ -74,6 +89,7 @@ WAITS: dict[str, Callable[[Context], Awaitable[Any]]] = {
     "gather": lambda ctx: asyncio.wait_for(asyncio.gather(helper(ctx), helper(ctx, 5)), LIMIT),
     "zip": lambda ctx: asyncio.wait_for(ctx.zip(helper(ctx), helper(ctx, 5)), LIMIT),
     "parallel": lambda ctx: asyncio.gather(asyncio.wait_for(helper(ctx), LIMIT), ctx.step("other", echo, 1)),
+    "busy": beside_a_busy_task,
     "block": in_block,
     "outer": outer_fires,
     "inner": inner_fires,
