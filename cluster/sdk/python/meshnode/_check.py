@@ -44,7 +44,8 @@ def _describe(result: Frame) -> str:
     place = f" at {stall['step']}" if stall.get("step") else ""
     text = f"run {result['run']} of {result['agent']} would stall{place}: {stall['reason']}"
     if result.get("attached"):
-        text += f" (a worker of its version {version} is still attached; keep that until the run has ended)"
+        own = f"its version {version}" if version else "its own code"
+        text += f" (a worker of {own} is still attached; keep that until the run has ended)"
     return "".join(each if each.isprintable() else repr(each)[1:-1] for each in text)
 
 
