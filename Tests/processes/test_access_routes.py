@@ -163,7 +163,12 @@ ROUTES = {
     for method in line.split()[0].split(",")
 }
 # A body with which a route gets as far as looking for its run.
-BODIES = {"/v1/runs/{id}/resume": {"input": True}}
+BODIES = {
+    "/v1/runs/{id}/resume": {"input": True},
+    "/v1/runs/{id}/retry": {},
+    "/v1/runs/{id}/signals/{name}": {},
+    **{f"/v1/runs/{action}": {"status": "input_required"} for action in ("cancel", "retry", "delete")},
+}
 
 
 def filled(path, **values):

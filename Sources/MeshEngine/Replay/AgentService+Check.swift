@@ -7,7 +7,7 @@ extension AgentService {
 
     /// Replays the open runs of a worker's agents on it, and tells it which would stall.
     public func check(workerOn socket: any WorkerSocket) async {
-        await self.engine.workers?.serve(socket) { worker in
+        await self.engine.workers?.serveCheck(socket) { worker in
             guard self.caller.seesOthers else {
                 throw MeshError(
                     .unauthenticated, "a check reads the runs of all callers",

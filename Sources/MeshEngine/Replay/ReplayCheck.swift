@@ -29,7 +29,9 @@ struct ReplayCheck: Sendable {
     private(set) var progress = ContinuousClock.now
 
     init(_ history: RunHistory, for code: WorkerVersion?) {
-        self.isChanged = code?.differs(from: history.record.writer) ?? false
+        // An SDK that reports no source may have written the journal with any code.
+        let isUnknown = history.record.writer?.source == nil && code?.source != nil && !history.steps.isEmpty
+        self.isChanged = isUnknown || code?.differs(from: history.record.writer) == true
         for (key, step) in history.steps {
             let outer = StepKey.outerKeys(of: key).compactMap { history.steps[$0] }
             guard key != WorkerFrame.body, ![Self.patchKind, "timeout"].contains(step.start.kind),

@@ -17,7 +17,9 @@ enum StepMatch {
         if old.kind != start.kind || check != nil && old.name != start.name {
             reason = "step \(key) was recorded as \(Self.title(old)), and is now \(Self.title(start))"
         } else if check != nil, let prompt, let asked = history.question(at: key)?.prompt,
-            asked != prompt && (isChanged || Self.withoutTimes(asked) != Self.withoutTimes(prompt))
+            asked != prompt
+                && (isChanged && history.record.writer?.source != nil
+                    || Self.withoutTimes(asked) != Self.withoutTimes(prompt))
         {
             reason = "step \(key) asked \(Self.quoted(asked)), and now asks \(Self.quoted(prompt))"
         } else if !Self.agree(old.digest, start.digest, isChanged: isChanged), !isAccepted || prompt != nil {

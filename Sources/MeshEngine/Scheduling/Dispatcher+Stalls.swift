@@ -51,6 +51,7 @@ extension Dispatcher {
     }
 
     func updateGauges() {
+        guard !self.engine.settings.isEphemeral else { return }
         let counts = self.shared.state.withLock { state in
             var counts = Dictionary(uniqueKeysWithValues: state.stalledAgents.map { ($0, 0) })
             for run in state.backlog.stalled { counts[state.backlog.entries[run]?.work.agent ?? "", default: 0] += 1 }

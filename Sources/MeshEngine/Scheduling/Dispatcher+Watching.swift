@@ -13,6 +13,7 @@ extension Dispatcher {
     func run() async {
         let period = self.engine.settings.checkPeriod
         var checked = ContinuousClock.now
+        self.updateGauges()
         while (try? await Task.sleep(for: period / 4)) != nil {
             guard self.engine.mesh.usesPartitionKeys else { continue }
             await self.followLeaderships()

@@ -65,8 +65,9 @@ extension WorkerHub {
     }
 
     /// Calls `check` once the worker has greeted, and then closes the connection.
-    public func serve(_ socket: any WorkerSocket, check: @escaping @Sendable (CheckedWorker) async throws -> Void) async
-    {
+    public func serveCheck(
+        _ socket: any WorkerSocket, _ check: @escaping @Sendable (CheckedWorker) async throws -> Void
+    ) async {
         await WorkerConnection(hub: self, socket: socket, isRestricted: true).run(.check(check))
     }
 }
