@@ -8,7 +8,11 @@ build_flags=(--explicit-target-dependency-import-check error --disable-index-sto
 swift_build() { SWIFT_DETERMINISTIC_HASHING=1 swift build "$@"; }
 
 # Tests and the demo use debug, which compiles several times faster. Benchmarks and scripts/stress use release.
-build() { swift_build --configuration debug "${build_flags[@]}" -debug-info-format none "$@"; }
+# Each batch of a module's files reads all the others again, so there is one batch for each core.
+build() {
+    swift_build --configuration debug "${build_flags[@]}" -debug-info-format none \
+        -Xswiftc -driver-batch-size-limit -Xswiftc 500 "$@"
+}
 # Built alone, the daemon has the Swift runtime linked in, as in the packages.
 build_release() {
     local is_static=0

@@ -1,4 +1,4 @@
-"""Runs the process tests, two files at a time, since most of what they do is wait.
+"""Runs the process tests, three files at a time, since most of what they do is wait.
 
 usage: MESHNODE=.build/debug/meshnode Tests/processes/run.py [FILE...]
 
@@ -14,7 +14,7 @@ import threading
 import time
 
 FOLDER = pathlib.Path(__file__).resolve().parent
-LANES = 2
+LANES = 3
 # These keep a mesh of debug builds busy. With less than two cores its leaders miss heartbeats, and so do those of a
 # mesh beside it, so they run when all other files have ended.
 ALONE = {"test_agents_mesh", "test_getting_started", "test_run_costs", "test_run_faults", "test_status"}
@@ -22,7 +22,7 @@ ALONE = {"test_agents_mesh", "test_getting_started", "test_run_costs", "test_run
 
 class Lanes:
     def __init__(self, files):
-        # Long files have long tests; the longest begin first, so that both lanes end at about the same time.
+        # Long files have long tests; the longest begin first, so that all lanes end at about the same time.
         self.waiting = sorted(files, key=lambda file: file.stat().st_size)
         self.lock = threading.Lock()
         self.took, self.failed, self.count = [], [], 0
