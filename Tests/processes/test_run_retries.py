@@ -63,6 +63,16 @@ async def chat(text: str, ctx: Context) -> None:
         await ctx.receive("go")
     await ctx.step("reply", note, f"chat.{text}")
 """
+NESTING = """
+@mesh.agent
+async def nesting(text: str, ctx: Context) -> None:
+    async def outer() -> None:
+        await ctx.step("inner", lambda prompt: None, PROMPT)
+        await note("nesting.inside")
+        await until("nesting")
+
+    await ctx.step("outer", outer)
+"""
 
 
 class Retries(EngineCase):
@@ -137,6 +147,17 @@ class Retries(EngineCase):
         self.worker(f"PROMPT = 'old'  # restored\n{CHANGING}")
         self.signal(other, "go")
         self.wait_run(other)
+
+    def test_a_change_inside_an_interrupted_step_stalls_the_run(self):
+        old = self.worker(f"PROMPT = 'old'\n{NESTING}")
+        run = self.start("nesting")
+        self.wait_note("nesting.inside")
+        self.end(old)
+        self.worker(f"PROMPT = 'new'\n{NESTING}")
+        stall = wait_until("it has stalled", lambda: self.view(run)["stalled"])
+        self.assertEqual(stall["step"], "outer#0/inner#0")
+        self.open("nesting")
+        self.wait_run(self.retry(run))
 
 
 if __name__ == "__main__":

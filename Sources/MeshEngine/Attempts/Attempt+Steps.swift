@@ -164,11 +164,17 @@ extension Attempt {
         let (stops, isFull) = self.state.withLock { state in
             if state.busy + state.awaited.count > 0 { start.isBeside = true }
             if isDraining && state.ordinal > 0 || state.shouldYield { state.isYielding = true }
-            state.busy += 1
+            state.busyKeys.append(start.key)
+            if state.stall != nil { state.stoppedKeys.append(start.key) }
             return (state.isYielding || state.stall != nil, state.busy + state.awaited.count > AgentLimits.openStepsMax)
         }
         do {
-            defer { self.change { ($0.busy, $0.changed) = ($0.busy - 1, .now) } }
+            defer {
+                self.change { state in
+                    if let index = state.busyKeys.firstIndex(of: start.key) { state.busyKeys.remove(at: index) }
+                    state.changed = .now
+                }
+            }
             if isFull, !stops {
                 let error = AgentError(
                     .tooManySteps, "a run has at most \(AgentLimits.openStepsMax) steps in progress at once")

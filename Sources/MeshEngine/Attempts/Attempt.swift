@@ -52,8 +52,8 @@ final class Attempt: Sendable {
         var children: [String: String] = [:]
         /// How many steps this attempt has begun.
         var ordinal = 0
-        /// Steps that are executing or being recorded.
-        var busy = 0
+        /// The keys of the steps that are executing or being recorded.
+        var busyKeys: [String] = []
         /// The keys of the waits at which branches are suspended.
         var awaited: Set<String> = []
         /// Branches in progress. The run parks only if each of them is suspended at a wait.
@@ -73,6 +73,8 @@ final class Attempt: Sendable {
         /// New steps that wait for the replay.
         var held = 0
         var stall: RunStall?
+        /// The keys of the steps that the stall has stopped.
+        var stoppedKeys: [String] = []
         /// The names of the signals that the function has asked for, by their steps' keys.
         var receives: [String: String] = [:]
         /// The worker has ended the function, so the steps in progress will never end.
@@ -93,6 +95,15 @@ final class Attempt: Sendable {
         /// The latest step that had text, and the latest one that was canceled with text.
         var lastText: StepEnd?
         var partialText: StepEnd?
+
+        var busy: Int { self.busyKeys.count }
+
+        /// No step in progress can end any more: a step does not while one inside it is stopped.
+        var isStuck: Bool {
+            guard self.stall != nil, self.held == 0 else { return self.hasReturned }
+            let inner = self.stoppedKeys + self.awaited
+            return self.hasReturned || self.busyKeys.allSatisfy { key in inner.contains { $0.hasPrefix(key + "/") } }
+        }
     }
 
     private enum Decision {
@@ -273,7 +284,7 @@ final class Attempt: Sendable {
         if self.actors.mesh.isDraining, !state.isExcused, open.isScheduled == true {
             return .excuse(token: claim.token)
         }
-        guard state.busy + state.held == 0 || state.hasReturned, open.stop == nil else { return .wait }
+        guard state.busy + state.held == 0 || state.isStuck, open.stop == nil else { return .wait }
         if state.isYielding { return .leave(.yielded) }
         var stall = state.stall
         if state.awaitsUndo, .now - state.changed >= Self.undoSilenceMax { stall = stall ?? .beforeUndo }

@@ -17,13 +17,13 @@ extension Attempt {
             case .differs(let stall): return (nil, stall, true)
             }
         }
-        if let stall { try await self.stall(stall) }
+        if let stall { try await self.stall(stall, at: start.key) }
         guard isReplaying, start.key != WorkerFrame.body, start.kind != ReplayCheck.patchKind else { return known }
         guard known == nil else {
             self.inbox.signal.fire()
             return known
         }
-        if let stall = try await self.awaitReplay(before: start) { try await self.stall(stall) }
+        if let stall = try await self.awaitReplay(before: start) { try await self.stall(stall, at: start.key) }
         self.state.withLock { $0.replay?.noteNewStep() }
         return nil
     }
@@ -59,11 +59,16 @@ extension Attempt {
         return try await self.execute(start, mode: .lazy) { [isNew] _ in .bool(isNew) }.result?.value ?? false
     }
 
-    /// The first reason holds. The run parks once no step is executing.
-    func note(_ stall: RunStall) { self.change { $0.stall = $0.stall ?? stall } }
+    /// The first reason holds. The run parks once no step can end any more.
+    func note(_ stall: RunStall, stopping key: String? = nil) {
+        self.change { state in
+            state.stall = state.stall ?? stall
+            if let key { state.stoppedKeys.append(key) }
+        }
+    }
 
-    func stall(_ stall: RunStall) async throws -> Never {
-        self.note(stall)
+    private func stall(_ stall: RunStall, at key: String) async throws -> Never {
+        self.note(stall, stopping: key)
         try await self.suspend()
     }
 }

@@ -166,7 +166,8 @@ final class WorkerExecution: Sendable {
             self.state.withLock { $0.open[key] }?.frames?.yield(.end(outcome))
         case .cancel(let key): await self.cancel(key)
         case .skip(let key): self.attempt.change { $0.replay?.skip(prefix: key) }
-        case .stall(let key, let reason): self.attempt.note(RunStall(at: key, String(reason.prefix(1_024))))
+        case .stall(let key, let reason):
+            self.attempt.note(RunStall(at: key, String(reason.prefix(1_024))), stopping: key)
         case .step(let key, let step):
             try self.checkIsFree(key)
             if self.admits(key) { self.beginStep(step, key: key) }
