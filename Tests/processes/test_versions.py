@@ -117,6 +117,7 @@ class Versions(EngineCase):
     def test_workers_without_a_given_version_share_new_runs(self):
         self.deploy("derived", "old")
         self.deploy("derived", "new")
+        self.assertEqual(self.get("/v1/agents/derived")["version"], "0.1.0")
         runs = [self.ask("derived", {"text": "now"}) for _ in range(6)]
         self.assertEqual({run["output"] for run in runs}, {"old", "new"})
         self.assertEqual(len({(run["output"], run["version"]) for run in runs}), 2)

@@ -30,16 +30,16 @@ extension Attempt {
 
     /// Returns nil once the replay has asked for the steps that come before this one, or else why it has not.
     func awaitReplay(before start: StepStart, atMost limit: Duration? = nil) async throws -> RunStall? {
-        guard self.state.withLock({ $0.replay?.patience(for: start) }) != nil else { return nil }
+        guard self.state.withLock({ $0.replay?.timeout(for: start) }) != nil else { return nil }
         self.change { $0.held += 1 }
         defer { self.change { $0.held -= 1 } }
         let since = ContinuousClock.now
         while true {
             let version = self.inbox.signal.version
             let outcome = self.state.withLock { state -> RunStall?? in
-                guard let replay = state.replay, let patience = replay.patience(for: start) else { return .some(nil) }
+                guard let replay = state.replay, let timeout = replay.timeout(for: start) else { return .some(nil) }
                 if let stall = state.stall { return stall }
-                let isOverdue = .now - max(since, replay.progress) >= min(patience, limit ?? patience)
+                let isOverdue = .now - max(since, replay.progress) >= min(timeout, limit ?? timeout)
                 return isOverdue ? .some(replay.stall(at: start)) : nil
             }
             if let outcome { return outcome }
@@ -53,8 +53,8 @@ extension Attempt {
         let start = StepStart(key: key, kind: ReplayCheck.patchKind)
         if let result = self.recordedResult(of: key) { return result }
         // It has passed the place if its main branch has further steps. Other branches may only be behind.
-        var isNew = self.state.withLock { $0.replay?.patience(for: start) } != ReplayCheck.patience.own
-        if isNew { isNew = try await self.awaitReplay(before: start, atMost: ReplayCheck.patience.own) == nil }
+        var isNew = self.state.withLock { $0.replay?.timeout(for: start) } != ReplayCheck.timeouts.own
+        if isNew { isNew = try await self.awaitReplay(before: start, atMost: ReplayCheck.timeouts.own) == nil }
         guard self.record.open?.undoing == nil else { return false }
         return try await self.execute(start, mode: .lazy) { [isNew] _ in .bool(isNew) }.result?.value ?? false
     }

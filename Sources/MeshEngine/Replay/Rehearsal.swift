@@ -39,12 +39,12 @@ struct Rehearsal {
 
     /// Nil if the worker stays silent.
     private func nextLines() async throws -> [[UInt8]]? {
-        let waits = (self.unanswered + [nil]).compactMap(self.check.patience)
-        let patience = self.unanswered.isEmpty ? ReplayCheck.patience.others : waits.min() ?? Self.settleTime
+        let waits = (self.unanswered + [nil]).compactMap(self.check.timeout)
+        let timeout = self.unanswered.isEmpty ? ReplayCheck.timeouts.others : waits.min() ?? Self.settleTime
         return try await withThrowingTaskGroup(of: [[UInt8]]?.self) { [channel] group in
             group.addTask { try await channel.incoming.receive() }
             group.addTask {
-                try await Task.sleep(for: patience)
+                try await Task.sleep(for: timeout)
                 return nil
             }
             defer { group.cancelAll() }
@@ -93,7 +93,7 @@ struct Rehearsal {
         if let recorded = self.history.steps[key]?.end.flatMap(NodeFrame.Answer.init) { return recorded }
         switch request {
         case .patch:
-            let isNew = self.check.patience(for: StepStart(key: key, kind: ReplayCheck.patchKind)) == nil
+            let isNew = self.check.timeout(for: StepStart(key: key, kind: ReplayCheck.patchKind)) == nil
             return .result(NodeFrame.Result(.bool(isNew)))
         case .history(let count):
             guard self.history.record.session != nil, let open = self.history.record.open,

@@ -8,7 +8,7 @@ internal import MeshWorkers
 /// also have moved a step to another branch, so then all branches count.
 struct ReplayCheck: Sendable {
     /// How long a new step waits without progress, for its own branch and for the others.
-    static let patience = (own: Duration.seconds(2), others: Duration.seconds(10))
+    static let timeouts = (own: Duration.seconds(2), others: Duration.seconds(10))
     static let patchKind = "patch"
     /// These record which branch has decided, and a replay executes only that one.
     static let decisionKinds: Set<String> = ["race", "sequence", "zip"]
@@ -82,10 +82,10 @@ struct ReplayCheck: Sendable {
     }
 
     /// How long the step may wait for the replay; nil if it need not. No step stands for the end of the function.
-    func patience(for step: StepStart?) -> Duration? {
+    func timeout(for step: StepStart?) -> Duration? {
         guard !self.expected.isEmpty else { return nil }
-        if self.ownBlockers(of: step).first != nil { return Self.patience.own }
-        return self.otherBlockers(of: step).contains { _ in true } ? Self.patience.others : nil
+        if self.ownBlockers(of: step).first != nil { return Self.timeouts.own }
+        return self.otherBlockers(of: step).contains { _ in true } ? Self.timeouts.others : nil
     }
 
     /// Why the code cannot go on with this step, or end.

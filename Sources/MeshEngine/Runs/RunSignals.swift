@@ -11,10 +11,10 @@ struct RunSignal: Codable, Sendable {
     private enum CodingKeys: String, CodingKey { case name, input }
 
     static func check(name: String) throws(MeshError) {
-        guard 1...128 ~= name.utf8.count, !name.unicodeScalars.contains(where: { $0.value < 0x20 || $0 == "/" }) else {
+        guard name.isSignalName else {
             throw MeshError(
                 .invalidArgument, "'\(name.prefix(64))' is not a valid name for a signal",
-                hint: "use 1 to 128 bytes without '/' and control characters")
+                hint: String.signalNameRule)
         }
     }
 }

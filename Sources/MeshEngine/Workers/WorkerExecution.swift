@@ -196,7 +196,7 @@ final class WorkerExecution: Sendable {
         let (task, attempt) = (self.state.withLock { $0.open[key] }?.task, self.attempt)
         let (start, isSafe, isReceive) = attempt.state.withLock { state in
             let start = state.history.steps[key]?.start
-            return (start, state.stall == nil && state.replay?.patience(for: start) == nil, state.receives[key] != nil)
+            return (start, state.stall == nil && state.replay?.timeout(for: start) == nil, state.receives[key] != nil)
         }
         guard task != nil || isReceive else { return }
         let cancel: @Sendable () async -> Void = {

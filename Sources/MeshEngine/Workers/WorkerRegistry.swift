@@ -25,6 +25,8 @@ struct FunctionSpec: Codable, Sendable {
     /// The `kind: Worker` that registered it.
     var worker: String?
     var source: String?
+    /// What the contract shows without a given version. It has no effect on routing.
+    var defaultVersion: String?
     var onNewVersion: OnNewVersion?
     /// See `Deployment`. These two are the mesh's, and not the worker's.
     var seen: [String]?
@@ -39,6 +41,7 @@ struct FunctionSpec: Codable, Sendable {
     private enum CodingKeys: String, CodingKey {
         case name, description, version, namespace, labels, tags, streaming, invocable, mcp, worker, source, seen,
             pinned
+        case defaultVersion = "default_version"
         case onNewVersion = "on_new_version"
         case inputSchema = "input_schema"
         case outputSchema = "output_schema"
@@ -93,9 +96,9 @@ public struct WorkerRegistry: Sendable {
     public static func agent(from compiled: [UInt8]) throws -> Agent {
         let spec = try JSON.decode(FunctionSpec.self, from: compiled)
         var contract = AgentContract(name: spec.name)
-        (contract.kind, contract.description, contract.version) = (self.kind, spec.description ?? "", spec.version)
+        (contract.kind, contract.description) = (self.kind, spec.description ?? "")
         (contract.namespace, contract.labels, contract.tags) = (spec.namespace, spec.labels ?? [:], spec.tags ?? [])
-        if spec.source != nil { contract.version = spec.version ?? WorkerVersion.placeholder }
+        contract.version = spec.version ?? spec.defaultVersion
         // The SDK widens the schema by what it converts, and keeps the one to show.
         contract.inputSchema = spec.inputSchema?["x-declared"] ?? spec.inputSchema ?? [:]
         contract.outputSchema = spec.outputSchema ?? [:]

@@ -5,7 +5,7 @@ internal import MeshCore
 /// `{"read":true}`, and for the mesh's definitions `{"define":{"version":N,"plan":PLAN}}`.
 ///
 /// Its timer is in its partition's log, and what it sends leaves with the turn that the timer wakes. So each due time is
-/// handled once, whoever leads.
+/// handled once, also when the leader changes.
 struct ScheduleActor: InlineActor {
     /// Outlives the schedule, so that a node with an older table cannot bring a deleted definition back.
     private static let versionKey = "version"

@@ -8,7 +8,7 @@ public struct WorkerVersion: Codable, Hashable, Sendable {
     public init(version: String?, source: String?) { (self.version, self.source) = (version, source) }
 
     /// What the first Python SDK sends if no version was given. It sends no `source`.
-    public static let placeholder = "0.1.0"
+    private static let placeholder = "0.1.0"
 
     /// As a contract has them.
     public init(sent version: String?, source: String?) {

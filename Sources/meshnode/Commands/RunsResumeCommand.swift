@@ -44,10 +44,8 @@ struct RunsResumeCommand: FolderCommand {
         let (run, bytes) = try await runs.resume(self.id, input, to: target, by: self.by, comment: self.comment)
         try self.output.show(bytes) {
             let next = run.question.map { "it still waits for question \($0.id): \($0.prompt)" }
-            printLine(
-                printable(
-                    "answered\(question.map { " question \($0.id) (\($0.prompt))" } ?? ""); "
-                        + (next ?? "'meshnode runs watch \(run.id)' follows the run")))
+            printLine(printable("answered; " + (next ?? "'meshnode runs watch \(run.id)' follows the run")))
+            if let question { warn(raw: printable("[the answer went to question \(question.id): \(question.prompt)]")) }
         }
     }
 }

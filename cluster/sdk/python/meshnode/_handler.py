@@ -96,7 +96,7 @@ class Handler:
     @property
     def declaration(self) -> dict[str, Any]:
         """The agent's element of `hello`."""
-        return {**self.contract, "source": self._source()}
+        return {**self.contract, "source": self._source(), "default_version": "0.1.0"}
 
     @property
     def invocable(self) -> bool:
