@@ -2,7 +2,8 @@
 
 usage: MESHNODE=.build/debug/meshnode Tests/processes/run.py [FILE...]
 
-What the tests of a file say comes in one piece when they have ended, and at the end how long each file took.
+What the tests of a file say comes in one piece when they have ended, and at the end how long each file took, and the
+failures again.
 """
 import os
 import pathlib
@@ -15,6 +16,7 @@ import time
 
 FOLDER = pathlib.Path(__file__).resolve().parent
 LANES = 3
+REPORT_END = 1500
 # These keep a mesh of debug builds busy. With less than two cores its leaders miss heartbeats, and so do those of a
 # mesh beside it, so they run when all other files have ended.
 ALONE = {"test_agents_mesh", "test_getting_started", "test_run_costs", "test_run_faults", "test_status"}
@@ -25,7 +27,7 @@ class Lanes:
         # Long files have long tests; the longest begin first, so that all lanes end at about the same time.
         self.waiting = sorted(files, key=lambda file: file.stat().st_size)
         self.lock = threading.Lock()
-        self.took, self.failed, self.count = [], [], 0
+        self.took, self.failed, self.count = [], {}, 0
 
     def run(self):
         while True:
@@ -43,7 +45,7 @@ class Lanes:
                 ran = re.search(r"^Ran (\d+) tests?", result.stdout, re.MULTILINE)
                 self.count += int(ran.group(1)) if ran else 0
                 if result.returncode != 0 or not ran:
-                    self.failed.append(file.name)
+                    self.failed[file.name] = result.stdout[max(result.stdout.find("=" * 70), 0):]
 
 
 def main():
@@ -60,6 +62,11 @@ def main():
     lanes.run()
     for seconds, name in sorted(lanes.took, reverse=True):
         print(f"{name:28s} {seconds:5.0f} s")
+    print("== results")
+    for name, report in lanes.failed.items():
+        if len(report) > 2 * REPORT_END:
+            report = f"{report[:REPORT_END]}\n...\n{report[-REPORT_END:]}"
+        print(f"-- {name}\n{report}")
     print(f"{lanes.count} tests in {len(files)} files; failed: {', '.join(sorted(lanes.failed)) or 'none'}")
     sys.exit(1 if lanes.failed else 0)
 
