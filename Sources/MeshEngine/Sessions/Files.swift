@@ -27,11 +27,27 @@ struct FileTable: Codable, Sendable {
     private static let key = "files"
 
     var files: [String: File] = [:]
+    /// The id of the `Volume` with the shared files, once one has been written.
+    var volume: String?
 
-    private enum CodingKeys: String, CodingKey { case files }
+    private enum CodingKeys: String, CodingKey { case files, volume }
 
     static func load(_ turn: ActorTurn) throws(MeshError) -> FileTable { try turn.load(Self.key) ?? FileTable() }
     static func exists(in turn: ActorTurn) -> Bool { turn.state[Self.key] != nil }
+
+    /// Answers the id of the volume, which is `id` unless there is one.
+    static func openVolume(_ id: String, in turn: inout ActorTurn) throws(MeshError) {
+        var table = try Self.load(turn)
+        table.volume = table.volume ?? id
+        turn.store(table, as: Self.key)
+        turn.reply(table.volume ?? id)
+    }
+
+    /// Frees what the files occupy outside the actor, whose state is about to be removed.
+    func release(in turn: inout ActorTurn) {
+        for file in self.files.values { turn.release(file.blob) }
+        if let volume = self.volume { Volume.drop(volume, in: &turn) }
+    }
 
     func content(of path: String, in turn: ActorTurn) -> StoredBytes? {
         guard let index = self.files.index(forKey: path) else { return nil }
@@ -55,8 +71,17 @@ struct FileTable: Codable, Sendable {
             if let data = content.data { turn.state["/" + change.path] = Array(data) }
             turn.claim(content.blob)
         }
-        if table.files.isEmpty { turn.state[Self.key] = nil } else { turn.store(table, as: Self.key) }
+        if table.files.isEmpty, table.volume == nil {
+            turn.state[Self.key] = nil
+        } else {
+            turn.store(table, as: Self.key)
+        }
     }
+}
+
+extension AgentContract {
+    /// Its input is an Asya payload, and its files are shared.
+    public var isAsyaActor: Bool { self.tags.contains("x-asya") }
 }
 
 extension RunRecord {
@@ -85,7 +110,7 @@ extension Attempt {
         let written = writes.filter { $0.value.data != nil || stored[$0.key] != nil }
         let tooMany = AgentError(
             .tooLarge, "/state has room for \(FileTable.countMax) files and directories",
-            hint: "delete some, or use artifacts")
+            hint: "delete some, or use shared files or artifacts")
         let count = stored.keys.count { writes[$0] == nil } + writes.values.count { $0.data != nil }
         guard count <= FileTable.countMax else { throw tooMany }
         var (changes, room) = ([FileChange](), Self.changesMax.inlineBytes)
@@ -132,6 +157,11 @@ extension AgentService {
     public func deleteFiles(of agent: String) async throws {
         try self.caller.checkMayChange()
         _ = try await self.actors.call(self.owner(ofFiles: agent, nil), GateActor.Command.clear, as: Ignored.self)
+    }
+
+    func hasFiles(at owner: ActorPath) async throws -> Bool {
+        let table = try await self.actors.call(owner, GateActor.Command.listFiles, as: FileTable.self).answer
+        return !table.files.isEmpty || table.volume != nil
     }
 
     private func owner(ofFiles agent: String, _ session: String?) async throws -> ActorPath {

@@ -13,6 +13,8 @@ struct RangeActor: CommandActor {
         /// Creates this range. Its state follows as entries: a name, its value, and so on.
         case adopt
         case forgetReceipts
+        /// Removes this range and all later ones.
+        case drop
     }
 
     struct Scan: Codable, Sendable {
@@ -30,6 +32,8 @@ struct RangeActor: CommandActor {
         var token: UInt64
         /// When the first try was sent, in milliseconds since 1970. Nil in the first try.
         var firstSent: UInt64?
+        /// Only in a `Volume`.
+        var writer: String?
     }
 
     enum Answer: Codable, Sendable {
@@ -85,6 +89,15 @@ struct RangeActor: CommandActor {
             }
             turn.setTimer("receipts", after: Self.receipts.life, Command.forgetReceipts)
         case .forgetReceipts: for name in turn.state.keys(prefix: Self.receiptPrefix) { turn.state[name] = nil }
+        case .drop:
+            for key in self.keys(from: "", in: turn) {
+                turn.release(try turn.load(Self.entryPrefix + key, as: StoreEntry.self)?.value?.blob)
+            }
+            if let end = record?.end {
+                turn.tell(Self.path(of: String(turn.path.segments[2]), from: end), Command.drop)
+            }
+            turn.cancelTimer("receipts")
+            turn.removeState()
         case .read(let key, let scan):
             guard let record = self.owning(key, record, in: &turn) else { return }
             guard let scan else {
@@ -137,7 +150,10 @@ struct RangeActor: CommandActor {
 
         var record = record
         record.revision += 1
-        let entry = JSON.encode(StoreEntry(key: write.key, revision: record.revision, value: write.value))
+        let entry = JSON.encode(
+            StoreEntry(
+                key: write.key, revision: record.revision, value: write.value, writer: write.writer,
+                modified: write.writer == nil ? nil : turn.now))
         turn.state[Self.entryPrefix + write.key] = write.value == nil ? nil : entry
         turn.claim(write.value?.blob)
         turn.release(old?.value?.blob)

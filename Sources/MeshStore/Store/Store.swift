@@ -38,10 +38,11 @@ public final class Store: MeshService {
     static let serviceName = "store"
     /// One page of a listing ends after this many ranges, or once it has this many bytes.
     private static let pageMax = (ranges: 64, bytes: 1 << 20)
+    private static let knownSpacesMax = 1_024
 
-    private let actors: ActorClient
-    /// The first keys of the ranges that this node knows, in order.
-    private let ranges = Mutex<[Space: [String]]>([:])
+    let actors: ActorClient
+    /// The first keys of the ranges that this node knows, in order, by the name of their space or volume.
+    private let ranges = Mutex<[String: [String]]>([:])
     /// Notices may be lost, so watchers also read the feed once in each period.
     private let changes = Signal(period: .seconds(2))
 
@@ -66,10 +67,16 @@ public final class Store: MeshService {
 
     public func get(_ key: String, in space: Space) async throws -> StoreEntry {
         try NamePattern.checkName(key, as: "key")
-        guard let line = try await self.ask(.read(from: key, scan: nil), about: key, in: space).entries.first else {
+        guard let entry = try await self.find(key, in: space.rawValue) else {
             throw MeshError(.notFound, "there is no \(space.noun) '\(key)'")
         }
-        return try JSON.decode(from: line)
+        return entry
+    }
+
+    func find(_ key: String, in space: String) async throws -> StoreEntry? {
+        try await self.ask(.read(from: key, scan: nil), about: key, in: space).entries.first.map {
+            try JSON.decode(from: $0)
+        }
     }
 
     /// One piece of a value, counted from 0. Nil after the last.
@@ -81,7 +88,7 @@ public final class Store: MeshService {
     public func list(_ filter: KeyFilter, in space: Space, from first: String = "", limit: Int) async throws
         -> EntryList
     {
-        let page = try await self.page(filter, in: space, from: first, limit: limit)
+        let page = try await self.page(filter, in: space.rawValue, from: first, limit: limit)
         return EntryList(entries: page.entries.map(\.view), next: page.next)
     }
 
@@ -94,7 +101,7 @@ public final class Store: MeshService {
         var renewed = ContinuousClock.now
         var next: String? = ""
         while let first = next {
-            let page = try await self.page(filter, in: .kv, from: first, limit: 1_000)
+            let page = try await self.page(filter, in: Space.kv.rawValue, from: first, limit: 1_000)
             try await deliver(.entries(page.entries))
             next = page.next
         }
@@ -115,8 +122,8 @@ public final class Store: MeshService {
         }
     }
 
-    private func page(
-        _ filter: KeyFilter, in space: Space, from first: String, limit: Int
+    func page(
+        _ filter: KeyFilter, in space: String, from first: String, limit: Int
     ) async throws -> (entries: [StoreEntry], next: String?) {
         var (entries, bytes) = ([StoreEntry](), 0)
         var key = first.precedes(filter.start) ? filter.start : first
@@ -147,22 +154,23 @@ public final class Store: MeshService {
                 .tooLarge, "the value has more than \(space.valueBytesMax >> 20) MiB",
                 hint: space == .kv ? "store it as an artifact" : "split it into several artifacts")
         }
-        return try await self.write(value, to: key, in: space, options, firstSent: firstSent)
+        return try await self.write(value, to: key, in: space.rawValue, noun: space.noun, options, firstSent: firstSent)
     }
 
     /// Deleting a key that does not exist is no error.
     public func delete(_ key: String, in space: Space, _ options: WriteOptions = WriteOptions()) async throws {
         try NamePattern.checkName(key, as: "key")
         let firstSent = options.age.map { wallClock() - $0.wholeMilliseconds }
-        _ = try await self.write(nil, to: key, in: space, options, firstSent: firstSent)
+        _ = try await self.write(nil, to: key, in: space.rawValue, noun: space.noun, options, firstSent: firstSent)
     }
 
-    private func write(
-        _ value: StoredBytes?, to key: String, in space: Space, _ options: WriteOptions, firstSent: UInt64?
+    func write(
+        _ value: StoredBytes?, to key: String, in space: String, noun: String, _ options: WriteOptions,
+        firstSent: UInt64?, writer: String? = nil
     ) async throws -> Int {
         let token = options.idempotencyKey.map { Fingerprint(of: digest(key, $0).utf8).low } ?? .random(in: 0 ... .max)
         var write = RangeActor.Write(
-            key: key, value: value, expected: options.revision, token: token, firstSent: firstSent)
+            key: key, value: value, expected: options.revision, token: token, firstSent: firstSent, writer: writer)
         let now = wallClock()
         let answer: RangeActor.Answer
         do {
@@ -181,35 +189,37 @@ public final class Store: MeshService {
         case .conflict(let revision):
             if write.firstSent == nil, let blob = value?.blob { self.actors.discard(blob) }
             let state = revision == 0 ? "does not exist" : "exists with revision \(revision)"
-            throw MeshError(.conflict, "the \(space.noun) '\(key)' \(state)", hint: "read it again, and then retry")
+            throw MeshError(.conflict, "the \(noun) '\(key)' \(state)", hint: "read it again, and then retry")
         default:
             throw MeshError(
                 .deadlineExceeded, "an earlier try of this write may have been applied, so it was not repeated",
-                hint: "read the \(space.noun) to find out", accepted: .unknown)
+                hint: "read the \(noun) to find out", accepted: .unknown)
         }
     }
 
     // MARK: Finding a key's range
 
     private func ask(
-        _ command: RangeActor.Command, about key: String, in space: Space
+        _ command: RangeActor.Command, about key: String, in space: String
     ) async throws -> (answer: RangeActor.Answer, entries: [[UInt8]]) {
         try await self.route(key, in: space) { try await self.actors.send(JSON.encode(command), to: $0) }
     }
 
     private func route(
-        _ key: String, in space: Space, _ send: (ActorPath) async throws -> [UInt8]
+        _ key: String, in space: String, _ send: (ActorPath) async throws -> [UInt8]
     ) async throws -> (answer: RangeActor.Answer, entries: [[UInt8]]) {
         var backoff = PollBackoff(for: self.actors.timeout)
         while true {
             let first = self.ranges.withLock {
                 $0[space, default: []].prefix(Self.count(upTo: key, in: $0[space] ?? [])).last
             }
-            let path = RangeActor.path(of: space.rawValue, from: first ?? "")
+            let path = RangeActor.path(of: space, from: first ?? "")
             let reply = try Lines.answer(RangeActor.Answer.self, in: try await send(path))
             switch reply.answer {
             case .moved(let next):
                 self.ranges.withLock { ranges in
+                    // Volumes come and go.
+                    if ranges[space] == nil, ranges.count >= Self.knownSpacesMax { ranges.removeAll() }
                     let index = Self.count(upTo: next, in: ranges[space] ?? [])
                     let isNew = ranges[space]?.prefix(index).last?.precedes(next) ?? true
                     if isNew { ranges[space, default: []].insert(next, at: index) }

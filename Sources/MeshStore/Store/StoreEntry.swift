@@ -4,7 +4,12 @@ internal import FoundationEssentials
 public struct StoreEntry: Codable, Sendable {
     public var key: String
     public var revision: Int
-    var value: StoredBytes?
+    package var value: StoredBytes?
+    /// Only in a `Volume`: who wrote it, and when, in milliseconds since 1970.
+    package var writer: String?
+    package var modified: UInt64?
+
+    private enum CodingKeys: String, CodingKey { case key, revision, value, writer, modified }
 
     public var isDeleted: Bool { self.value == nil }
     /// The value, if it is small enough to be stored with the key. `Store.piece` reads any value.
