@@ -39,7 +39,7 @@ public struct AgentService: Sendable {
     // MARK: Agents
 
     public func agents() -> [AgentContract] {
-        self.catalog.agents(in: self.actors.mesh).filter { self.caller.mayUse($0.contract.name) }.map(self.contract)
+        self.catalog.agents(in: self.actors.mesh).filter { self.mayUse($0.contract.name) }.map(self.contract)
     }
 
     public func agent(_ name: String) throws -> AgentContract {
@@ -177,6 +177,7 @@ public struct AgentService: Sendable {
         if request.tags != nil || start.onBusy != .queue {
             try self.engine.checkUpgraded(for: "labels, priority, user and on_busy")
         }
+        request.tags = self.completing(request.tags, for: agent)
         if let session {
             let path = try self.path(ofSession: session, agent: name).description
             request.gates.append(Gate(path: path, capacity: 1, rejects: start.onBusy == .reject ? true : nil))

@@ -17,9 +17,24 @@ extension AgentService {
         return service
     }
 
-    /// Throws `notFound` if the caller's patterns exclude the name, whether or not such an agent exists.
+    /// Whether the caller's patterns and namespace admit the agent or flow.
+    public func mayUse(_ agent: String) -> Bool {
+        self.caller.mayUse(agent)
+            && (self.caller.namespace == nil || self.caller.namespace == self.namespace(of: agent))
+    }
+
+    /// The same for a served model.
+    public func mayUse(model: String) -> Bool { self.caller.mayUse(model) && self.caller.namespace == nil }
+
+    /// Nil if the agent has none, or does not exist.
+    public func namespace(of agent: String) -> String? {
+        let stored = self.actors.mesh.definition(named: AgentCatalog.key(of: agent)).flatMap(StoredAgent.init)
+        return stored.flatMap { try? self.catalog.load($0) }?.contract.namespace
+    }
+
+    /// Throws `notFound` if the caller may not use the name, whether or not such an agent exists.
     public func checkMayUse(_ agent: String) throws {
-        guard !self.caller.mayUse(agent) else { return }
+        guard !self.mayUse(agent) else { return }
         throw MeshError(
             .notFound, "there is no agent '\(agent.prefix(64))'", hint: "'meshnode agents' lists those that you may use"
         )
@@ -48,10 +63,22 @@ extension AgentService {
     /// The agent's definition, with an error that names no agent outside the caller's patterns.
     func definition(of name: String) throws -> (agent: Agent, stored: StoredAgent) {
         try self.checkMayUse(name)
-        return try self.catalog.find(name, in: self.actors.mesh, suggesting: self.caller.mayUse)
+        return try self.catalog.find(name, in: self.actors.mesh, suggesting: { self.mayUse($0) })
     }
 
-    func maySee(_ record: RunRecord) -> Bool { self.caller.maySee(runOf: record.agent, owner: record.owner) }
+    /// Adds what the caller and the agent determine.
+    func completing(_ given: RunTags?, for agent: Agent) -> RunTags? {
+        var tags = given ?? RunTags()
+        tags.userTokensPerDay = self.caller.userTokensPerDay
+        tags.namespace = self.caller.namespace ?? agent.contract.namespace
+        return tags == RunTags() ? nil : tags
+    }
+
+    func maySee(_ record: RunRecord) -> Bool {
+        guard self.caller.namespace == nil || self.caller.namespace == record.tags?.namespace else { return false }
+        guard self.caller.role != .approver || record.open?.questions != nil else { return false }
+        return self.caller.maySee(runOf: record.agent, owner: record.owner)
+    }
 
     /// Where the caller's session of this name is.
     func path(ofSession session: String, agent: String) throws -> ActorPath {

@@ -1,7 +1,7 @@
 /// The identity behind a request, and what it may do.
 public struct Caller: Sendable {
-    /// Ordered by what they may change.
-    public enum Role: String, Codable, Sendable, CaseIterable { case observer, invoker, worker, admin }
+    /// Of several roles in a JWT, the last one holds. An approver only answers questions.
+    public enum Role: String, Codable, Sendable, CaseIterable { case approver, observer, invoker, worker, admin }
 
     /// The node's own token, the Unix socket, and the daemon itself.
     public static let admin = Caller(id: nil, role: .admin)
@@ -9,12 +9,17 @@ public struct Caller: Sendable {
     public static let anonymous = Caller(id: nil, role: .observer, agents: [])
 
     /// The name of an API key, or `jwt:` and the subject of a JWT. It owns the runs and sessions that it starts.
+    /// A key that has taken the name of an earlier one has a suffix, as in `shop~2`.
     public var id: String?
     public var role: Role
     /// Patterns for the names of agents and served models, in which `*` matches any text. Nil allows all.
     public var agents: [String]?
     /// In and out, in the whole mesh, for each day in UTC.
     public var tokensPerDay: Int?
+    /// The same for each of its end users.
+    public var userTokensPerDay: Int?
+    /// The only namespace that it reaches, whatever its role. Nil reaches all.
+    public var namespace: String?
 
     public init(id: String?, role: Role, agents: [String]? = nil, tokensPerDay: Int? = nil) {
         self.id = id
@@ -23,9 +28,16 @@ public struct Caller: Sendable {
         self.tokensPerDay = tokensPerDay
     }
 
-    /// Admins and observers see the runs and sessions of other callers.
-    public var seesOthers: Bool { self.role == .admin || self.role == .observer }
+    /// `id` without the suffix of a key whose name was used before.
+    public var name: String? { self.id.map { $0.hasPrefix("jwt:") ? $0 : String($0.prefix { $0 != "~" }) } }
 
+    /// An admin that is not limited to a namespace.
+    public var isMeshAdmin: Bool { self.role == .admin && self.namespace == nil }
+
+    /// Admins, observers and approvers see runs of other callers.
+    public var seesOthers: Bool { self.role != .invoker && self.role != .worker }
+
+    /// Checks only the patterns. `AgentService.mayUse` also checks the namespace.
     public func mayUse(_ name: String) -> Bool { self.agents?.contains { Self.matches(name, $0) } ?? true }
 
     /// A caller sees all of its own runs, since their children may belong to any agent.
@@ -33,13 +45,20 @@ public struct Caller: Sendable {
         self.seesOthers ? self.mayUse(agent) : owner != nil && owner == self.id
     }
 
-    /// Throws unless the caller may start, answer, cancel and delete.
+    /// Throws unless the caller may start, cancel and delete.
     func checkMayChange() throws(AccessError) {
+        try self.checkMayAnswer()
+        guard self.role == .approver else { return }
+        throw AccessError(.forbidden, "the role approver can only answer", hint: "use a key with the role invoker")
+    }
+
+    func checkMayAnswer() throws(AccessError) {
         guard self.role == .observer else { return }
         throw AccessError(.forbidden, "the role observer can only read", hint: "use a key with the role invoker")
     }
 
-    private static func matches(_ name: String, _ pattern: String) -> Bool {
+    /// In a pattern, `*` matches any text.
+    public static func matches(_ name: String, _ pattern: String) -> Bool {
         let parts = pattern.utf8.split(separator: UInt8(ascii: "*"), omittingEmptySubsequences: false).map(Array.init)
         guard parts.count > 1, let first = parts.first, let last = parts.last else { return name == pattern }
         guard name.utf8.starts(with: first) else { return false }

@@ -10,8 +10,14 @@ struct RunTags: Codable, Equatable, Sendable {
     var labels: [String: String]?
     var priority: Int?
     var user: String?
+    /// `Caller.userTokensPerDay` when the run started.
+    var userTokensPerDay: Int?
+    /// The namespace whose callers may see the run: its caller's, or else its agent's.
+    var namespace: String?
+    /// The namespace that limits what the run calls. Nil if neither its caller nor its code is a team's.
+    var reach: String?
 
-    private enum CodingKeys: String, CodingKey { case labels, priority, user }
+    private enum CodingKeys: String, CodingKey { case labels, priority, user, userTokensPerDay, namespace, reach }
 
     /// Nil if the call has none.
     static func of(_ start: RunStart) throws(MeshError) -> RunTags? {

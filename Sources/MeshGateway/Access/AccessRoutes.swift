@@ -12,7 +12,7 @@ public struct AccessRoutes: RouteGroup {
     public init(_ engine: Engine, _ keys: APIKeys) { (self.engine, self.keys) = (engine, keys) }
 
     public func register(in routes: inout Routes) {
-        routes.add(.get, "/v1/whoami", label: "whoami", access: .read) { try await self.whoami($0) }
+        routes.add(.get, "/v1/whoami", label: "whoami", access: .answer) { try await self.whoami($0) }
         routes.add(.get, "/v1/apikeys", label: "apikeys") { _ in .json(["keys": self.keys.all.map(\.view)]) }
         routes.add(.post, "/v1/apikeys", label: "apikeys", options: [.body, .uninterrupted], on: self.engine) {
             .json(
@@ -41,14 +41,15 @@ public struct AccessRoutes: RouteGroup {
 extension Routes {
     /// Adds the route that lists all routes with their roles.
     mutating func addList() {
-        func entry(_ method: HTTPRequest.Method, _ path: String, _ access: Route.Access) -> JSONValue {
-            let roles = access.roles.map { JSONValue.string($0.rawValue) }
-            return [
-                "method": .string(method.rawValue), "path": .string(path),
-                "roles": access == .anyone ? .null : .array(roles),
+        func entry(_ route: Route) -> JSONValue {
+            [
+                "method": .string(route.method.rawValue), "path": .string(route.path),
+                "roles": route.access == .anyone ? .null : .array(route.roles.map { .string($0.rawValue) }),
+                "namespaces": .bool(NamespacedRoutes.contains(route)),
             ]
         }
-        let list = self.all.map { entry($0.method, $0.path, $0.access) } + [entry(.get, "/v1/routes", .admin)]
+        let own: JSONValue = ["method": "GET", "path": "/v1/routes", "roles": ["admin"], "namespaces": false]
+        let list = self.all.map(entry) + [own]
         self.add(.get, "/v1/routes", label: "routes") { _ in .json(["routes": list]) }
     }
 }

@@ -25,7 +25,8 @@ struct Authenticator: Sendable {
     func admit(_ credential: Credential, to route: Route) throws {
         guard route.access != .anyone else { return }
         try self.policy.rates.admit(credential)
-        let (roles, role) = (route.access.roles, credential.caller.role)
+        try NamespacedRoutes.admit(credential.caller, to: route)
+        let (roles, role) = (route.roles, credential.caller.role)
         guard !roles.contains(role) else { return }
         throw AccessError(
             .forbidden, "the role \(role.rawValue) may not use \(route.method.rawValue) \(route.path)",

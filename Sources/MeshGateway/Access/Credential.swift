@@ -1,3 +1,4 @@
+internal import HTTPTypes
 internal import MeshAgents
 
 /// A caller that has shown who it is.
@@ -12,11 +13,13 @@ struct Credential: Sendable {
     var isValid: (@Sendable () -> Bool)?
 }
 
-extension Route.Access {
+extension Route {
     var roles: [Caller.Role] {
-        switch self {
-        case .anyone, .read: Caller.Role.allCases
+        switch self.access {
+        case .anyone: Caller.Role.allCases
+        case .read: [.observer, .invoker, .worker, .admin]
         case .observe: [.observer, .admin]
+        case .answer: self.method == .get ? Caller.Role.allCases : [.approver, .invoker, .worker, .admin]
         case .invoke: [.invoker, .worker, .admin]
         case .work: [.worker, .admin]
         case .admin: [.admin]

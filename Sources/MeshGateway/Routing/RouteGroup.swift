@@ -22,6 +22,7 @@ public struct Routes {
 
     /// Adds a route. A `GET` route also answers `HEAD`. The handler gets only authorized requests, and may throw a
     /// `MeshError` or an `HTTPFailure`. For server-sent events it returns `Response.eventStream`.
+    /// A caller with a namespace gets 403 until `NamespacedRoutes` lists the route.
     ///
     /// - Parameters:
     ///   - path: `{name}` matches one segment, and a final `**` matches the rest. Routes with the same prefix must
@@ -59,11 +60,13 @@ struct Route: Sendable {
     enum Access {
         /// No credentials are needed.
         case anyone
-        /// Reading: every role.
+        /// Reading: every role but the approver.
         case read
         /// Reading the state of the mesh: observers and admins.
         case observe
-        /// Starting, answering and canceling runs: invokers, workers and admins.
+        /// Answering questions: approvers, invokers, workers and admins. With `GET`, observers too.
+        case answer
+        /// Starting and canceling runs: invokers, workers and admins.
         case invoke
         /// Serving agents, and using actors and shared state: workers and admins.
         case work
