@@ -1,3 +1,5 @@
+public import MeshModels
+
 /// A node's settings for runs.
 public struct AgentSettings: Sendable {
     /// How long a finished run is kept.
@@ -28,6 +30,8 @@ public struct AgentSettings: Sendable {
     public var webhookAddresses = AddressGuard()
     /// Receives the ends of steps and runs, for metrics and traces.
     public var telemetry: Telemetry?
+    /// The models that workers may call, besides those of agents.
+    public var models: NamedModels?
     /// The runs exist in memory only, and execute at most once.
     var isEphemeral = false
     var chunks = ChunkActor()
