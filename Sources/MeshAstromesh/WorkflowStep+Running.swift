@@ -121,7 +121,8 @@ extension WorkflowStep.Approval {
         func json(_ text: String?) -> JSONValue { text.map(JSONValue.string) ?? .null }
         let schema: JSONValue = ["type": "boolean", "title": .string(step), "x-approver": json(self.approver)]
         let result = try await run.catching {
-            try await run.ask(self.prompt.value(scope).text, schema: schema, timeout: self.timeout)
+            try await run.ask(
+                self.prompt.value(scope).text, schema: schema, timeout: self.timeout, approvers: self.approvers)
         }
         switch result {
         case .success(let answer):

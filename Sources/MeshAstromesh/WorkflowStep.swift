@@ -36,6 +36,7 @@ package struct WorkflowStep: Sendable {
         var approver: String?
         var timeout: Duration?
         var onReject: String?
+        var approvers: Approvers?
     }
 
     enum Condition: Sendable {
@@ -158,7 +159,7 @@ extension WorkflowStep: Decodable {
                 Approval(
                     prompt: try question.template("prompt") ?? FlowExpression(text: "Approve the step \(name)?"),
                     approver: try question.optional("approver"), timeout: try question.timeout(),
-                    onReject: try question.optional("on_reject")))
+                    onReject: try question.optional("on_reject"), approvers: try question.approvers()))
         }
     }
 

@@ -94,6 +94,7 @@ public final class Engine: Sendable {
                 inline(.files, GateActor.session(mayUsePages: mayUsePages)), self.settings.chunks.kind,
                 inline(.segment, SegmentActor()), inline(.usage, UsageActor()), inline(.budget, BudgetActor()),
                 inline(.index, IndexActor()), inline(.indexPage, IndexPageActor()), AttemptActor(engine: self).kind,
+                inline(.audit, AuditActor()),
             ], services: services)
         installed.workInProgress = { self.tokens.withLock { $0.count } }
         return installed

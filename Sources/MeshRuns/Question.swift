@@ -18,6 +18,15 @@ public struct Question: Codable, Sendable {
     public var step: String
     /// When the question expires, in RFC 3339.
     @Nullable public var deadline: String?
+    /// Only if the question names who may answer; see ``Approvers``.
+    public var approvers: [String]?
+    /// Only if the run's owner may not answer.
+    public var excludesOwner: Bool?
+
+    private enum CodingKeys: String, CodingKey {
+        case id, prompt, schema, run, agent, step, deadline, approvers
+        case excludesOwner = "exclude_owner"
+    }
 
     package init(
         id: String, prompt: String, schema: JSONValue, run: String, agent: String, step: String, deadline: String?
@@ -48,6 +57,8 @@ public struct Answer: Codable, Sendable {
     @Nullable public var by: String?
     /// A remark that came with the answer.
     @Nullable public var comment: String?
+    /// The API key that answered, `jwt:` with a subject, or `node:admin`. The node sets it.
+    public package(set) var credential: String?
 
     /// Creates an answer.
     @_disfavoredOverload

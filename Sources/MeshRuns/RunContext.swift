@@ -99,12 +99,14 @@ public final class RunContext: Sendable {
 
     /// Waits for a person's answer that matches `schema`. After `timeout` it throws `question_expired`.
     @_disfavoredOverload
-    package func ask(_ prompt: String, schema: JSONValue = [:], timeout: Duration? = nil, key: String? = nil)
-        async throws -> Answer
-    {
+    package func ask(
+        _ prompt: String, schema: JSONValue = [:], timeout: Duration? = nil, approvers: Approvers? = nil,
+        key: String? = nil
+    ) async throws -> Answer {
         // The prompt has no digest: it may quote the time, or a release may reword it.
         try await self.host.ask(
-            prompt, schema: schema, timeout: timeout, as: self.start("question", key: key, input: schema))
+            prompt, schema: schema, timeout: timeout, approvers: approvers,
+            as: self.start("question", key: key, input: schema))
     }
 
     /// The recorded time, in milliseconds since 1970.

@@ -19,7 +19,8 @@ package protocol RunHost: AnyObject, Sendable {
     func recordedResult(of key: String) async throws -> JSONValue?
     func call(_ child: ChildCall, as step: StepIdentity) async throws -> JSONValue
     func sleep(for duration: Duration, as step: StepIdentity) async throws
-    func ask(_ prompt: String, schema: JSONValue, timeout: Duration?, as step: StepIdentity) async throws -> Answer
+    func ask(_ prompt: String, schema: JSONValue, timeout: Duration?, approvers: Approvers?, as step: StepIdentity)
+        async throws -> Answer
     /// Waits for the next signal with this name, and returns its input. After `timeout` it throws `signal_timeout`.
     func receive(_ name: String, timeout: Duration?, as step: StepIdentity) async throws -> JSONValue
     /// The function does not use the signal that this step has received, so the next step that waits for it gets it.

@@ -55,7 +55,8 @@ public struct FlowChecker {
                 properties[name] = self.output(of: part, given: input)
             }
             return ["type": "object", "properties": .object(properties)]
-        case .race, .fallback, .retry: return Self.common(flow.parts.map { self.output(of: $0, given: input) })
+        case .race, .fallback, .retry, .answeredBy:
+            return Self.common(flow.parts.map { self.output(of: $0, given: input) })
         case .atLeast, .filter, .divert, .andThen, .sleep, .approval:
             for part in flow.parts { _ = self.output(of: part, given: input) }
             if case .atLeast = flow { return ["type": "object"] }

@@ -116,6 +116,7 @@ public struct FlowGraph {
             }
         case .sleep(let duration): return self.node("sleep \(duration)", after: exits)
         case .approval(let prompt, _), .ask(let prompt, _, _): return self.node("ask \(prompt.source)", after: exits)
+        case .answeredBy(_, let question): return self.add(question, after: exits)
         case .receive(let name, _): return self.node("receive \(name)", after: exits)
         case .fail(let message):
             _ = self.node("fail \(message.source)", after: exits)

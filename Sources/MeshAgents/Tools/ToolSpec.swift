@@ -26,6 +26,7 @@ public struct ToolSpec: Sendable {
     /// A person approves each call, within `approvalTimeout` if there is one.
     public var requiresApproval: Bool
     public var approvalTimeout: Duration?
+    public var approvers: Approvers?
     public var action: Action
     /// Where an agent tool names its agent. Nil for other tools, and in a compiled definition.
     public var place: Document.Place?
@@ -80,7 +81,14 @@ extension ToolSpec: Decodable {
         self.entry = self.name
         self.rateLimit = try fields.section("rate_limit").map { try RateLimit($0) }
         self.hasParameters = try fields.has("parameters")
-        self.requiresApproval = try fields.optional("requires_approval") ?? false
+        self.approvers = try fields.approvers()
+        // Of a remote agent, they are the people who answer its questions.
+        let impliesApproval = self.approvers != nil && type != "a2a"
+        self.requiresApproval = try fields.optional("requires_approval") ?? impliesApproval
+        if impliesApproval, !self.requiresApproval {
+            throw fields.error(
+                "requires_approval", "is false, so nobody is asked", hint: "remove approvers and exclude_owner")
+        }
         self.approvalTimeout = try fields.duration("approval_timeout", in: .milliseconds(1) ... .seconds(365 * 86400))
         self.action = try read(fields)
         // A child run has its own limits.

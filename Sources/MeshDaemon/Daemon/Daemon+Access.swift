@@ -3,7 +3,7 @@ internal import MeshGateway
 internal import MeshRuntime
 
 extension Daemon {
-    var apiKeys: APIKeys { APIKeys(mesh: self.runtime) { [runtime] in _ = try await runtime.apply($0) } }
+    var apiKeys: APIKeys { APIKeys(mesh: self.runtime) { try await self.definitionTable.apply($0) } }
 
     var accessPolicy: AccessPolicy {
         var policy = AccessPolicy()

@@ -35,7 +35,7 @@ extension Daemon {
         // During an upgrade, each run that waits for a worker takes room.
         let hub = WorkerHub(
             mesh: self.runtime, waitersMax: max(16, settings.activationsMax / 8), logger: Logger(label: "worker"))
-        let workers = WorkerRegistry(hub: hub, mesh: self.runtime) { _ = try await self.runtime.apply($0) }
+        let workers = WorkerRegistry(hub: hub, mesh: self.runtime) { try await self.definitionTable.apply($0) }
         let engine = Engine(
             mesh: self.runtime, catalog: catalog, workers: hub, settings: settings, logger: Logger(label: "agents"))
         self.runtime.install(engine.meshExtension)

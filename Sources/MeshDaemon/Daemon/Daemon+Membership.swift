@@ -1,5 +1,6 @@
 internal import Logging
 internal import MeshAPI
+internal import MeshAgents
 internal import MeshCore
 internal import MeshRuntime
 internal import MeshTransport
@@ -22,6 +23,8 @@ extension Daemon {
         if !remembered.isEmpty { self.network.rejoin(remembered) }
         if !seeds.isEmpty, self.mesh.plan == .join {
             try await self.network.join(seeds: seeds)
+            let id = JSONValue.string(self.mesh.identity.id.description)
+            self.audit.note(AuditEntry(.memberJoined, self.configuration.name, details: ["id": id]))
         } else if !remembered.isEmpty {
             await self.untilJoined(within: Self.rejoinGrace)
         }

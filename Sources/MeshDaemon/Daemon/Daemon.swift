@@ -47,6 +47,7 @@ package struct Daemon: Sendable {
     let guardian: OrphanGuard
     let probe: HardwareProbe
     let serving: ServingService
+    let audit: AuditLog
     let tls: TLSCertificate?
     let jwt: JWTVerifier?
 
@@ -146,6 +147,7 @@ package struct Daemon: Sendable {
             configuration: settings,
             partitions: partitions, journal: journal, logger: Logger(label: "runtime"))
         self.serving = ServingService(mesh: self.runtime, host: machine, logger: Logger(label: "serving"))
+        self.audit = AuditLog(mesh: self.runtime, logger: Logger(label: "audit"))
     }
 
     // MARK: life
@@ -173,6 +175,7 @@ package struct Daemon: Sendable {
             self.part("the network", isEssential: true) { await self.network.run() },
             self.part("the runtime", isEssential: true) { await self.runtime.run() },
             self.part("runs") { await agents.run() },
+            self.part("the audit log") { await self.audit.run() },
             self.part("the data format") { try await self.raiseFormat() },
             self.part("the gateway", isEssential: true) { try await gateway.run { whenBound.yield($0) } },
             self.part("serving") { await self.keepServing(workers) },
@@ -266,7 +269,7 @@ package struct Daemon: Sendable {
             network: self.network, runtime: self.runtime, serving: self.serving, meshDefinitions: definitions,
             state: self.state, room: self.room,
             gauges: NodeGauges(storage: self.storage, pulse: self.pulse, askForSign: self.askForSign),
-            journal: self.journal)
+            journal: self.journal, audit: self.audit)
         var limits = HTTPGateway.Limits()
         limits.connectionsMax = self.configuration.maxConnections
         limits.fit(openFilesMax: OpenFiles.shared)
@@ -281,7 +284,7 @@ package struct Daemon: Sendable {
                 WorkflowRoutes(agents) { _ = try await definitions.apply(definitions.read($0)) },
                 StateRoutes(self.runtime), AccessRoutes(agents, self.apiKeys),
                 A2ARoutes(agents), MCPRoutes(agents, version: Self.version), DashboardRoutes(agents),
-                UsageRoutes(agents), ScheduleRoutes(definitions.schedules.service),
+                UsageRoutes(agents), AuditRoutes(agents), ScheduleRoutes(definitions.schedules.service),
             ] + shared, access: self.accessPolicy, metrics: metrics,
             limits: limits, logger: Logger(label: "http"))
     }

@@ -1,4 +1,5 @@
 internal import MeshAPI
+internal import MeshAgents
 internal import MeshCore
 internal import MeshRuntime
 
@@ -9,17 +10,32 @@ extension NodeService {
 
     func drain(_ node: String, _ wish: DrainWish) async throws -> DrainView {
         try self.requireReady()
-        return try await self.runtime.drain(try await self.member(node).description.id, wish)
+        let member = try await self.member(node).description
+        let entries: [AuditEntry] =
+            switch wish {
+            case .look: []
+            case .begin(let reason):
+                [AuditEntry(.memberDrained, member.name, details: ["reason": reason.isEmpty ? nil : .string(reason)])]
+            case .cancel: [AuditEntry(.memberUndrained, member.name)]
+            }
+        return try await self.audit.recording(entries) { try await self.runtime.drain(member.id, wish) }
     }
 
     func settings(_ wish: SettingsWish) async throws -> SettingsView {
         try self.requireReady()
-        return try await self.runtime.settings(wish)
+        let details = [
+            "replicas": wish.replicas.map(JSONValue.integer),
+            "replace_after": wish.replaceAfter.map { JSONValue.string("\($0)") },
+        ]
+        let entries = wish == SettingsWish() ? [] : [AuditEntry(.meshConfigured, "settings", details: details)]
+        return try await self.audit.recording(entries) { try await self.runtime.settings(wish) }
     }
 
     /// Gives away what is here before it goes, so that the others have a quorum without it.
     func leave(within patience: Duration?, isForced: Bool) async throws {
-        if !isForced, self.state.phase == .ready {
+        try await self.audit.recording([AuditEntry(.memberLeft, self.facts.name, details: ["force": .bool(isForced)])])
+        {
+            guard !isForced, self.state.phase == .ready else { return }
             self.state.isGoing = true
             do { try await self.runtime.giveAway(within: patience ?? Self.leavePatience) } catch {
                 self.state.isGoing = false

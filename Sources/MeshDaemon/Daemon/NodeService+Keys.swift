@@ -1,4 +1,5 @@
 internal import MeshAPI
+internal import MeshAgents
 internal import MeshCore
 internal import MeshRuntime
 internal import MeshTransport
@@ -24,9 +25,11 @@ extension NodeService {
     func installKey() async throws -> KeysView {
         try self.requireMesh()
         let spare = self.network.keyring.spare
-        let installed: KeyID
-        do { installed = if let spare { spare } else { try await self.network.install() } } catch {
-            throw Self.failure(error)
+        let installed = try await self.audit.recording(spare == nil ? [AuditEntry(.keyInstalled, "")] : []) {
+            if let spare { return spare }
+            do { return try await self.network.install() } catch { throw Self.failure(error) }
+        } made: {
+            spare == nil ? [AuditEntry(.keyInstalled, $0.description)] : []
         }
         return self.view(of: await self.holders(), after: installed)
     }
@@ -45,7 +48,9 @@ extension NodeService {
                         + "reaches them over a stream")
             }
         }
-        do { try await self.network.use(key: key) } catch { throw Self.failure(error) }
+        try await self.audit.recording([AuditEntry(.keyUsed, key.description)]) {
+            do { try await self.network.use(key: key) } catch { throw Self.failure(error) }
+        }
         return self.view(of: await self.holders(), after: key)
     }
 
@@ -64,7 +69,9 @@ extension NodeService {
                         + "until they get a new token")
             }
         }
-        do { try await self.network.remove(key: key) } catch { throw Self.failure(error) }
+        try await self.audit.recording([AuditEntry(.keyRemoved, key.description)]) {
+            do { try await self.network.remove(key: key) } catch { throw Self.failure(error) }
+        }
         return self.view(of: await self.holders(), after: key)
     }
 

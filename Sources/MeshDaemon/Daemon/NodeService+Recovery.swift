@@ -1,4 +1,5 @@
 internal import MeshAPI
+internal import MeshAgents
 internal import MeshCore
 internal import MeshRuntime
 internal import MeshTransport
@@ -6,12 +7,17 @@ internal import MeshTransport
 extension NodeService: RecoveryControl {
     func evict(_ node: String) async throws -> RecoveryView {
         try self.requireReady()
-        return try await self.runtime.evict(node, known: await self.knownNames())
+        return try await self.audit.recording([AuditEntry(.memberEvicted, String(node.prefix(256)))]) {
+            try await self.runtime.evict(node, known: await self.knownNames())
+        }
     }
 
     func recover(acceptingLoss: Bool) async throws -> RecoveryView {
         try self.requireReady()
-        return try await self.runtime.recover(acceptingLoss: acceptingLoss, known: await self.knownNames())
+        let entry = AuditEntry(.meshRecovered, self.facts.name, details: ["accept_loss": .bool(acceptingLoss)])
+        return try await self.audit.recording([entry]) {
+            try await self.runtime.recover(acceptingLoss: acceptingLoss, known: await self.knownNames())
+        }
     }
 
     func backup() async throws -> any BackupSource {

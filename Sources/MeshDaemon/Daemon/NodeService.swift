@@ -1,4 +1,5 @@
 internal import MeshAPI
+internal import MeshAgents
 internal import MeshCore
 internal import MeshGateway
 internal import MeshRuntime
@@ -30,6 +31,7 @@ struct NodeService: NodeControl {
     let room: RoomGuard
     let gauges: NodeGauges
     let journal: EventJournal
+    let audit: AuditLog
 
     /// Without asking anybody: what a supervisor asks every few seconds.
     func phase() -> NodePhase { self.state.phase }

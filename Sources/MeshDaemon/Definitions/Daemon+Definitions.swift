@@ -7,7 +7,8 @@ internal import MeshRuntime
 extension Daemon {
     func definitions(_ engine: Engine) -> MeshDefinitions {
         MeshDefinitions(
-            runtime: self.runtime, serving: self.serving, schedules: ScheduleDefinitions(engine, runtime: self.runtime))
+            table: self.definitionTable, serving: self.serving,
+            schedules: ScheduleDefinitions(engine, runtime: self.runtime))
     }
 
     /// For `--definitions`: applies the directory once the node is in its mesh, and again when files change.

@@ -7,9 +7,11 @@ internal import MeshServing
 
 /// Reads and applies definitions with regard to the ones that the mesh already has.
 struct MeshDefinitions: Sendable {
-    let runtime: Runtime
+    let table: DefinitionTable
     let serving: ServingService
     let schedules: ScheduleDefinitions
+
+    private var runtime: Runtime { self.table.runtime }
 
     /// Of the kinds that are not about agents.
     static func readers(zones: TimeZones?) -> [String: DefinitionReader.KindReader] {
@@ -25,7 +27,7 @@ struct MeshDefinitions: Sendable {
     func apply(_ definitions: [ActorDefinition]) async throws -> [DefinitionView] {
         let definitions = self.keepingOrigins(definitions)
         var warnings = try await self.schedules.check(definitions)
-        let views = try await self.runtime.apply(definitions)
+        let views = try await self.table.apply(definitions)
         for (index, definition) in definitions.enumerated() {
             if let warning = await self.schedules.update(definition.name) { warnings[index].append(warning) }
         }
@@ -39,7 +41,7 @@ struct MeshDefinitions: Sendable {
     }
 
     func delete(_ key: String) async throws {
-        try await self.runtime.delete(definition: key)
+        try await self.table.delete(key)
         // If this fails, the schedule's leader repeats it.
         _ = await self.schedules.update(key)
     }

@@ -41,7 +41,10 @@ extension Attempt: RunHost {
         _ = try Self.recorded(end) as RunContext.Recorded<JSONValue>
     }
 
-    func ask(_ prompt: String, schema: JSONValue, timeout: Duration?, as step: StepIdentity) async throws -> Answer {
+    func ask(_ prompt: String, schema: JSONValue, timeout: Duration?, approvers: Approvers?, as step: StepIdentity)
+        async throws -> Answer
+    {
+        let approvers = approvers == Approvers() ? nil : approvers
         let end = try await self.wait(StepStart(step), prompt: prompt) {
             guard !self.service.settings.isEphemeral else {
                 throw AgentError(
@@ -53,7 +56,9 @@ extension Attempt: RunHost {
             do { _ = try JSONSchema(schema) } catch {
                 throw AgentError(.invalidArgument, "the schema of the question is invalid: \(error)")
             }
-            return .question(prompt: prompt, schema: schema, timeout: timeout?.timerMilliseconds)
+            if let problem = approvers?.problem { throw AgentError(.invalidArgument, "approvers \(problem)") }
+            if approvers != nil { try self.service.engine.checkUpgraded(for: "questions that name who may answer") }
+            return .question(prompt: prompt, schema: schema, timeout: timeout?.timerMilliseconds, approvers: approvers)
         }
         return try Self.recorded(end).value
     }

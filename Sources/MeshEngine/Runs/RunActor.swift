@@ -12,7 +12,7 @@ struct RunActor: CommandActor {
         case read(from: Int?)
         case watch(node: String)
         /// Ends the step of an open question.
-        case answer(StepEnd)
+        case answer(StepEnd, audit: AuditEntry? = nil)
         /// An entry follows the answer if the run has not ended at once.
         case cancel
         /// Stops the run like a cancel, but with an error.
@@ -75,7 +75,7 @@ struct RunActor: CommandActor {
     enum Wait: Codable, Sendable {
         case child(RunRequest)
         case sleep(milliseconds: UInt64)
-        case question(prompt: String, schema: JSONValue, timeout: UInt64?)
+        case question(prompt: String, schema: JSONValue, timeout: UInt64?, approvers: Approvers? = nil)
         case signal(name: String, timeout: UInt64?)
     }
 

@@ -156,11 +156,13 @@ extension RunMachine {
             self.turn.setTimer(Self.timer(ofSleep: step.key), after: milliseconds, end)
             let latest = self.record.open?.waits.isEmpty == true ? 0 : self.record.open?.sleepEnd ?? 0
             self.record.open?.sleepEnd = max(latest, self.turn.now + milliseconds)
-        case .question(let prompt, let schema, let timeout):
+        case .question(let prompt, let schema, let timeout, let approvers):
             question = Question(
                 id: Self.question(at: step.key, of: self.turn.runID), prompt: prompt, schema: schema,
                 run: self.turn.runID, agent: self.record.agent, step: step.key,
                 deadline: timeout.map { wallTime(self.turn.now + $0) })
+            question?.approvers = approvers?.names
+            if approvers?.excludesOwner == true { question?.excludesOwner = true }
             guard let timeout else { break }
             let error = AgentError(.questionExpired, "nobody answered within \(Duration.milliseconds(timeout))")
             let end = RunActor.Command.waitEnded(StepEnd(key: step.key, error: error))

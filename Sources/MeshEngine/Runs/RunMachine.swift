@@ -145,7 +145,12 @@ struct RunMachine {
         case .indexed(let slot):
             self.record.slot = slot
             self.turn.updateIndex(slot, self.record.oldIndexEntry(of: self.turn.runID))
-        case .waitEnded(let step), .answer(let step): self.endWait(step)
+        case .waitEnded(let step): self.endWait(step)
+        case .answer(let step, let audit):
+            if let audit, self.record.open?.waits[step.key] != nil {
+                self.turn.tell(AuditActor.path, AuditActor.Command.settle(id: step.token ?? step.key, [audit]))
+            }
+            self.endWait(step)
         case .asked(let question): self.asked(question)
         case .settled(let questions): self.settled(questions)
         case .spent(let usage): self.spent(usage)

@@ -18,6 +18,7 @@ public struct FlowInterpreter: Sendable {
     private let callTool: ToolCaller
     private let counter = Counter()
     private var timeout = Self.timeoutDefault
+    private var approvers: Approvers?
 
     /// An interpreter serves one execution of one run.
     public init(callTool: @escaping ToolCaller) { self.callTool = callTool }
@@ -89,14 +90,22 @@ public struct FlowInterpreter: Sendable {
         case .sleep(let duration): try await run.sleep(for: duration)
         case .approval(let prompt, let timeout):
             let answer = try await run.ask(
-                prompt.value(run.scope(of: input)).text, schema: ["type": "boolean"], timeout: timeout)
+                prompt.value(run.scope(of: input)).text, schema: ["type": "boolean"], timeout: timeout,
+                approvers: self.approvers)
             guard answer.input == true else {
                 let reason = answer.comment.map { ": \($0)" } ?? ""
                 throw AgentError(.rejected, "\(answer.by ?? "a person") did not approve\(reason)")
             }
         case .ask(let prompt, let schema, let timeout):
-            return JSONValue(
-                encoding: try await run.ask(prompt.value(run.scope(of: input)).text, schema: schema, timeout: timeout))
+            var answer = try await run.ask(
+                prompt.value(run.scope(of: input)).text, schema: schema, timeout: timeout, approvers: self.approvers)
+            // The next agent's contract may refuse a field that it does not know.
+            if self.approvers == nil { answer.credential = nil }
+            return JSONValue(encoding: answer)
+        case .answeredBy(let approvers, let question):
+            var restricted = self
+            restricted.approvers = approvers
+            return try await restricted.run(question, input, in: run)
         case .receive(let name, let timeout):
             return try await run.host.receive(name, timeout: timeout, as: run.start(receiving: name))
         case .fail(let message): throw AgentError(.flowFailed, try message.value(run.scope(of: input)).text)

@@ -36,6 +36,9 @@ extension FlowNode: Decodable {
     private static func node(_ key: String, _ fields: FieldReader) throws -> FlowNode {
         func timeout() throws -> Duration? { try fields.duration("timeout", in: self.durations) }
         func text() throws -> FlowExpression { try fields.required(key, as: FlowExpression.Text.self).expression }
+        func restricted(_ question: FlowNode) throws -> FlowNode {
+            try fields.approvers().map { .answeredBy($0, question) } ?? question
+        }
         switch key {
         case "agent": return .agent(try fields.agentName(key), timeout: try timeout())
         case "flow": return .subflow(try fields.agentName(key))
@@ -78,10 +81,10 @@ extension FlowNode: Decodable {
             guard !layers.isEmpty else { throw fields.error(key, "must list at least one layer") }
             return .mixture(layers)
         case "sleep": return .sleep(try fields.duration(key, in: .zero...self.durations.upperBound) ?? .zero)
-        case "approval": return .approval(try text(), timeout: try timeout())
+        case "approval": return try restricted(.approval(text(), timeout: timeout()))
         case "ask":
             let schema = try fields.optional("schema", as: JSONSchema.self)
-            return .ask(try text(), schema: schema?.json ?? [:], timeout: try timeout())
+            return try restricted(.ask(text(), schema: schema?.json ?? [:], timeout: timeout()))
         case "receive":
             let name = try fields.required(key, as: String.self)
             guard name.isSignalName else {

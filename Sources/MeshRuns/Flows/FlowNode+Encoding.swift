@@ -53,6 +53,12 @@ extension FlowNode: Encodable {
                 "ask": .string(prompt.source), "schema": schema == .object([:]) ? nil : schema,
                 "timeout": timeout?.json,
             ])
+        case .answeredBy(let rule, let question):
+            mapping(
+                (question.json.object?.dictionary ?? [:]).mapValues(Optional.some).merging([
+                    "approvers": rule.names.map { .array($0.map(JSONValue.string)) },
+                    "exclude_owner": rule.excludesOwner ? true : nil,
+                ]) { $1 })
         case .receive(let name, let timeout): mapping(["receive": .string(name), "timeout": timeout?.json])
         case .fail(let message): ["fail": .string(message.source)]
         }

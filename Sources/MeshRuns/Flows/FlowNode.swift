@@ -50,6 +50,8 @@ public indirect enum FlowNode: Hashable, Sendable {
     case approval(FlowExpression, timeout: Duration? = nil)
     /// A person's answer.
     case ask(FlowExpression, schema: JSONValue = [:], timeout: Duration? = nil)
+    /// An `approval` or an `ask` that only these may answer.
+    case answeredBy(Approvers, FlowNode)
     /// The input of the run's next signal with this name. After `timeout` it fails with `signal_timeout`.
     case receive(String, timeout: Duration? = nil)
     /// Fails with `flow_failed`.
@@ -112,6 +114,7 @@ public indirect enum FlowNode: Hashable, Sendable {
         case .steps(let flows), .zip(let flows), .all(let flows), .race(let flows), .atLeast(_, let flows): flows
         case .fields(let flows): flows.sorted { $0.key < $1.key }.map(\.value)
         case .each(let flow, _), .retry(let flow, _), .andThen(let flow), .loop(let flow, _, _): [flow]
+        case .answeredBy(_, let question): [question]
         case .branch(let cases, _, let otherwise): FlowNode.fields(cases).parts + [otherwise].compactMap(\.self)
         case .branchOn(let test, let then, let otherwise): [test.flow, then, otherwise].compactMap(\.self)
         case .filter(let test): [test.flow].compactMap(\.self)

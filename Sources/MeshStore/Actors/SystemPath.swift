@@ -5,7 +5,7 @@ package enum SystemPath: String {
     case memory, tool, webhook, budget
     case run, attempt, session, limit, segment, index
     case indexPage = "index-page"
-    case usage
+    case usage, audit
     case blob, range, feed, files
 
     /// The segments are ids, numbers, agent names or encoded session names, all checked where they entered.

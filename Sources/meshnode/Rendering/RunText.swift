@@ -60,7 +60,8 @@ struct RunText {
         fields += run.questions.map { ("question", "\($0.id): \($0.prompt)\nexpects \($0.schema.json)") }
         for step in run.steps {
             guard let question = step.question, let answer = step.answer else { continue }
-            let note = (answer.by.map { " by \($0)" } ?? "") + (answer.comment.map { ": \($0)" } ?? "")
+            let credential = answer.credential.flatMap { $0 == answer.by ? nil : " with the credential \($0)" } ?? ""
+            let note = (answer.by.map { " by \($0)" } ?? "") + credential + (answer.comment.map { ": \($0)" } ?? "")
             fields.append(("answered", "\(question.prompt)\n\(answer.input.json)\(note)"))
         }
         var lines = ["run        \(printable(run.id))", "status     \(status)"]

@@ -101,6 +101,7 @@ export class Waterfall {
       ["Question", step.question && value(step.question.prompt)],
       ["Answer", step.answer && value(step.answer.input)],
       ["Answered by", step.answer?.by],
+      ["Credential", step.answer?.credential],
       ["Comment", step.answer?.comment],
       ["Text", streamed && value(streamed)],
     ]));

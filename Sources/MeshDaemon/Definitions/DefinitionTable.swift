@@ -1,0 +1,57 @@
+internal import MeshAPI
+internal import MeshAgents
+internal import MeshCore
+internal import MeshGateway
+internal import MeshRuntime
+
+/// Changes the mesh's table of definitions, which also holds API keys and workers' contracts, and audits each change.
+struct DefinitionTable: Sendable {
+    /// Of a stored API key, what an auditor may see.
+    private static let keyFields = ["role", "agents", "namespace"]
+
+    let runtime: Runtime
+    let audit: AuditLog
+
+    @discardableResult
+    func apply(_ definitions: [ActorDefinition]) async throws -> [DefinitionView] {
+        let changes = definitions.map { (new: $0, old: self.runtime.definition(named: $0.name)) }
+        let expected = changes.filter { $0.new.handler != $0.old?.handler }.map { Self.entry(for: $0.new, old: $0.old) }
+        return try await self.audit.recording(expected) {
+            try await self.runtime.apply(definitions)
+        } made: { views in
+            zip(changes, views).filter { $1.change != "unchanged" }.map { change, view in
+                var entry = Self.entry(for: change.new, old: view.change == "created" ? nil : change.old ?? change.new)
+                if view.kind != APIKeys.kind { entry.details["version"] = .integer(Int(clamping: view.version)) }
+                return entry
+            }
+        }
+    }
+
+    func delete(_ key: String) async throws {
+        try await self.audit.recording([AuditEntry(.definitionDeleted, Self.subject(key))]) {
+            try await self.runtime.delete(definition: key)
+        }
+    }
+
+    private static func subject(_ key: String) -> String { key.contains("/") ? key : "actor/" + key }
+
+    private static func entry(for definition: ActorDefinition, old: ActorDefinition?) -> AuditEntry {
+        guard let key = Self.apiKey(in: definition) else {
+            return AuditEntry(old == nil ? .definitionCreated : .definitionUpdated, Self.subject(definition.name))
+        }
+        let wasActive = old.flatMap(Self.apiKey).map { $0["revoked"] == nil } ?? false
+        return AuditEntry(
+            key["revoked"] != nil ? .apiKeyRevoked : wasActive ? .apiKeyReplaced : .apiKeyCreated,
+            key["name"]?.text ?? definition.name,
+            details: Dictionary(uniqueKeysWithValues: Self.keyFields.map { ($0, key[$0]) }))
+    }
+
+    private static func apiKey(in definition: ActorDefinition) -> JSONValue? {
+        guard case .named(APIKeys.kind, let spec) = definition.handler else { return nil }
+        return try? JSON.decode(JSONValue.self, from: spec)
+    }
+}
+
+extension Daemon {
+    var definitionTable: DefinitionTable { DefinitionTable(runtime: self.runtime, audit: self.audit) }
+}

@@ -1,0 +1,64 @@
+internal import MeshAPI
+internal import MeshCore
+
+/// Which entries of the audit log to list. A field that is nil matches every entry.
+public struct AuditFilter: Sendable {
+    /// An action, or the part before its dot.
+    public var action: String?
+    public var subject: String?
+    public var credential: String?
+    /// In milliseconds since 1970. `until` is the first time that does not match.
+    public var since: UInt64?
+    public var until: UInt64?
+
+    public init() {}
+
+    fileprivate func matches(_ entry: AuditEntry) -> Bool {
+        self.action.map { Self.matches($0, entry.action) } ?? true && entry.subject == self.subject ?? entry.subject
+            && entry.credential == self.credential ?? entry.credential
+            && self.since.map { entry.time >= wallTime($0) } ?? true
+            && self.until.map { entry.time < wallTime($0) } ?? true
+    }
+
+    fileprivate static func matches(_ wanted: String, _ action: String) -> Bool {
+        action == wanted || action.hasPrefix(wanted + ".")
+    }
+}
+
+extension AgentService {
+    /// One listing reads this many entries at a time, and no more than the second number.
+    private static let auditReads = (window: 256, total: 16_384)
+
+    /// Newest first.
+    public func audit(_ filter: AuditFilter, after cursor: String?, limit: Int) async throws -> AuditPage {
+        let actions = AuditEntry.Action.allCases.map(\.rawValue)
+        if let action = filter.action, !actions.contains(where: { AuditFilter.matches(action, $0) }) {
+            throw MeshError(
+                .invalidArgument, "there is no action '\(action.prefix(64))'",
+                hint: "use one of these, or the part before its dot: \(actions.joined(separator: ", "))")
+        }
+        try self.engine.checkUpgraded(for: "entries of the audit log")
+        let log: SegmentedLog = try await self.actors.call(AuditActor.path, AuditActor.Command.read(from: nil)).answer
+        guard let start = cursor == nil ? log.count : cursor.flatMap({ Int($0) }), 0...log.count ~= start else {
+            throw MeshError(.invalidArgument, "'after' is not a cursor", hint: "pass the 'next' of the previous page")
+        }
+        var (entries, end) = ([AuditEntry](), start)
+        while end > 0, entries.count < limit, start - end < Self.auditReads.total {
+            let first = max(0, end - Self.auditReads.window)
+            var lines: [[UInt8]] = []
+            while first + lines.count < end {
+                let page = try await self.actors.page(of: log, at: AuditActor.path, from: first + lines.count)
+                guard !page.isEmpty else { throw MeshError(.internalError, "the audit log has a gap after \(first)") }
+                lines += page
+            }
+            for line in lines.prefix(end - first).reversed() where entries.count < limit {
+                let entry = try JSON.decode(AuditEntry.self, from: line)
+                if filter.matches(entry), self.maySee(entry) { entries.append(entry) }
+                end -= 1
+            }
+        }
+        return AuditPage(entries: entries, next: end > 0 ? String(end) : nil)
+    }
+
+    private func maySee(_ entry: AuditEntry) -> Bool { self.caller.seesOthers && self.caller.agents == nil }
+}

@@ -1,0 +1,31 @@
+internal import HTTPTypes
+internal import HummingbirdCore
+internal import MeshAPI
+public import MeshAgents
+internal import MeshCore
+
+/// The audit log.
+public struct AuditRoutes: RouteGroup {
+    private static let limits = 1...1_000
+
+    let engine: Engine
+
+    public init(_ engine: Engine) { self.engine = engine }
+
+    public func register(in routes: inout Routes) {
+        let query = ["action", "subject", "credential", "since", "until", "after", "limit"]
+        routes.add(.get, "/v1/audit", label: "audit", access: .observe, query: query, on: self.engine) { request in
+            let query = RunQuery(listing: request)
+            guard let limit = Int(query["limit"] ?? "100"), Self.limits.contains(limit) else {
+                throw MeshError(.invalidArgument, "limit is a whole number from 1 to \(Self.limits.upperBound)")
+            }
+            var filter = AuditFilter()
+            (filter.action, filter.subject, filter.credential) = (
+                query["action"], query["subject"], query["credential"]
+            )
+            filter.since = try query["since"].map { try UsageQuery.time($0, named: "since", now: wallClock()) }
+            filter.until = try query["until"].map { try UsageQuery.time($0, named: "until", now: wallClock()) }
+            return .json(try await request.agents(self.engine).audit(filter, after: query["after"], limit: limit))
+        }
+    }
+}

@@ -1,0 +1,38 @@
+internal import MeshAPI
+package import MeshDocuments
+
+/// Who may answer a question. It is stored in journals.
+public struct Approvers: Codable, Hashable, Sendable {
+    private static let namesMax = 32
+
+    /// Patterns for the names of API keys, and for `jwt:` with a subject; `*` matches any text. Nil allows all.
+    public var names: [String]?
+    /// The credential that started the run may not answer, even if it is named.
+    public var excludesOwner: Bool
+
+    private enum CodingKeys: String, CodingKey { case names, excludesOwner }
+
+    /// Creates the rule of a question.
+    public init(names: [String]? = nil, excludesOwner: Bool = false) {
+        self.names = names
+        self.excludesOwner = excludesOwner
+    }
+
+    /// What is wrong with `names`, as a predicate.
+    package var problem: String? {
+        guard let names = self.names,
+            !(1...Self.namesMax ~= names.count) || names.contains(where: { !(1...256 ~= $0.utf8.count) })
+        else { return nil }
+        return "must list 1 to \(Self.namesMax) names of API keys or JWT subjects, of up to 256 bytes each"
+    }
+}
+
+extension FieldReader {
+    /// The fields `approvers` and `exclude_owner`. Nil if they restrict nothing.
+    package func approvers() throws -> Approvers? {
+        let rule = Approvers(
+            names: try self.optional("approvers"), excludesOwner: try self.optional("exclude_owner") ?? false)
+        if let problem = rule.problem { throw self.error("approvers", problem) }
+        return rule == Approvers() ? nil : rule
+    }
+}
