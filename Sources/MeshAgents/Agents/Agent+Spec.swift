@@ -13,14 +13,18 @@ extension Agent {
         ) { original in
             try await spec.channels.replying(to: original, using: tools.http) {
                 let run = try await spec.guardrails.input(of: original)
-                let output = try await memory.around(run) {
-                    let model = FileLoader(model: model, run: run, guardian: tools.guardian)
-                    return try await Pattern(spec: spec, model: model, toolbox: toolbox.listed(in: run)).run(run)
-                }
+                let output: JSONValue
+                do {
+                    output = try await memory.around(run) {
+                        let model = FileLoader(model: model, run: run, guardian: tools.guardian)
+                        return try await Pattern(spec: spec, model: model, toolbox: toolbox.listed(in: run)).run(run)
+                    }
+                } catch let calls as ClientCalls { return calls.output }
                 try await spec.chain?.run(after: output, in: run)
                 return output
             }
         }
+        self.model = model
     }
 
     /// A flow whose `tool` nodes call built-in tools, and otherwise agents.

@@ -18,6 +18,7 @@ extension Daemon {
         settings.activationsMax = min(self.configuration.maxRuns, max(1, OpenFiles.shared / 4))
         for warning in NetworkSettings.current.warnings { self.logger.warning("\(warning)") }
         let models = ModelClient(connectionsMax: settings.activationsMax, served: self.serving)
+        settings.models = NamedModels(models, environment: ProcessInfo.processInfo.environment)
         settings.telemetry = Telemetry(
             mesh: self.runtime, traces: self.traceSettings(), http: models.http, logger: Logger(label: "telemetry"))
         let memory = MemoryService(mesh: self.runtime, models: models)

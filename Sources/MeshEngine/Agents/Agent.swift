@@ -1,5 +1,6 @@
 public import MeshAPI
 public import MeshDocuments
+package import MeshModels
 
 /// A named function with a contract.
 public struct Agent: Sendable {
@@ -12,6 +13,8 @@ public struct Agent: Sendable {
     /// A run counts against `concurrencyMax` also while it waits for a person or sleeps.
     public var holdsSlot: Bool
     public var function: @Sendable (RunContext) async throws -> JSONValue
+    /// The `spec.model` of a `kind: Agent`, which workers may call by the agent's name.
+    package var model: (any ChatModel)?
     /// Only if workers execute it.
     var deployment: Deployment?
 

@@ -54,6 +54,8 @@ final class Attempt: Sendable {
         var ordinal = 0
         /// The keys of the steps that are executing or being recorded.
         var busyKeys: [String] = []
+        /// The keys of the steps that let the run park while a wait inside them is open.
+        var parkingKeys: Set<String> = []
         /// The keys of the waits at which branches are suspended.
         var awaited: Set<String> = []
         /// Branches in progress. The run parks only if each of them is suspended at a wait.
@@ -97,6 +99,14 @@ final class Attempt: Sendable {
         var partialText: StepEnd?
 
         var busy: Int { self.busyKeys.count }
+
+        /// Nothing executes, so the attempt may end.
+        var isIdle: Bool {
+            self.held == 0
+                && self.busyKeys.allSatisfy { key in
+                    self.parkingKeys.contains(key) && self.awaited.contains { $0.hasPrefix(key + "/") }
+                }
+        }
 
         /// No step in progress can end any more: a step does not while one inside it is stopped.
         var isStuck: Bool {
@@ -284,7 +294,7 @@ final class Attempt: Sendable {
         if self.actors.mesh.isDraining, !state.isExcused, open.isScheduled == true {
             return .excuse(token: claim.token)
         }
-        guard state.busy + state.held == 0 || state.isStuck, open.stop == nil else { return .wait }
+        guard state.isIdle || state.isStuck, open.stop == nil else { return .wait }
         if state.isYielding { return .leave(.yielded) }
         var stall = state.stall
         if state.awaitsUndo, .now - state.changed >= Self.undoSilenceMax { stall = stall ?? .beforeUndo }
