@@ -106,10 +106,14 @@ internal import MeshCore
     }
 
     /// Rewrites a table without what was deleted. Background compactions go on meanwhile.
-    func compact(_ family: Family) {
+    ///
+    /// - Parameter rewritesAll: also the files of the last level that nothing newer overlaps.
+    func compact(_ family: Family, rewritesAll: Bool = false) {
         let options: OpaquePointer = unsafe rocksdb_compactoptions_create()
         defer { unsafe rocksdb_compactoptions_destroy(options) }
         unsafe rocksdb_compactoptions_set_exclusive_manual_compaction(options, 0)
+        // kForceOptimized of rocksdb/options.h, which the C interface has no name for.
+        if rewritesAll { unsafe rocksdb_compactoptions_set_bottommost_level_compaction(options, 3) }
         unsafe rocksdb_compact_range_cf_opt(self.handle, self.families[family], options, nil, 0, nil, 0)
     }
 

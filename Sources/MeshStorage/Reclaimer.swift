@@ -6,8 +6,16 @@ internal import Synchronization
 /// RocksDB flushes and compacts only while it is written to, so an idle node would keep its memtables, its journal and
 /// all that was deleted.
 final class Reclaimer: Sendable {
+    enum Occasion: Sendable {
+        case busy, quiet
+        /// The journal is emptied, however little it has.
+        case flush
+        /// So it is, and the tables are rewritten, however little is dead.
+        case purge
+    }
+
     struct Request: Sendable {
-        var isQuiet: Bool
+        var occasion: Occasion
         var freeBytes: Int
         var done: @Sendable (_ hasReclaimed: Bool) -> Void
     }
@@ -60,7 +68,9 @@ final class Reclaimer: Sendable {
         switch stage {
         case .judge(let request):
             let written = self.activity.journalBytes.load(ordering: .relaxed)
-            let isFlushDue = request.isQuiet && written - ledger.flushedAt >= Self.flushBytesMin
+            let isFlushDue =
+                request.occasion == .flush
+                || request.occasion == .quiet && written - ledger.flushedAt >= Self.flushBytesMin
             guard self.isCompactionDue(request, database, &ledger) || isFlushDue else { return request.done(false) }
             ledger.flushedAt = written
             demand { () throws(StorageError) in try database.flush([.groupState]) }
@@ -69,11 +79,14 @@ final class Reclaimer: Sendable {
             demand { () throws(StorageError) in try database.flush() }
             self.write(.shrinkJournal(through: record) { self.submit(.compact(request), of: request) }, for: request)
         case .compact(let request):
-            if self.isCompactionDue(request, database, &ledger) {
-                for family in [Family.groupLog, .groupState] { database.compact(family) }
-                database.emptyCache()
-                ledger.deadBytes = 0
+            guard self.isCompactionDue(request, database, &ledger) else {
+                return request.done(request.occasion != .purge)
             }
+            for family in [Family.groupLog, .groupState] {
+                database.compact(family, rewritesAll: request.occasion == .purge)
+            }
+            database.emptyCache()
+            ledger.deadBytes = 0
             request.done(true)
         }
     }
@@ -84,7 +97,13 @@ final class Reclaimer: Sendable {
         ledger.deadBytes += (try? self.activity.deletions.take().deadBytes(in: database)) ?? 0
         let stored = database.groupFileBytes
         ledger.deadBytes = min(ledger.deadBytes, stored)
-        let gainMin = request.isQuiet ? max(4 << 20, stored / 8) : max(64 << 20, stored / 2)
+        let gainMin =
+            switch request.occasion {
+            case .busy: max(64 << 20, stored / 2)
+            case .quiet: max(4 << 20, stored / 8)
+            case .flush: Int.max
+            case .purge: 0
+            }
         return ledger.deadBytes >= gainMin && request.freeBytes > stored - ledger.deadBytes
     }
 

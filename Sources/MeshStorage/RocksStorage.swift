@@ -92,7 +92,16 @@ public final class RocksStorage: Storage {
     ///   - isQuiet: little is being written, so a smaller gain is worth it.
     ///   - freeBytes: of the disk. A compaction needs room for what remains.
     public func reclaimSpace(isQuiet: Bool, freeBytes: Int, done: @escaping @Sendable (_ hasReclaimed: Bool) -> Void) {
-        self.reclaimer.begin(Reclaimer.Request(isQuiet: isQuiet, freeBytes: freeBytes, done: done))
+        self.reclaimer.begin(Reclaimer.Request(occasion: isQuiet ? .quiet : .busy, freeBytes: freeBytes, done: done))
+    }
+
+    /// Leaves no file with a value that was deleted or overwritten, or with an entry that was dropped, before this call.
+    /// Reports false if the disk lacks room for that. Not during a call of `reclaimSpace`.
+    public func purge(freeBytes: Int, done: @escaping @Sendable (_ hasPurged: Bool) -> Void) {
+        let purge = Reclaimer.Request(occasion: .purge, freeBytes: freeBytes, done: done)
+        // On a busy node, one pass keeps the journal's segment that was open during its flush.
+        self.reclaimer.begin(
+            Reclaimer.Request(occasion: .flush, freeBytes: freeBytes) { [reclaimer] _ in reclaimer.begin(purge) })
     }
 
     /// Finishes what was begun and closes the database. A batch that comes later is dropped and never reported as

@@ -130,6 +130,15 @@ extension Raft {
         self.drop(through: limit, into: &effects)
     }
 
+    /// A follower that lacks these entries gets a snapshot. Those after a snapshot that is being sent stay.
+    mutating func purge(through index: LogIndex, into effects: inout Effects) {
+        var limit = min(index, self.applied, self.log.durable)
+        for progress in self.leadership?.followers ?? [] {
+            if case .snapshot(let transfer) = progress.mode { limit = min(limit, transfer.position?.index ?? 0) }
+        }
+        if limit > self.log.base.index, !self.isReplacing { self.drop(through: limit, into: &effects) }
+    }
+
     private mutating func drop(through index: LogIndex, into effects: inout Effects) {
         self.log.drop(through: index)
         self.history.drop(through: index)

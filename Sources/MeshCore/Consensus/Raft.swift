@@ -29,6 +29,8 @@ public struct Raft: Sendable {
         case snapshot(SnapshotInput)
         /// Another node's heartbeats or streams say something.
         case peer(PeerInput)
+        /// Drops the applied entries up to this index, however few they are and whoever lacks them.
+        case purge(through: LogIndex)
     }
 
     public enum Effect: Sendable {
@@ -209,6 +211,7 @@ public struct Raft: Sendable {
         case .transfer(let id, let target): self.transfer(id, to: target, at: now, into: &effects)
         case .snapshot(let input): self.snapshot(input, at: now, into: &effects)
         case .peer(let input): self.peer(input, at: now, into: &effects)
+        case .purge(let index): self.purge(through: index, into: &effects)
         }
         self.settle(at: now, into: &effects)
     }

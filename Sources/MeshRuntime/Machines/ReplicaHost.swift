@@ -26,6 +26,8 @@ protocol ReplicaHost: AnyObject {
     func isPaused(for backup: UInt64) -> Bool
     func writeStates(at moment: Moment)
     func resume(after backup: UInt64, at moment: Moment)
+    func logEnds() -> [GroupID: LogIndex]
+    func purgeLogs(through ends: [GroupID: LogIndex], at moment: Moment) -> Bool
 }
 
 extension Shard: ReplicaHost {

@@ -118,7 +118,7 @@ extension SnapshotName {
 
 extension ShardDriver {
     /// Returns once storage has been given all jobs that the shard has produced so far.
-    fileprivate func finishTurn() async {
+    func finishTurn() async {
         await withCheckedContinuation { continuation in
             if case .full = self.submit(.write(FirstGroups.meta, then: { continuation.resume() })) {
                 continuation.resume()
