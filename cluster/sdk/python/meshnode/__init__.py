@@ -1,11 +1,12 @@
 """Durable agents and virtual actors on a meshnode mesh. Start with `AgentMesh`."""
 
-from ._actor import ActorContext, AfterIdle, AfterMessage, OneTime, RestartBudget
-from ._artifacts import ArtifactInfo, Artifacts
-from ._blocking import BlockingContext
-from ._context import Answer, Context, RunFile
-from ._contract import AgentContract, AgentSpec, CatalogEntry
-from ._entries import KVEntry
+from ._client._artifacts import ArtifactInfo, Artifacts
+from ._client._entries import KVEntry
+from ._client._kv import CASEntry, KVKeyExists, KVStore
+from ._client._operations import AgentVersion, BulkResult
+from ._client._runs import Question, Run, RunEvent, RunInfo, Stall
+from ._client._schedules import ScheduleInfo
+from ._client._subjects import MeshMessage
 from ._errors import (
     AgentDied,
     BudgetExceeded,
@@ -29,18 +30,20 @@ from ._errors import (
     StepTimeout,
     TooLarge,
 )
-from ._handler import Condition, Handler, Source
-from ._input_files import InputFile
-from ._kv import CASEntry, KVKeyExists, KVStore
-from ._mesh import AgentMesh
-from ._operations import AgentVersion, BulkResult
-from ._runs import Question, Run, RunEvent, RunInfo, Stall
-from ._schedules import ScheduleInfo
-from ._step_method import BlockingSteps, Steps
-from ._steps import Retry
-from ._subjects import MeshMessage
-from ._sync import SyncClient, SyncRun
-from ._usage import Budget, Usage
+from ._former import keep_former_names as _keep_former_names
+from ._mesh._mesh import AgentMesh
+from ._mesh._sync import SyncClient, SyncRun
+from ._run._context import BlockingContext, Context
+from ._run._methods import Answer, RunFile
+from ._run._options import Retry
+from ._run._step_method import BlockingSteps, Steps
+from ._values._contract import AgentContract, AgentSpec, CatalogEntry
+from ._values._input_files import InputFile
+from ._values._usage import Budget, Usage
+from ._worker._actor import ActorContext, AfterIdle, AfterMessage, OneTime, RestartBudget
+from ._worker._handler import Condition, Handler, Source
+
+_keep_former_names()
 
 __version__ = "0.1.0"
 

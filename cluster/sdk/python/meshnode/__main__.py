@@ -13,10 +13,11 @@ import sys
 from pathlib import Path
 from typing import Any
 
-from . import _check, asya
+from . import asya
 from ._errors import MeshError
-from ._loading import UsageError, import_module, load_file, split_target
-from ._mesh import AgentMesh
+from ._mesh import _check
+from ._mesh._mesh import AgentMesh
+from ._worker._loading import UsageError, import_module, load_file, split_target
 from .asya._markers import markers_provided
 
 

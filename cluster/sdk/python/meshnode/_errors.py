@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any, ClassVar
 
+from pydantic_core import to_json
+
 
 class MeshError(Exception):
     """An error with a stable `code`. A handler may raise one to give its callers a code of its own.
@@ -40,9 +42,7 @@ class MeshError(Exception):
         return {name: getattr(self, name) for name in ("code", "message", "agent", "request_id", "details")}
 
     def to_json(self) -> bytes:
-        from ._json import encode
-
-        return encode(self.to_dict())
+        return to_json(self.to_dict(), by_alias=True, inf_nan_mode="null")
 
 
 class CodedError(MeshError):

@@ -19,8 +19,9 @@ from dataclasses import dataclass, field
 from datetime import timedelta
 from typing import Any
 
-from ._client import Client
-from ._context import Seconds, Target, agent_name
+from ._client._client import Client
+from ._values._durations import Seconds
+from ._values._targets import Target, agent_name
 
 __all__ = [
     "Flow",

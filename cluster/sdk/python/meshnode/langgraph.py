@@ -25,14 +25,14 @@ from langgraph.checkpoint.base import (
 )
 from langgraph.checkpoint.serde.base import SerializerProtocol
 
-from . import _json
-from ._context import current_context
-from ._entries import Space
+from ._client._entries import Space
 from ._errors import Conflict, NotFound
-from ._graph_steps import GraphSteps, steps_of
-from ._http import Transport
-from ._mesh import AgentMesh
+from ._mesh._mesh import AgentMesh
+from ._network._http import Transport
+from ._run._context import current_context
+from ._run._graph_steps import GraphSteps, steps_of
 from ._threads import LoopThread, block, block_iterating
+from ._values import _json
 
 __all__ = ["MeshSaver"]
 

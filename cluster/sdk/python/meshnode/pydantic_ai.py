@@ -33,8 +33,8 @@ from pydantic_ai.messages import (
 )
 from pydantic_ai.models import Model
 
-from ._context import Context, current_context
-from ._scope import current_scope
+from ._run._context import Context, current_context
+from ._run._scope import current_scope
 
 __all__ = ["MeshDurability", "ask_for_approval"]
 

@@ -15,7 +15,7 @@ import jsonschema
 import pytest
 
 from meshnode import AgentMesh
-from meshnode._local import _temporary_node, serving_through
+from meshnode._mesh._local import _temporary_node, serving_through
 from meshnode.testing import FakeNode
 
 SCHEMA = json.loads((Path(__file__).parents[4] / "docs/reference/worker-protocol.schema.json").read_text())

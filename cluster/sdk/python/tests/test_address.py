@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from meshnode import AgentMesh
-from meshnode._address import Address, find_nodes
+from meshnode._network._address import Address, find_nodes
 
 
 @pytest.fixture(autouse=True)

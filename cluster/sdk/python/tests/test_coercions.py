@@ -9,7 +9,7 @@ import pytest
 from pydantic import BaseModel, BeforeValidator, ConfigDict, Field, TypeAdapter, field_validator, model_validator
 
 from meshnode import AgentMesh, InvalidInput
-from meshnode._coercions import input_schema
+from meshnode._values._coercions import input_schema
 from meshnode.testing import FakeNode
 
 

@@ -12,8 +12,9 @@ from typing import Any
 import pytest
 from pydantic import BaseModel, Field, SecretStr, TypeAdapter
 
-from meshnode import AgentMesh, InvalidOutput, _results
-from meshnode._arguments import digest
+from meshnode import AgentMesh, InvalidOutput
+from meshnode._values import _results
+from meshnode._values._arguments import digest
 
 FILES = {
     "app.py": """

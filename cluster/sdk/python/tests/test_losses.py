@@ -9,8 +9,9 @@ from typing import Any
 import pytest
 from pydantic import BaseModel, Field, Secret, SecretBytes, SecretStr, field_serializer
 
-from meshnode import ActorContext, AgentMesh, Context, HandlerError, InvalidInput, InvalidOutput, _json
-from meshnode._local import serving_through
+from meshnode import ActorContext, AgentMesh, Context, HandlerError, InvalidInput, InvalidOutput
+from meshnode._mesh._local import serving_through
+from meshnode._values import _json
 from meshnode.testing import FakeNode
 
 SECRET = SecretStr("abc123")

@@ -24,7 +24,7 @@ async def test_a_run_that_was_always_refused_does_not_go_on(
         return web.json_response({"error": error}, status=429)
 
     # The deadline passes during the pause after the first try, and not during a request.
-    monkeypatch.setattr("meshnode._http.backoff", lambda failures: 60)
+    monkeypatch.setattr("meshnode._network._http.backoff", lambda failures: 60)
     app = web.Application()
     app.add_routes([web.get("/v1/agents/busy", contract), web.post("/v1/agents/busy/run", refuse)])
     async with Server(app, host="127.0.0.1") as server, AgentMesh(str(server.make_url(""))) as mesh:

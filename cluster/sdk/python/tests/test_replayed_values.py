@@ -22,8 +22,9 @@ import pytest
 from aiohttp import test_utils, web
 from pydantic import BaseModel, Field, RootModel, SecretStr
 
-from meshnode import AgentMesh, Context, HandlerError, InvalidOutput, _exceptions
-from meshnode._local import serving_through
+from meshnode import AgentMesh, Context, HandlerError, InvalidOutput
+from meshnode._mesh._local import serving_through
+from meshnode._values import _exceptions
 from meshnode.testing import FakeNode
 
 T = TypeVar("T")

@@ -9,8 +9,8 @@ import pytest
 from aiohttp import web
 
 from meshnode import AgentMesh, ConnectionFailed
-from meshnode._connection import _detect_dead_peer
-from meshnode._loading import split_target
+from meshnode._network._connection import _detect_dead_peer
+from meshnode._worker._loading import split_target
 
 
 async def test_a_url_needs_no_unix_function_and_a_socket_is_refused(monkeypatch: pytest.MonkeyPatch) -> None:

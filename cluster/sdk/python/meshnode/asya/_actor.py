@@ -15,9 +15,10 @@ from collections.abc import AsyncGenerator, Callable, Generator
 from datetime import datetime, timezone
 from typing import Any
 
-from .. import _json, _threads
-from .._context import Context
+from .. import _threads
 from .._errors import HandlerError, InvalidOutput, MeshTimeout, TooLarge
+from .._run._context import Context
+from .._values import _json
 from ._envelope import Envelope, Metadata
 from ._failures import handler_error, status_error
 from ._resiliency import Policy, Resiliency

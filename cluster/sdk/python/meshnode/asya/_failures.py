@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import Any
 
-from .. import _exceptions
 from .._errors import HandlerError, MeshError, MeshTimeout, from_wire
+from .._values import _exceptions
 from ._envelope import Envelope
 
 

@@ -7,8 +7,8 @@ from pathlib import Path
 
 from pydantic import AliasChoices, AliasPath, BaseModel, Field, ValidationError
 
-from .. import _json
-from .._loading import UsageError
+from .._values import _json
+from .._worker._loading import UsageError
 from ._compiler import actor_name
 from ._resiliency import Resiliency
 

@@ -9,7 +9,7 @@ from typing import Any, Literal
 
 from pydantic import BaseModel, Field
 
-from .._context import Context
+from .._run._context import Context
 from ._envelope import Envelope, set_at_pointer
 
 _HEADER = "x-asya-pause"

@@ -14,8 +14,8 @@ from typing import Any
 
 from pydantic import BaseModel, Field
 
-from .._context import Context
 from .._errors import InvalidOutput, MeshError
+from .._run._context import Context
 from ._envelope import Envelope, set_at_pointer
 from ._failures import failed, handler_error
 from ._pause import pause

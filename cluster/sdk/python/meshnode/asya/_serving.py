@@ -12,13 +12,13 @@ from typing import Any
 
 from pydantic import ValidationError
 
-from .. import _json
-from .._context import Context
-from .._contract import AgentSpec
 from .._errors import InvalidInput
-from .._handler import Handler
-from .._loading import UsageError, import_module, load_file, split_target
-from .._mesh import AgentMesh
+from .._mesh._mesh import AgentMesh
+from .._run._context import Context
+from .._values import _json
+from .._values._contract import AgentSpec
+from .._worker._handler import Handler
+from .._worker._loading import UsageError, import_module, load_file, split_target
 from ._actor import Actor
 from ._compiler import actor_name, compile_flow
 from ._envelope import Envelope

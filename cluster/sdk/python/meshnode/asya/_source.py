@@ -9,7 +9,7 @@ import sys
 import tokenize
 from pathlib import Path
 
-from .._loading import UsageError
+from .._worker._loading import UsageError
 
 Function = ast.FunctionDef | ast.AsyncFunctionDef
 

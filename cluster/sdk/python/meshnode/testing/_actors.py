@@ -5,19 +5,26 @@ from __future__ import annotations
 import asyncio
 import uuid
 from collections import deque
-from typing import TYPE_CHECKING, Any
+from typing import Any, Protocol
 
-from .._connection import Frame
+from .._network._connection import Frame
+from ._peer import Peer
 from ._runs import failure
-
-if TYPE_CHECKING:
-    from ._node import FakeNode, Peer
 
 _DELIVERIES_MAX = 5
 
 
+class ActorHost(Protocol):
+    """What an actor uses of its `FakeNode`."""
+
+    peers: list[Peer]
+
+    def now(self) -> float: ...
+    def actor(self, path: str) -> FakeActor | None: ...
+
+
 class FakeActor:
-    def __init__(self, node: FakeNode, name: str, path: str) -> None:
+    def __init__(self, node: ActorHost, name: str, path: str) -> None:
         self.node, self.name, self.path = node, name, path
         self.state: dict[str, Any] = {}
         self.peer: Peer | None = None

@@ -3,18 +3,26 @@
 from __future__ import annotations
 
 import json
-from typing import TYPE_CHECKING
+from typing import Protocol
 
 from aiohttp import web
 
-from .._connection import Frame
-from ._runs import FakeRun, failure
-
-if TYPE_CHECKING:
-    from ._node import FakeNode
+from .._network._connection import Frame
+from ._actors import ActorHost
+from ._runs import FakeRun, RunHost, failure
 
 
-def add_routes(node: FakeNode) -> None:
+class Served(RunHost, ActorHost, Protocol):
+    """What the routes use of their `FakeNode`."""
+
+    app: web.Application
+    keys: dict[tuple[str, str], FakeRun]
+    published: list[tuple[str, bytes]]
+
+    def work(self) -> None: ...
+
+
+def add_routes(node: Served) -> None:
     api = _API(node)
     node.app.add_routes(
         [
@@ -60,7 +68,7 @@ def _matches(view: Frame, name: str, value: str) -> bool:
 
 
 class _API:
-    def __init__(self, node: FakeNode) -> None:
+    def __init__(self, node: Served) -> None:
         self._node = node
 
     async def agents(self, _: web.Request) -> web.Response:

@@ -8,10 +8,10 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from .._context import Target
+from .._client._runs import Question
 from .._errors import MeshError
-from .._mesh import AgentMesh
-from .._runs import Question
+from .._mesh._mesh import AgentMesh
+from .._values._targets import Target
 from ._node import FakeNode
 from ._runs import Boundary
 

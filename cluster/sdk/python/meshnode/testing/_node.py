@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import itertools
 import json
 import re
 import tempfile
@@ -13,13 +12,14 @@ from collections import defaultdict
 
 from aiohttp import web
 
-from .._connection import Frame
-from .._files import in_process
-from .._http import MESSAGE_BYTES_MAX
-from .._local import serving_through
-from .._mesh import AgentMesh
+from .._mesh._local import serving_through
+from .._mesh._mesh import AgentMesh
+from .._network._connection import Frame
+from .._network._http import MESSAGE_BYTES_MAX
+from .._state._files import in_process
 from ._actors import FakeActor
 from ._api import add_routes
+from ._peer import Peer
 from ._runs import Boundary, FakeRun, failure
 
 _TICK_SECONDS = 0.005
@@ -29,30 +29,6 @@ _EXPIRED: dict[str, Frame] = {
     "ask": failure("question_expired", "nobody answered"),
     "receive": failure("signal_timeout", "the signal did not come in time"),
 }
-
-
-class Peer:
-    """A worker's connection."""
-
-    def __init__(self, node: FakeNode, socket: web.WebSocketResponse, hello: Frame) -> None:
-        self.node, self.socket, self.hello = node, socket, hello
-        self.inactive: list[str] = hello.get("inactive", [])
-        self.is_draining = False
-        self.work: dict[int, FakeRun | FakeActor] = {}
-        self.outbox: asyncio.Queue[str] = asyncio.Queue()
-        self._ids = itertools.count(1)
-
-    def serves(self, name: str, kind: str = "agents") -> bool:
-        is_listed = any(each["name"] == name for each in self.hello.get(kind, ()))
-        return is_listed and not self.is_draining and name not in self.inactive
-
-    def add(self, work: FakeRun | FakeActor) -> int:
-        self.work[id := next(self._ids)] = work
-        return id
-
-    def send(self, frame: Frame) -> None:
-        self.node.frames.append(("node", frame))
-        self.outbox.put_nowait(json.dumps(frame))
 
 
 class FakeNode:
@@ -227,7 +203,7 @@ class FakeNode:
         return socket
 
     def _welcome(self, socket: web.WebSocketResponse, hello: Frame) -> Peer:
-        peer = Peer(self, socket, hello)
+        peer = Peer(lambda frame: self.frames.append(("node", frame)), socket, hello)
         self.peers.append(peer)
         self.contracts.update({agent["name"]: agent for agent in hello.get("agents", ())})
         for actor in hello.get("actors", ()):

@@ -3,14 +3,16 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import TYPE_CHECKING
+from typing import Protocol
 
-from .._connection import Frame
-
-if TYPE_CHECKING:
-    from ._runs import Step
+from .._network._connection import Frame
 
 _DECISIONS = ("race", "sequence", "zip")
+
+
+class Step(Protocol):
+    frame: Frame
+    is_canceled: bool
 
 
 def differs(recorded: Frame, asked: Frame) -> bool:

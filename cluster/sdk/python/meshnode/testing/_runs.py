@@ -7,15 +7,14 @@ import base64
 import mimetypes
 import time
 import uuid
+from collections import defaultdict
 from dataclasses import dataclass, field
 from datetime import datetime, timezone
-from typing import TYPE_CHECKING, Any, Literal
+from typing import Any, Literal, Protocol
 
-from .._connection import Frame
+from .._network._connection import Frame
+from ._peer import Peer
 from ._replay import differs, first_unasked
-
-if TYPE_CHECKING:
-    from ._node import FakeNode, Peer
 
 Moment = Literal["before", "unrecorded", "after"]
 _ANSWERED = ("step", "call", "sleep", "ask", "receive")
@@ -57,6 +56,19 @@ class Step:
         }
 
 
+class RunHost(Protocol):
+    """What a run uses of its `FakeNode`."""
+
+    contracts: dict[str, Frame]
+    runs: dict[str, FakeRun]
+    sessions: defaultdict[tuple[str, str], list[Frame]]
+    files: defaultdict[tuple[str, str | None], dict[str, bytes]]
+    executed: list[tuple[str, str]]
+
+    def now(self) -> float: ...
+    def passes(self, boundary: Boundary) -> bool: ...
+
+
 def failure(code: str, message: str) -> Frame:
     return {"error": {"code": code, "message": message}}
 
@@ -67,9 +79,7 @@ def _describe(file: Frame) -> Frame:
 
 
 class FakeRun:
-    def __init__(
-        self, node: FakeNode, agent: str, request: Frame, parent: FakeRun | None = None, key: str = ""
-    ) -> None:
+    def __init__(self, node: RunHost, agent: str, request: Frame, parent: FakeRun | None = None, key: str = "") -> None:
         self.node, self.agent, self.request, self.parent, self.key = node, agent, request, parent, key
         self.id = uuid.uuid4().hex
         self.label: str = f"{parent.label} > {key}" if parent else agent

@@ -1,0 +1,1 @@
+"""Calls, runs, schedules, keys, artifacts and subjects, as a caller uses them."""

@@ -1,0 +1,307 @@
+"""Calls to agents and actors, and discovery."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import os
+import time
+from collections.abc import AsyncGenerator, Mapping, Sequence
+from typing import Any, Literal
+from urllib.parse import quote
+
+from .. import _tracing
+from .._errors import InvalidOutput, InvocationMismatch, MeshError
+from .._network._address import find_nodes
+from .._network._http import GaveUp, Transport, segment
+from .._values import _json
+from .._values._contract import AgentContract, CatalogEntry
+from .._values._durations import Seconds, milliseconds
+from .._values._input_files import Files, with_files
+from .._values._targets import Target, agent_name
+from .._values._usage import Budget, OnBusy, run_options, start_options
+from ._runs import Run, chunks_of, outcome
+from ._schedules import Schedules
+
+Delivery = Literal["durable", "ephemeral"]
+_CONTRACT_SECONDS = 10
+
+
+class Client(Schedules):
+    """The calling half of `AgentMesh`."""
+
+    def __init__(
+        self,
+        url: str | Sequence[str] | None = None,
+        *,
+        data: str | os.PathLike[str] | None = None,
+        token: str | None = None,
+        ca_file: str | os.PathLike[str] | None = None,
+    ) -> None:
+        if url is not None:
+            find_nodes(url, data, token, ca_file)  # Reports a malformed URL where it was written.
+        self._transport = Transport(lambda: find_nodes(url, data, token, ca_file))
+        self._contracts: dict[str, tuple[float, AgentContract]] = {}
+
+    async def call(
+        self,
+        name: Target,
+        payload: Any = None,
+        timeout: float | None = 300,
+        *,
+        session: str | None = None,
+        context: dict[str, Any] | None = None,
+        budget: Budget | None = None,
+        files: Files = (),
+        labels: Mapping[str, str] | None = None,
+        priority: int | None = None,
+        user: str | None = None,
+        on_busy: OnBusy | None = None,
+        delivery: Delivery = "durable",
+        idempotency_key: str | None = None,
+        returns: Any = None,
+    ) -> Any:
+        """Runs an agent, and returns its output: JSON data, or the type `returns`.
+
+            summary = await mesh.call("nlp.summarizer", {"text": text})
+
+        A durable run continues if the caller times out or goes away. If it asks a person, this raises `InputRequired`.
+        """
+        options = run_options(session, context, budget) | start_options(labels, priority, user, on_busy)
+        path, body = await self._prepare(name, "call", payload, options, files)
+        headers = _headers(delivery, idempotency_key)
+        try:
+            response = await self._transport.request(
+                "POST", path, body, headers=headers, timeout=timeout, repeatable=delivery == "durable"
+            )
+        except MeshError as error:
+            _attribute(error, agent_name(name), headers)
+            raise
+        output = outcome(response.json())
+        if returns is None:
+            return output
+        return _json.convert(output, _json.adapter_for(returns), f"the output of '{agent_name(name)}'", InvalidOutput)
+
+    async def stream(
+        self,
+        name: Target,
+        payload: Any = None,
+        timeout: float | None = 300,
+        *,
+        session: str | None = None,
+        context: dict[str, Any] | None = None,
+        budget: Budget | None = None,
+        files: Files = (),
+        labels: Mapping[str, str] | None = None,
+        priority: int | None = None,
+        user: str | None = None,
+        on_busy: OnBusy | None = None,
+        delivery: Delivery = "durable",
+        idempotency_key: str | None = None,
+    ) -> AsyncGenerator[Any]:
+        """Runs an agent, and yields each of its chunks once, also across crashes.
+
+            async for word in mesh.stream("writer", "a poem"):
+                print(word, end="")
+
+        It raises `ChunkSequenceError` if the agent streams something else after a crash than before.
+        """
+        options = run_options(session, context, budget) | start_options(labels, priority, user, on_busy)
+        path, body = await self._prepare(name, "stream", payload, options, files)
+        root: list[str] = []
+        headers = _headers(delivery, idempotency_key)
+        events = self._transport.events(
+            path,
+            body,
+            headers=headers,
+            timeout=timeout,
+            repeatable=delivery == "durable",
+            resume_at=lambda: f"/v1/runs/{root[0]}/events",
+        )
+        try:
+            async with contextlib.aclosing(chunks_of(self._transport, events, root, timeout)) as chunks:
+                async for chunk in chunks:
+                    yield chunk
+        except MeshError as error:
+            error.request_id = root[0] if root else ""
+            _attribute(error, agent_name(name), headers)
+            raise
+
+    async def start(
+        self,
+        name: Target,
+        payload: Any = None,
+        *,
+        session: str | None = None,
+        context: dict[str, Any] | None = None,
+        budget: Budget | None = None,
+        files: Files = (),
+        labels: Mapping[str, str] | None = None,
+        priority: int | None = None,
+        user: str | None = None,
+        on_busy: OnBusy | None = None,
+        idempotency_key: str | None = None,
+        timeout: float | None = 30,
+    ) -> Run:
+        """Starts a run, and returns as soon as it is durable."""
+        options = run_options(session, context, budget) | start_options(labels, priority, user, on_busy)
+        path, body = await self._prepare(name, "send", payload, options, files)
+        headers = {**_headers("durable", idempotency_key), "Prefer": "respond-async"}
+        try:
+            response = await self._transport.request("POST", path, body, headers=headers, timeout=timeout)
+        except MeshError as error:
+            _attribute(error, agent_name(name), headers, goes_on=False)
+            raise
+        return self.get_run(response.json()["id"])
+
+    def get_run(self, id: str) -> Run:
+        return Run(self._transport, id)
+
+    async def contract(self, name: Target) -> AgentContract:
+        await self._ready()
+        name = agent_name(name)
+        try:
+            contract = _contract(await self._transport.get(f"/v1/agents/{segment(name)}"))
+        except MeshError as error:
+            error.agent = name
+            raise
+        self._contracts[name] = (time.monotonic(), contract)
+        return contract
+
+    async def discover(
+        self,
+        channel: str | None = None,
+        tags: Sequence[str] | None = None,
+        streaming: bool | None = None,
+        invocable: bool | None = None,
+    ) -> list[AgentContract]:
+        """The contracts that match. A channel is the start of a name, up to a dot. An agent must have all the tags."""
+        await self._ready()
+        return [
+            contract
+            for contract in map(_contract, (await self._transport.get("/v1/agents"))["agents"])
+            if (channel is None or f"{contract.name}.".startswith(f"{channel}."))
+            and set(tags or ()) <= set(contract.tags)
+            and streaming in (None, contract.streaming)
+            and invocable in (None, contract.invocable)
+        ]
+
+    async def catalog(
+        self,
+        channel: str | None = None,
+        tags: Sequence[str] | None = None,
+        streaming: bool | None = None,
+        invocable: bool | None = None,
+    ) -> list[CatalogEntry]:
+        """Like `discover`, without the schemas."""
+        return [contract.to_catalog_entry() for contract in await self.discover(channel, tags, streaming, invocable)]
+
+    async def workers(self) -> list[dict[str, Any]]:
+        """The workers that are attached to the mesh."""
+        await self._ready()
+        return list((await self._transport.get("/v1/workers"))["workers"])
+
+    async def ask(
+        self,
+        path: str,
+        message: Any = None,
+        timeout: float = 30,
+        *,
+        delivery: Delivery = "durable",
+        idempotency_key: str | None = None,
+        returns: Any = None,
+    ) -> Any:
+        """Sends a message to an actor, and returns its reply: `count = await mesh.ask("/carts/ann", "tea")`."""
+        headers = {**_headers(delivery, idempotency_key), "Meshnode-Deadline-Ms": str(max(1, milliseconds(timeout)))}
+        reply = await self._post_message("call", path, message, headers, timeout)
+        return _json.convert(reply, _json.adapter_for(returns or Any), f"the reply of {path}", InvalidOutput)
+
+    async def tell(
+        self,
+        path: str,
+        message: Any = None,
+        *,
+        delay: Seconds | None = None,
+        delivery: Delivery = "durable",
+        idempotency_key: str | None = None,
+    ) -> str:
+        """Sends a message to an actor, and returns the message's id once it is durable."""
+        headers = _headers(delivery, idempotency_key)
+        if delay is not None:
+            headers["Meshnode-Delay-Ms"] = str(milliseconds(delay))
+        return str((await self._post_message("send", path, message, headers, 30))["id"])
+
+    async def _prepare(
+        self,
+        agent: Target,
+        verb: Literal["call", "stream", "send"],
+        payload: Any,
+        options: dict[str, Any],
+        files: Files,
+    ) -> tuple[str, bytes]:
+        await self._ready()
+        name = agent_name(agent)
+        contract = await self._checked_contract(name, verb)
+        if payload is None and (contract.input_schema or {}).get("type") == "object":
+            payload = {}
+        body = _json.encode_input({"input": payload, **options}, f"the input for '{name}'")
+        if files:
+            body = await asyncio.to_thread(with_files, body, files)
+        return f"/v1/agents/{segment(name)}/run", body
+
+    async def _checked_contract(self, name: str, verb: Literal["call", "stream", "send", "subscribe"]) -> AgentContract:
+        """A recent contract that allows the verb. Only a fresh one can refuse it."""
+        if (cached := self._contracts.get(name)) is not None:
+            read_at, contract = cached
+            is_recent = time.monotonic() - read_at < _CONTRACT_SECONDS
+            if not is_recent:
+                # Concurrent calls keep the old contract while this one reads the new.
+                self._contracts[name] = (time.monotonic(), contract)
+            else:
+                with contextlib.suppress(InvocationMismatch):
+                    contract.check_verb(verb)
+                    return contract
+        contract = await self.contract(name)
+        contract.check_verb(verb)
+        return contract
+
+    async def _post_message(self, verb: str, path: str, message: Any, headers: dict[str, str], timeout: float) -> Any:
+        if not path.startswith("/"):
+            raise ValueError(f"the path of an actor starts with '/'; {path!r} does not")
+        await self._ready()
+        response = await self._transport.request(
+            "POST",
+            f"/v1/{verb}{quote(path, safe='/%')}",
+            _json.encode_input(message, f"the message to {path}"),
+            headers=headers,
+            timeout=timeout,
+            repeatable="Idempotency-Key" in headers,
+        )
+        return response.body if response.headers.get("Content-Type") == "application/octet-stream" else response.json()
+
+
+def _headers(delivery: Delivery, idempotency_key: str | None) -> dict[str, str]:
+    if not isinstance(idempotency_key, str | None):
+        raise TypeError(f"idempotency_key is a str, not {type(idempotency_key).__name__}")
+    if delivery == "durable":
+        return {"Idempotency-Key": idempotency_key or os.urandom(16).hex(), **_tracing.headers()}
+    if delivery != "ephemeral" or idempotency_key is not None:
+        raise ValueError("delivery is 'durable', or 'ephemeral' without an idempotency key")
+    return {"Meshnode-Delivery": "ephemeral", **_tracing.headers()}
+
+
+def _attribute(error: MeshError, agent: str, headers: dict[str, str], *, goes_on: bool = True) -> None:
+    error.agent = agent
+    if isinstance(error, GaveUp) and (key := headers.get("Idempotency-Key")):
+        error.details["idempotency_key"] = key
+        repeat = f"repeat the request with idempotency_key='{key}'"
+        if error.details.get("accepted") == "no":
+            error.hint = "no run was started; try again later, or with a longer timeout"
+        elif goes_on and "last error" not in error.message:
+            error.hint = f"the run goes on, and waits if no worker serves '{agent}'; {repeat} to attach to it"
+        else:
+            error.hint = f"the run may have started; {repeat} to start it or attach to it"
+
+
+def _contract(fields: dict[str, Any]) -> AgentContract:
+    return AgentContract.model_validate({name: value for name, value in fields.items() if value is not None})

@@ -1,0 +1,257 @@
+"""A client's view of a run."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+from collections.abc import AsyncGenerator, Mapping
+from dataclasses import dataclass
+from datetime import datetime
+from typing import Any, Literal
+
+from pydantic import BaseModel, ConfigDict, Field
+
+from .._errors import Conflict, InputRequired, RunCanceled, from_wire
+from .._network._http import Deadline, ServerEvent, Transport, segment
+from .._values import _json
+from .._values._chunks import ChunkFilter
+from .._values._usage import Usage
+
+FINAL = ("completed", "failed", "canceled")
+
+
+class Question(BaseModel):
+    """An open question of a run or of one of its children."""
+
+    id: str
+    prompt: str
+    answer_schema: Any = Field(default=None, alias="schema")
+    run: str | None = None
+    agent: str | None = None
+    step: str | None = None
+    deadline: datetime | None = None
+
+
+class Stall(BaseModel):
+    """Why a run cannot continue on the code that is attached."""
+
+    step: str | None = None
+    reason: str
+
+
+class RunInfo(BaseModel):
+    """A run at one moment, with the fields of the HTTP API."""
+
+    model_config = ConfigDict(extra="allow")
+
+    id: str
+    agent: str
+    status: Literal["pending", "running", "input_required", "completed", "failed", "canceled"]
+    session: str | None = None
+    owner: str | None = None
+    parent: str | None = None
+    input: Any = None
+    output: Any = None
+    error: dict[str, Any] | None = None
+    usage: Usage = Field(default_factory=Usage)
+    truncated: bool = False
+    attempts: int = 0
+    waiting_for: str | None = None
+    questions: list[Question] = Field(default_factory=list)
+    steps: list[dict[str, Any]] = Field(default_factory=list)
+    sources: list[dict[str, Any]] = Field(default_factory=list)
+    files: list[dict[str, Any]] = Field(default_factory=list)
+    version: str | None = None
+    labels: dict[str, str] = Field(default_factory=dict)
+    priority: int = 0
+    user: str | None = None
+    stalled: Stall | None = None
+    forked_from: str | None = None
+    retried_as: str | None = None
+    continued_from: str | None = None
+    continued_as: str | None = None
+    undoing: bool = False
+
+
+@dataclass(frozen=True)
+class RunEvent:
+    """An event of a run or of one of its children. Pass `id` as `after` to continue from it."""
+
+    name: str
+    id: str | None
+    run: str
+    agent: str
+    parent_run: str | None
+    attempt: int | None
+    step: str | None
+    data: Any
+
+
+class Run:
+    """A handle to a durable run. Any process can make one from the id, with `mesh.get_run(id)`.
+
+    run = await mesh.start("refund", order)
+    if (await run.wait()).questions:
+        await run.resume(True, by="ann")
+    print(await run.result())
+    """
+
+    def __init__(self, transport: Transport, id: str) -> None:
+        self._transport, self.id = transport, id
+        self._path = f"/v1/runs/{segment(id)}"
+        self._successor: Run | None = None
+        """The latest run that is known to continue this one."""
+
+    def __repr__(self) -> str:
+        return f"Run({self.id!r})"
+
+    async def get(self) -> RunInfo:
+        return RunInfo.model_validate(await self._transport.get(self._path))
+
+    async def questions(self) -> list[Question]:
+        return (await self._latest()).questions
+
+    async def wait(self, timeout: float | None = None) -> RunInfo:
+        """Waits until the run has ended or needs input. After `ctx.continue_as_new` it waits for the new run."""
+        return RunInfo.model_validate(await self._follow(timeout, stops_at_question=True))
+
+    async def result(self, timeout: float | None = None) -> Any:
+        """Waits until the run has ended, also while it needs input. Returns its output, or raises its error."""
+        return outcome(await self._follow(timeout, stops_at_question=False))
+
+    async def events(self, *, after: str | None = None, timeout: float | None = None) -> AsyncGenerator[RunEvent]:
+        """The events of the run and its children, until it ends. The stream survives the loss of a node."""
+        async with contextlib.aclosing(self._events(after, timeout)) as events:
+            async for name, cursor, data in events:
+                fields = (data.get(field) for field in ("run", "agent", "parent_run", "attempt", "step", "data"))
+                yield RunEvent(name, cursor, *fields)
+                if name in FINAL and _names(self.id, data["run"]):
+                    return
+
+    def stream(self, timeout: float | None = None) -> AsyncGenerator[Any]:
+        """The run's own chunks from its start, as `AgentMesh.stream` yields them."""
+        return chunks_of(self._transport, self._events(None, timeout), [self.id], timeout)
+
+    async def resume(
+        self, input: Any, *, question: str | Question | None = None, by: str | None = None, comment: str | None = None
+    ) -> RunInfo:
+        """Answers a question, which must be named if several are open. Raises `InvalidInput` or `Conflict`."""
+        fields = {"question": question.id if isinstance(question, Question) else question, "by": by, "comment": comment}
+        body = {"input": input, **{name: value for name, value in fields.items() if value is not None}}
+        encoded = _json.encode_input(body, "the answer")
+        while True:
+            run = self._successor or self
+            try:
+                # Sent twice without a question's id, it could answer the next question too.
+                path, is_named = f"{run._path}/resume", question is not None
+                response = await self._transport.request("POST", path, encoded, repeatable=is_named)
+                return RunInfo.model_validate(response.json())
+            except Conflict:
+                await self._latest()
+                if (self._successor or self) is run:
+                    raise
+
+    async def signal(self, name: str, input: Any = None, *, idempotency_key: str | None = None) -> None:
+        """Sends a signal, which is kept until the run calls `ctx.receive(name)`. Raises `Conflict` if it has ended."""
+        if not isinstance(name, str) or not name:
+            raise TypeError('a signal has a name: await run.signal("paid", payment)')
+        body = _json.encode_input({"input": input}, f"the signal '{name}'")
+        headers = {"Idempotency-Key": idempotency_key or os.urandom(16).hex()}
+        path = f"{(self._successor or self)._path}/signals/{segment(name)}"
+        await self._transport.request("POST", path, body, headers=headers)
+
+    async def retry(self, *, from_step: str | None = None, accept_changes: bool = False) -> Run:
+        """A new run that keeps the steps before the one that failed or stalled, or before `from_step`.
+
+        With `accept_changes`, it keeps recorded results although their steps now have other arguments.
+        """
+        body = {"accept_changes": accept_changes, **({} if from_step is None else {"from": from_step})}
+        response = await self._transport.request("POST", f"{self._path}/retry", _json.encode(body), repeatable=False)
+        return Run(self._transport, response.json()["id"])
+
+    async def cancel(self) -> RunInfo:
+        """Cancels the run and its children, and waits until it has ended."""
+        return RunInfo.model_validate((await self._transport.request("POST", f"{self._path}/cancel")).json())
+
+    async def delete(self) -> None:
+        await self._transport.request("DELETE", self._path)
+
+    async def _latest(self) -> RunInfo:
+        while (info := await (self._successor or self).get()).continued_as:
+            self._successor = Run(self._transport, info.continued_as)
+        return info
+
+    async def _follow(self, timeout: float | None, stops_at_question: bool) -> Any:
+        """The JSON of the last run of the chain, once that has ended."""
+        deadline = Deadline(timeout, f"the run {self.id}")
+        while True:
+            run = self._successor or self
+            async with contextlib.aclosing(run.events(timeout=timeout)) as events:
+                async for event in events:
+                    # The stream also has the questions that are already answered.
+                    if stops_at_question and event.name == "input_required":
+                        view = await self._transport.get(run._path)
+                        if view.get("questions"):
+                            return view
+            if not (successor := event.data.get("continued_as")):
+                return event.data
+            self._successor, timeout = Run(self._transport, successor), deadline.remaining()
+
+    def _events(self, after: str | None, timeout: float | None) -> AsyncGenerator[ServerEvent]:
+        return self._transport.events(f"{self._path}/events", after=after, timeout=timeout)
+
+
+def outcome(run: Mapping[str, Any]) -> Any:
+    """The output of a run that has ended or needs input, or its error."""
+    status, agent, id = run["status"], run["agent"], run["id"]
+    if status == "completed":
+        return run.get("output")
+    if status == "input_required":
+        questions = run.get("questions") or [run["question"]]
+        raise InputRequired(
+            f"the run {id} of '{agent}' waits for an answer to: {questions[0]['prompt']}",
+            agent=agent,
+            request_id=id,
+            details={"questions": questions},
+            hint="answer it with mesh.get_run(id).resume(...) or `meshnode runs resume`",
+        )
+    if status == "canceled":
+        raise RunCanceled(f"the run {id} of '{agent}' was canceled", agent=agent, request_id=id)
+    raise from_wire(run.get("error") or {}, agent, id)
+
+
+async def chunks_of(
+    transport: Transport, events: AsyncGenerator[ServerEvent], root: list[str], timeout: float | None
+) -> AsyncGenerator[Any]:
+    """The chunks of the run whose id is in `root`, and of the runs that continue it.
+
+    An empty `root` gets the id from the first event.
+    """
+    deadline = Deadline(timeout, "the stream")
+    while True:
+        chunks = None
+        async with contextlib.aclosing(events):
+            async for name, _, event in events:
+                if not root:
+                    root.append(event["run"])
+                if not _names(root[0], event["run"]):
+                    continue
+                chunks = chunks or ChunkFilter(event["agent"])
+                if name == "chunk":
+                    for chunk in chunks.accept(event.get("step"), event["data"]):
+                        yield chunk
+                elif name == "reset":
+                    chunks.reset(event.get("step"))
+                elif name in FINAL:
+                    outcome(event["data"])
+                    chunks.finish()
+                    break
+        if not (successor := event["data"].get("continued_as")):
+            return
+        root[0] = successor
+        events = Run(transport, successor)._events(None, deadline.remaining())
+
+
+def _names(given: str, id: str) -> bool:
+    """Whether `given` is this id, or a prefix that the node takes for it."""
+    return id == given or (len(given) >= 8 and id.startswith(given))

@@ -1,0 +1,74 @@
+"""Messages on subjects, and the headers that mark the end of a publisher's events."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import logging
+from collections.abc import AsyncGenerator
+from dataclasses import dataclass, field
+from typing import Any, Generic, TypeVar
+
+from .._errors import MeshError, MeshTimeout, from_wire
+from .._network._http import segment
+from .._values import _json
+from ._entries import content_of
+from ._listening import Listening
+
+T = TypeVar("T")
+END = {"X-Mesh-Stream-End": "true"}
+FAILED = {"X-Mesh-Status": "error"}
+log = logging.getLogger("meshnode")
+
+
+@dataclass
+class MeshMessage(Generic[T]):
+    """A message on a subject. As a handler's annotation, `MeshMessage[Order]` gets it with a parsed payload."""
+
+    subject: str
+    headers: dict[str, str] = field(default_factory=dict)
+    payload: T | None = None
+
+
+def events_subject(agent: str) -> str:
+    return f"mesh.agent.{agent}.events"
+
+
+async def receive(mesh: Listening, subject: str, group: str | None) -> AsyncGenerator[MeshMessage[bytes]]:
+    if not subject:
+        raise ValueError("the subject is empty")
+    async with contextlib.aclosing(mesh._listen(f"/v1/subjects/{segment(subject)}", group=group)) as events:
+        async for event in events:
+            if event.name == "message":
+                yield MeshMessage(event.data["subject"], event.data["headers"], content_of(event.data))
+            elif event.name == "dropped":
+                log.warning("a subscriber of %s is too slow, and lost %d messages", subject, event.data)
+
+
+async def values_of(
+    messages: AsyncGenerator[MeshMessage[bytes]], subject: str, timeout: float | None
+) -> AsyncGenerator[Any]:
+    """Decodes messages until one ends the stream or is an error."""
+    async with contextlib.aclosing(messages):
+        while True:
+            try:
+                message = await asyncio.wait_for(anext(messages), timeout)
+            except asyncio.TimeoutError:
+                raise MeshTimeout(f"no message on {subject} within {timeout:g} s") from None
+            value = _decoded(message.payload or b"")
+            if FAILED.items() <= message.headers.items():
+                if not isinstance(value, dict):
+                    raise MeshError(message=str(value))
+                raise from_wire(value, value.get("agent", ""), value.get("request_id", ""))
+            if message.payload:
+                yield value
+            if END.items() <= message.headers.items():
+                return
+
+
+def _decoded(payload: bytes) -> Any:
+    with contextlib.suppress(ValueError):
+        return _json.decode(payload)
+    with contextlib.suppress(ValueError):
+        return payload.decode()
+    return payload

@@ -1,0 +1,93 @@
+"""What an agent does without being called: publishing, watching, reading its sources, and following its condition."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import functools
+import logging
+import time
+from collections.abc import Awaitable, Callable
+
+from .._client._subjects import END, FAILED, events_subject
+from .._errors import ConnectionFailed, MeshError, from_wire
+from .._network._http import backoff
+from .._values import _exceptions, _json
+from .._worker._handler import Handler
+from ._sources import Host
+
+log = logging.getLogger("meshnode")
+
+
+async def run_in_background(
+    mesh: Host, handler: Handler, attached: asyncio.Event, on_change: Callable[[bool], None]
+) -> None:
+    """Keeps the agent's tasks running while it is active."""
+    jobs: list[Callable[[], Awaitable[None]]] = [
+        functools.partial(each.serve, mesh, handler) for each in handler.sources
+    ]
+    if not handler.invocable and not handler.sources:
+        jobs.append(functools.partial(_publish, mesh, handler) if handler.streaming else handler)
+    tasks: list[asyncio.Task[None]] = []
+    condition, is_active = handler.active_when, False
+
+    async def switch(to: bool) -> None:
+        nonlocal is_active
+        if to == is_active:
+            return
+        is_active = to
+        if to:
+            tasks[:] = [asyncio.create_task(_keep_running(mesh, handler, job)) for job in jobs]
+        else:
+            for task in tasks:
+                task.cancel()
+            await asyncio.gather(*tasks, return_exceptions=True)
+
+    async def follow() -> None:
+        if condition is not None:
+            async for value in condition.changes(mesh):
+                on_change(bool(value))
+                await switch(bool(value))
+
+    await attached.wait()
+    try:
+        await switch(condition is None or condition.initial)
+        await _keep_running(mesh, handler, follow)
+        await asyncio.gather(*tasks, return_exceptions=True)
+    finally:
+        await switch(False)
+
+
+async def _keep_running(mesh: Host, handler: Handler, job: Callable[[], Awaitable[None]]) -> None:
+    """Runs a job until it returns, and starts it again after an exception."""
+    failures = 0
+    while True:
+        began = time.monotonic()
+        try:
+            return await job()
+        except Exception as error:
+            log.warning("a background task of %s failed, and will be restarted", handler.name, exc_info=error)
+            mesh._report_error(handler, from_wire(_exceptions.describe(error), handler.name))
+        failures = 1 if time.monotonic() - began > 60 else failures + 1
+        await asyncio.sleep(10 * backoff(failures))
+
+
+async def _publish(mesh: Host, handler: Handler) -> None:
+    subject, sequence = events_subject(handler.name), 0
+    last, headers = b"", END
+    try:
+        async with contextlib.aclosing(handler.iterate()) as events:
+            async for event in events:
+                data = _json.encode_result(event, handler.output_adapter, f"an event of '{handler.name}'")
+                ours = {"X-Mesh-Stream-Seq": str(sequence), "X-Mesh-Content-Type": "application/json"}
+                try:
+                    await mesh.publish(subject, data, headers=ours)
+                except ConnectionFailed as error:
+                    log.warning("an event of %s was lost: %s", handler.name, error)
+                sequence += 1
+    except Exception as error:
+        last, headers = from_wire(_exceptions.describe(error), handler.name).to_json(), END | FAILED
+        raise
+    finally:
+        with contextlib.suppress(MeshError, asyncio.TimeoutError):
+            await asyncio.wait_for(mesh.publish(subject, last, headers=headers), 2)

@@ -1,0 +1,101 @@
+"""`worker --check`: replays the open runs against this code, and executes no step."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import logging
+from collections.abc import AsyncGenerator, Mapping
+
+import aiohttp
+
+from .._errors import ConnectionDenied, ConnectionFailed, MeshError, MeshTimeout, from_wire, node_too_old
+from .._network._connection import Connection, Frame
+from .._network._http import NETWORK_ERRORS, Transport, unreachable
+from .._state._files import Files
+from .._worker._handler import Handler
+from .._worker._runner import Runner
+from .._worker._worker import PROTOCOL, prepare_loop
+from ._mesh import AgentMesh
+
+_SILENCE_SECONDS = 120
+
+
+async def report(mesh: AgentMesh) -> int:
+    """Prints the runs that would stall, and returns their number."""
+    # A run that fails in the check does not fail in the mesh.
+    logging.getLogger("meshnode").setLevel(logging.ERROR)
+    count = stalled = 0
+    try:
+        async with contextlib.aclosing(_check(mesh._transport, mesh._agents, mesh.instance_id, mesh.slots)) as results:
+            async for result in results:
+                count += 1
+                if result.get("stalled"):
+                    stalled += 1
+                    print(_describe(result), flush=True)
+    finally:
+        await mesh.close()
+    print(f"checked {count} open run{'' if count == 1 else 's'}; {stalled or 'none'} would stall on this code")
+    return stalled
+
+
+def _describe(result: Frame) -> str:
+    stall, version = result["stalled"], result.get("version")
+    place = f" at {stall['step']}" if stall.get("step") else ""
+    text = f"run {result['run']} of {result['agent']} would stall{place}: {stall['reason']}"
+    if result.get("attached"):
+        own = f"its version {version}" if version else "its own code"
+        text += f" (a worker of {own} is still attached; keep that until the run has ended)"
+    return "".join(each if each.isprintable() else repr(each)[1:-1] for each in text)
+
+
+async def _check(
+    transport: Transport, agents: Mapping[str, Handler], instance: str, slots: int
+) -> AsyncGenerator[Frame]:
+    """The `checked` frames."""
+    prepare_loop(asyncio.get_running_loop())
+    connection = await _connect(transport)
+    contracts = [handler.declaration for handler in agents.values()]
+    connection.send({"type": "hello", "protocol": PROTOCOL, "instance": instance, "slots": slots, "agents": contracts})
+    executions: dict[int, Runner] = {}
+    frames = connection.frames()
+    try:
+        while (frame := await asyncio.wait_for(anext(frames, None), _SILENCE_SECONDS)) is not None:
+            kind = frame["type"]
+            if (execution := executions.get(frame.get("id", -1))) is not None:
+                execution.receive(frame)
+            elif kind == "run":
+                handler, files = agents[frame["agent"]], Files(transport, frame)
+                executions[frame["id"]] = Runner(connection, frame, handler, files, executions.pop, lambda *_: None)
+            elif kind == "welcome":
+                connection.features = frame.get("features", [])
+            elif kind == "checked":
+                yield frame
+            elif kind == "check_done":
+                return
+            elif kind == "error":
+                raise from_wire(frame["error"])
+        raise ConnectionFailed("the node closed the connection before the check was complete", hint="try again")
+    except asyncio.TimeoutError:
+        raise MeshTimeout(f"the node sent nothing for {_SILENCE_SECONDS} s during the check") from None
+    finally:
+        for execution in list(executions.values()):
+            execution.stop()
+        await connection.close()
+
+
+async def _connect(transport: Transport) -> Connection:
+    failure: MeshError = ConnectionFailed("there is no node to connect to")
+    for node in transport.nodes:
+        try:
+            return Connection(await transport.websocket(node, "/v1/workers/check"))
+        except aiohttp.WSServerHandshakeError as error:
+            if error.status in (401, 403):
+                hint = "set MESHNODE_API_KEY to a key that may read all runs, or set MESHNODE_ADMIN_TOKEN"
+                raise ConnectionDenied(f"the node at {node} refused the token for a check", hint=hint) from None
+            failure = ConnectionFailed(f"the node at {node} answered {error.status} to a check")
+            if error.status in (404, 405):
+                failure = node_too_old("--check")
+        except NETWORK_ERRORS as error:
+            failure = unreachable(node, error)
+    raise failure

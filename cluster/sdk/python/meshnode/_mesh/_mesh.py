@@ -1,0 +1,330 @@
+"""`AgentMesh`: registers agents and actors, and serves them."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import contextvars
+import functools
+import inspect
+import logging
+import os
+import signal
+import socket
+import sys
+from collections.abc import Callable, Coroutine, Sequence
+from typing import Any, TypeVar, overload
+
+from .. import _threads
+from .._client._runs import Run
+from .._client._subjects import FAILED
+from .._errors import ConnectionFailed, MeshError
+from .._values._contract import AgentSpec
+from .._values._targets import Target, agent_name
+from .._worker._actor import ActorDefinition, Middleware, RestartBudget, StopPolicy
+from .._worker._handler import Condition, Handler, Source
+from .._worker._worker import Worker
+from ._background import run_in_background
+from ._local import LocalNode
+from ._sources import Host
+
+F = TypeVar("F", bound=Callable[..., Any])
+C = TypeVar("C", bound=type)
+M = TypeVar("M", bound="AgentMesh")
+log = logging.getLogger("meshnode")
+_ATTACH_SECONDS = 30
+_TASKS_MAX = 10_000
+
+
+class AgentMesh(Host):
+    """A client of the mesh, and a worker for the agents and actors that are registered with it.
+
+        mesh = AgentMesh()
+
+        @mesh.agent
+        async def shout(text: str) -> str:
+            return text.upper()
+
+        mesh.run()  # or: async with mesh
+
+    `url` names one or more nodes, as `http://HOST:PORT`, `https://HOST:PORT` or `unix:PATH`. Without it and `data`, the
+    node is found as the command line finds it. `token` is an API key, a JWT or the admin token, and `ca_file` has the
+    certificates to trust. `slots` is how many runs this process executes at once. With `keep_types`, a step returns
+    the type that its function returned, and `ctx.call(function)` the type of the function's annotation.
+    """
+
+    local = LocalNode()
+
+    def __init__(
+        self,
+        url: str | Sequence[str] | None = None,
+        *,
+        data: str | os.PathLike[str] | None = None,
+        token: str | None = None,
+        ca_file: str | os.PathLike[str] | None = None,
+        slots: int = 64,
+        drain_timeout: float = 30,
+        keep_types: bool = False,
+    ) -> None:
+        super().__init__(url, data=data, token=token, ca_file=ca_file)
+        if slots < 1:
+            raise ValueError(f"slots must be at least 1, not {slots}")
+        self.slots, self.drain_timeout = slots, drain_timeout
+        self.keep_types = keep_types
+        self.instance_id, self._process = _new_instance_id(), os.getpid()
+        self._agents: dict[str, Handler] = {}
+        self._actors: dict[str, ActorDefinition] = {}
+        self._workers: list[Worker] = []
+        self._tasks: set[asyncio.Task[Any]] = set()
+        self._loop: asyncio.AbstractEventLoop | None = None
+        self._is_attached = True
+        self._failure: asyncio.Future[BaseException] | None = None
+
+    @overload
+    def agent(self, spec: F, /) -> F: ...
+    @overload
+    def agent(
+        self,
+        spec: AgentSpec | str | None = None,
+        *,
+        sources: Sequence[Source] = (),
+        active_when: Condition | None = None,
+        **fields: Any,
+    ) -> Callable[[F], F]: ...
+    def agent(
+        self,
+        spec: Any = None,
+        *,
+        sources: Sequence[Source] = (),
+        active_when: Condition | None = None,
+        **fields: Any,
+    ) -> Any:
+        """Registers a function as an agent. Its signature gives the shape and the schemas.
+
+        `spec` is an `AgentSpec` or a name, and `fields` are those of `AgentSpec`. By default the agent has the
+        function's name, and its docstring as the description.
+        """
+        names, file = dict(sys._getframe(1).f_locals), sys._getframe(1).f_globals.get("__file__")
+
+        def register(function: F) -> F:
+            if isinstance(spec, AgentSpec):
+                given = spec.model_dump(exclude={"version"} - spec.model_fields_set)
+            else:
+                name = spec if isinstance(spec, str) else getattr(function, "__name__", type(function).__name__)
+                given = {"name": name, "description": inspect.getdoc(function) or ""}
+            whole = AgentSpec(**{**given, **fields})
+            handler = Handler(function, whole, sources, active_when, names, self.keep_types, declared_in=file)
+            self._register(self._agents, handler.name, handler)
+            with contextlib.suppress(AttributeError):  # A bound method takes no attributes.
+                function.agent_name = handler.name  # type: ignore[attr-defined]
+                function.agent_output = Any if handler.streaming else handler.output_type  # type: ignore[attr-defined]
+            return function
+
+        return register(spec) if callable(spec) else register
+
+    def actor(
+        self,
+        path: str,
+        *,
+        name: str | None = None,
+        stop: StopPolicy | None = None,
+        restarts: RestartBudget | None = None,
+        middleware: Sequence[Middleware] = (),
+        mailbox_limit: int | None = None,
+    ) -> Callable[[C], C]:
+        """Registers a class as a virtual actor. Each path that matches has an instance, a mailbox and a state.
+
+            @mesh.actor("/carts/{user}", stop=AfterIdle(60))
+            class Cart:
+                async def on_receive(self, item: str, ctx: ActorContext) -> list[str]:
+                    ctx.state.setdefault("items", []).append(item)
+                    return ctx.state["items"]
+
+        The first middleware is the outermost.
+        """
+        if not isinstance(path, str):
+            raise TypeError('an actor needs a path: @mesh.actor("/carts/{user}")')
+        names = dict(sys._getframe(1).f_locals)
+
+        def register(cls: C) -> C:
+            budget = restarts or RestartBudget()
+            definition = ActorDefinition(cls, path, name, stop, budget, middleware, mailbox_limit, names)
+            self._register(self._actors, definition.name, definition)
+            return cls
+
+        return register
+
+    async def send(
+        self,
+        name: Target,
+        payload: Any = None,
+        *,
+        on_reply: Callable[[Any], Any] | None = None,
+        on_error: Callable[[MeshError], Any] | None = None,
+        timeout: float | None = 300,
+        **options: Any,
+    ) -> Run:
+        """Like `start`. While this process lives, `on_reply` gets the output, or each chunk of a streamer."""
+        run = await self.start(name, payload, **options)
+        contract = self._contracts[agent_name(name)][1]
+
+        async def deliver() -> None:
+            try:
+                if on_reply and contract.streaming and contract.kind == "Function":
+                    async for chunk in run.stream(timeout):
+                        await _threads.invoke(on_reply, chunk)
+                else:
+                    output = await run.result(timeout)
+                    if on_reply:
+                        await _threads.invoke(on_reply, output)
+            except MeshError as error:
+                if on_error is None:
+                    raise
+                await _threads.invoke(on_error, error)
+
+        if on_reply or on_error:
+            self._spawn(deliver())
+        return run
+
+    async def __aenter__(self: M) -> M:
+        """Serves until the block ends. It fails if the agents cannot be attached."""
+        self._open()
+        try:
+            await self._ready()
+        except BaseException:
+            await self.close()
+            raise
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        await self.close()
+
+    async def close(self) -> None:
+        """Lets the steps and turns in progress end, for up to `drain_timeout`, and disconnects."""
+        workers, self._workers, self._loop, self._is_attached = self._workers, [], None, True
+        try:
+            await asyncio.gather(*(worker.drain(self.drain_timeout) for worker in workers))
+        finally:
+            for task in self._tasks:
+                task.cancel()
+            await asyncio.gather(*self._tasks, return_exceptions=True)
+            self._contracts.clear()
+            await self._transport.close()
+
+    async def serve(self) -> None:
+        """Serves until it is canceled, and then drains. It waits for a node for as long as that takes."""
+        failure = self._open()
+        try:
+            raise await failure
+        finally:
+            await self.close()
+
+    def run(self) -> None:
+        """Serves until SIGTERM or SIGINT, and then drains. A second signal ends the process at once."""
+        if not log.hasHandlers():
+            logging.basicConfig(format="%(asctime)s %(levelname)s %(name)s: %(message)s")
+            log.setLevel(logging.INFO)
+
+        async def main() -> None:
+            loop, serving = asyncio.get_running_loop(), asyncio.create_task(self.serve())
+            signals = (signal.SIGTERM, signal.SIGINT)
+
+            def drain() -> None:
+                log.info("draining for up to %g s; signal again to exit at once", self.drain_timeout)
+                for number in signals:
+                    loop.remove_signal_handler(number)
+                    signal.signal(number, signal.SIG_DFL)
+                serving.cancel()
+
+            with contextlib.suppress(RuntimeError):  # Only the main thread gets signals.
+                for number in signals:
+                    loop.add_signal_handler(number, drain)
+            with contextlib.suppress(asyncio.CancelledError):
+                await serving
+
+        asyncio.run(main())
+
+    def _register(self, registry: dict[str, Any], name: str, definition: Handler | ActorDefinition) -> None:
+        if name in registry:
+            raise ValueError(f"'{name}' is already registered; give one of the two another name")
+        registry[name] = definition
+        if self._loop is not None:
+            self._is_attached = False
+            self._loop.call_soon_threadsafe(self._start_worker, context=contextvars.Context())
+
+    def _open(self) -> asyncio.Future[BaseException]:
+        if self._loop is not None:
+            raise RuntimeError("this AgentMesh is already serving")
+        if self._process != os.getpid():  # Forks of one process are different workers.
+            self.instance_id, self._process = _new_instance_id(), os.getpid()
+        self._loop = asyncio.get_running_loop()
+        self._failure = self._loop.create_future()
+        self._is_attached = False
+        self._start_worker()
+        return self._failure
+
+    def _start_worker(self) -> None:
+        """A connection declares its agents once, so those that are registered later get another."""
+        agents = {name: each for name, each in self._agents.items() if all(name not in w.agents for w in self._workers)}
+        actors = {name: each for name, each in self._actors.items() if all(name not in w.actors for w in self._workers)}
+        if self._loop is None or not (agents or actors):
+            return
+        instance = f"{self.instance_id}-{len(self._workers)}" if self._workers else self.instance_id
+        worker = Worker(
+            self._transport, agents, actors, instance=instance, slots=self.slots, on_error=self._report_error
+        )
+        worker.task.add_done_callback(self._worker_ended)
+        self._workers.append(worker)
+        for handler in agents.values():
+            if handler.sources or handler.active_when or not handler.invocable:
+                on_change = functools.partial(worker.set_active, handler.name)
+                self._spawn(run_in_background(self, handler, worker.attached, on_change))
+
+    def _worker_ended(self, task: asyncio.Task[None]) -> None:
+        if not task.cancelled() and (error := task.exception()) and self._failure and not self._failure.done():
+            log.error("the worker has stopped: %s", error)
+            self._failure.set_result(error)
+
+    async def _ready(self) -> None:
+        if self._is_attached:
+            return
+        contextvars.Context().run(self._start_worker)
+        for worker in list(self._workers):
+            for _ in range(_ATTACH_SECONDS * 10):
+                with contextlib.suppress(asyncio.TimeoutError):
+                    await asyncio.wait_for(worker.attached.wait(), 0.1)
+                    break
+                if worker.task.done():
+                    worker.task.result()
+                if worker.last_error and worker.has_tried_all_nodes and not self._transport.has_connected:
+                    raise worker.last_error
+            else:
+                raise worker.last_error or ConnectionFailed(f"no node accepted the worker in {_ATTACH_SECONDS} s")
+        await self._wait_for_listeners()
+        self._is_attached = all(worker.attached.is_set() for worker in self._workers)
+
+    def _spawn(self, coroutine: Coroutine[Any, Any, None]) -> None:
+        """Runs a task, outside any run, until it ends or the mesh is closed."""
+
+        def ended(task: asyncio.Task[None]) -> None:
+            self._tasks.discard(task)
+            if not task.cancelled() and task.exception():
+                log.error("a background task failed", exc_info=task.exception())
+
+        task = contextvars.Context().run(asyncio.create_task, coroutine)
+        self._tasks.add(task)
+        task.add_done_callback(ended)
+
+    def _report_error(self, handler: Handler, error: MeshError) -> None:
+        """Publishes each failure of a handler, in a run or in the background, on `mesh.errors.NAME`."""
+
+        async def publish() -> None:
+            with contextlib.suppress(MeshError):
+                await self.publish(f"mesh.errors.{handler.name}", error.to_json(), headers=FAILED)
+
+        if self._loop is not None and len(self._tasks) < _TASKS_MAX:
+            self._spawn(publish())
+
+
+def _new_instance_id() -> str:
+    return f"{socket.gethostname()[:40]}-{os.getpid()}-{os.urandom(3).hex()}"

@@ -1,0 +1,177 @@
+"""A client for scripts without an event loop."""
+
+from __future__ import annotations
+
+import inspect
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
+from typing import Any, TypeVar
+
+from .._client._operations import AgentVersion, BulkResult
+from .._client._runs import Question, Run, RunEvent, RunInfo
+from .._client._schedules import ScheduleInfo
+from .._threads import LoopThread, block, block_iterating
+from .._values._contract import AgentContract, CatalogEntry
+from .._values._targets import Target
+from ._mesh import AgentMesh
+
+T = TypeVar("T")
+
+
+class SyncClient:
+    """The client methods of `AgentMesh`, blocking. It takes the same arguments, and threads may share it.
+
+    with SyncClient() as mesh:
+        print(mesh.call("shout", "hello"))
+    """
+
+    def __init__(self, *args: Any, **options: Any) -> None:
+        self._mesh = AgentMesh(*args, **options)
+        self._thread = LoopThread("SyncClient")
+
+    def __enter__(self) -> SyncClient:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+    def close(self) -> None:
+        self._thread.close(self._mesh.close)
+
+    def call(self, name: Target, payload: Any = None, timeout: float | None = 300, **options: Any) -> Any:
+        return self._block(lambda: self._mesh.call(name, payload, timeout, **options))
+
+    def stream(self, name: Target, payload: Any = None, timeout: float | None = 300, **options: Any) -> Iterator[Any]:
+        return self._iterate(lambda: self._mesh.stream(name, payload, timeout, **options))
+
+    def start(self, name: Target, payload: Any = None, **options: Any) -> SyncRun:
+        return SyncRun(self, self._block(lambda: self._mesh.start(name, payload, **options)))
+
+    def send(self, name: Target, payload: Any = None, **options: Any) -> SyncRun:
+        return SyncRun(self, self._block(lambda: self._mesh.send(name, payload, **options)))
+
+    def get_run(self, id: str) -> SyncRun:
+        return SyncRun(self, self._mesh.get_run(id))
+
+    def runs(self, **filters: Any) -> Iterator[RunInfo]:
+        return self._iterate(lambda: self._mesh.runs(**filters))
+
+    def cancel_runs(self, **options: Any) -> BulkResult:
+        return self._block(lambda: self._mesh.cancel_runs(**options))
+
+    def retry_runs(self, **options: Any) -> BulkResult:
+        return self._block(lambda: self._mesh.retry_runs(**options))
+
+    def delete_runs(self, **options: Any) -> BulkResult:
+        return self._block(lambda: self._mesh.delete_runs(**options))
+
+    def versions(self) -> list[AgentVersion]:
+        return self._block(self._mesh.versions)
+
+    def pin_version(self, agent: Target, version: str | None) -> list[AgentVersion]:
+        return self._block(lambda: self._mesh.pin_version(agent, version))
+
+    def set_schedule(self, name: str, agent: Target, payload: Any = None, **options: Any) -> ScheduleInfo:
+        return self._block(lambda: self._mesh.set_schedule(name, agent, payload, **options))
+
+    def get_schedule(self, name: str) -> ScheduleInfo:
+        return self._block(lambda: self._mesh.get_schedule(name))
+
+    def schedules(self) -> list[ScheduleInfo]:
+        return self._block(self._mesh.schedules)
+
+    def delete_schedule(self, name: str) -> None:
+        self._block(lambda: self._mesh.delete_schedule(name))
+
+    def contract(self, name: Target) -> AgentContract:
+        return self._block(lambda: self._mesh.contract(name))
+
+    def discover(self, channel: str | None = None, **filters: Any) -> list[AgentContract]:
+        return self._block(lambda: self._mesh.discover(channel, **filters))
+
+    def catalog(self, channel: str | None = None, **filters: Any) -> list[CatalogEntry]:
+        return self._block(lambda: self._mesh.catalog(channel, **filters))
+
+    def workers(self) -> list[dict[str, Any]]:
+        return self._block(self._mesh.workers)
+
+    def ask(self, path: str, message: Any = None, timeout: float = 30, **options: Any) -> Any:
+        return self._block(lambda: self._mesh.ask(path, message, timeout, **options))
+
+    def tell(self, path: str, message: Any = None, **options: Any) -> str:
+        return self._block(lambda: self._mesh.tell(path, message, **options))
+
+    def publish(self, subject: str, payload: Any, **options: Any) -> None:
+        self._block(lambda: self._mesh.publish(subject, payload, **options))
+
+    def subscribe(self, **options: Any) -> Iterator[Any]:
+        return self._iterate(lambda: self._mesh.subscribe(**options))
+
+    @property
+    def kv(self) -> Any:
+        """The methods of `KVStore`, except the `cas` blocks."""
+        return _Blocking(self, self._mesh.kv)
+
+    @property
+    def artifacts(self) -> Any:
+        """The methods of `Artifacts`."""
+        return _Blocking(self, self._mesh.artifacts)
+
+    def _block(self, start: Callable[[], Awaitable[T]]) -> T:
+        return block(self._thread.loop, start)
+
+    def _iterate(self, start: Callable[[], AsyncIterator[T]]) -> Iterator[T]:
+        return block_iterating(self._thread.loop, start)
+
+
+class _Blocking:
+    def __init__(self, client: SyncClient, target: object) -> None:
+        self._client, self._target = client, target
+
+    def __getattr__(self, name: str) -> Callable[..., Any]:
+        method = getattr(self._target, name)
+        if inspect.isasyncgenfunction(method):
+            return lambda *args, **options: self._client._iterate(lambda: method(*args, **options))
+        if inspect.iscoroutinefunction(method):
+            return lambda *args, **options: self._client._block(lambda: method(*args, **options))
+        raise AttributeError(f"{name} has no blocking form; use update(), or put() with a revision")
+
+
+class SyncRun:
+    """The methods of `Run`, blocking."""
+
+    def __init__(self, client: SyncClient, run: Run) -> None:
+        self._client, self._run, self.id = client, run, run.id
+
+    def get(self) -> RunInfo:
+        return self._client._block(self._run.get)
+
+    def questions(self) -> list[Question]:
+        return self._client._block(self._run.questions)
+
+    def wait(self, timeout: float | None = None) -> RunInfo:
+        return self._client._block(lambda: self._run.wait(timeout))
+
+    def result(self, timeout: float | None = None) -> Any:
+        return self._client._block(lambda: self._run.result(timeout))
+
+    def events(self, *, after: str | None = None, timeout: float | None = None) -> Iterator[RunEvent]:
+        return self._client._iterate(lambda: self._run.events(after=after, timeout=timeout))
+
+    def stream(self, timeout: float | None = None) -> Iterator[Any]:
+        return self._client._iterate(lambda: self._run.stream(timeout))
+
+    def resume(self, input: Any, **options: Any) -> RunInfo:
+        return self._client._block(lambda: self._run.resume(input, **options))
+
+    def signal(self, name: str, input: Any = None, *, idempotency_key: str | None = None) -> None:
+        self._client._block(lambda: self._run.signal(name, input, idempotency_key=idempotency_key))
+
+    def retry(self, *, from_step: str | None = None, accept_changes: bool = False) -> SyncRun:
+        retried = self._client._block(lambda: self._run.retry(from_step=from_step, accept_changes=accept_changes))
+        return SyncRun(self._client, retried)
+
+    def cancel(self) -> RunInfo:
+        return self._client._block(self._run.cancel)
+
+    def delete(self) -> None:
+        self._client._block(self._run.delete)

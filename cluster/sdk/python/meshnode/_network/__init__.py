@@ -1,0 +1,1 @@
+"""Finding nodes, and HTTP and WebSockets to them."""

@@ -1,0 +1,104 @@
+"""One WebSocket to a node: frames in, batched frames out."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import socket
+import time
+from collections import deque
+from collections.abc import AsyncIterator
+from typing import Any
+
+import aiohttp
+
+from .._values import _json
+from ._http import NETWORK_ERRORS
+
+Frame = dict[str, Any]
+_BATCH_BYTES = 256 << 10
+_BACKLOG_BYTES = 1 << 20
+
+
+class Connection:
+    def __init__(self, websocket: aiohttp.ClientWebSocketResponse) -> None:
+        self._socket = websocket
+        self.features: list[str] = []
+        """What the node has announced in its `welcome`."""
+        self._outbox: deque[bytes] = deque()
+        self._backlog = 0
+        self._yielded_at = 0.0
+        self._has_output, self._is_flushed = asyncio.Event(), asyncio.Event()
+        self._is_flushed.set()
+        self._writer = asyncio.create_task(self._write())
+        _detect_dead_peer(websocket.get_extra_info("socket"))
+
+    def send(self, frame: Frame, field: str | None = None, value: bytes = b"") -> None:
+        """Queues a frame, with `value` as the already encoded JSON of one more `field`."""
+        if self._writer.done():
+            return
+        data = _json.encode(frame)
+        if field is not None:
+            data = b'%b,"%b":%b}' % (data[:-1], field.encode(), value)
+        self._outbox.append(data)
+        self._backlog += len(data)
+        self._has_output.set()
+        self._is_flushed.clear()
+
+    async def pace(self) -> None:
+        """For a producer that never waits: lets its frames out every millisecond, and bounds the backlog."""
+        if self._backlog > _BACKLOG_BYTES:
+            await self._is_flushed.wait()
+        elif time.monotonic() - self._yielded_at > 0.001:
+            await asyncio.sleep(0)
+            self._yielded_at = time.monotonic()
+
+    async def frames(self) -> AsyncIterator[Frame]:
+        async for message in self._socket:
+            if message.type is aiohttp.WSMsgType.TEXT:
+                for line in message.data.split("\n"):
+                    if line:
+                        yield _json.decode(line)
+
+    async def close(self) -> None:
+        try:
+            with contextlib.suppress(*NETWORK_ERRORS):
+                await asyncio.wait_for(self._is_flushed.wait(), 2)
+        finally:
+            self._writer.cancel()
+            with contextlib.suppress(*NETWORK_ERRORS):
+                await asyncio.wait_for(self._socket.close(), 2)
+
+    async def _write(self) -> None:
+        try:
+            while True:
+                await self._has_output.wait()
+                self._has_output.clear()
+                while self._outbox:
+                    batch, size = [], 0
+                    while self._outbox and size < _BATCH_BYTES:
+                        batch.append(self._outbox.popleft())
+                        size += len(batch[-1])
+                    await self._socket.send_frame(b"\n".join(batch), aiohttp.WSMsgType.TEXT)
+                    self._backlog -= size
+                self._is_flushed.set()
+        except NETWORK_ERRORS:
+            pass  # The reader sees the broken connection too.
+        finally:
+            self._is_flushed.set()
+
+
+def _detect_dead_peer(connection: Any) -> None:
+    """The kernel probes an idle TCP connection, so a blocked event loop cannot cause a false alarm."""
+    if connection is None or connection.family not in (socket.AF_INET, socket.AF_INET6):
+        return
+    with contextlib.suppress(OSError):
+        connection.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
+        for name, value in (
+            ("TCP_KEEPIDLE", 4),
+            ("TCP_KEEPINTVL", 2),
+            ("TCP_KEEPCNT", 4),
+            ("TCP_USER_TIMEOUT", 12_000),
+        ):
+            if hasattr(socket, name):
+                connection.setsockopt(socket.IPPROTO_TCP, getattr(socket, name), value)

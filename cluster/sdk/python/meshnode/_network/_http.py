@@ -1,0 +1,344 @@
+"""HTTP, server-sent events and WebSockets to a list of nodes, with failover."""
+
+from __future__ import annotations
+
+import asyncio
+import io
+import os
+import random
+import sys
+import time
+from collections.abc import AsyncGenerator, Callable, Mapping
+from dataclasses import dataclass
+from typing import Any, NamedTuple
+from urllib.parse import quote, urlencode
+
+import aiohttp
+from yarl import URL
+
+from .._errors import ConnectionFailed, MeshError, MeshTimeout, from_wire
+from .._values import _json
+from ._address import Address, tls_context
+
+MESSAGE_BYTES_MAX = 40 << 20
+NETWORK_ERRORS = (aiohttp.ClientError, OSError, asyncio.TimeoutError)
+_CONNECT_SECONDS = 5
+# A node sends a comment after 15 s of silence.
+_SILENCE_SECONDS = 45
+_UNREACHABLE_HINT = "start a node with `meshnode dev`, or set MESHNODE_NODE or MESHNODE_DATA"
+
+
+def segment(text: str) -> str:
+    """Text as one segment of a path."""
+    return quote(text, safe="")
+
+
+@dataclass
+class Response:
+    status: int
+    headers: Mapping[str, str]
+    body: bytes
+
+    def json(self) -> Any:
+        return _json.decode(self.body) if self.body else None
+
+
+class ServerEvent(NamedTuple):
+    name: str
+    id: str | None
+    data: Any
+
+
+class GaveUp(MeshTimeout):
+    """The client stopped waiting, as opposed to a run that exceeded its own timeout."""
+
+
+class Deadline:
+    def __init__(self, seconds: float | None, what: str) -> None:
+        self._seconds, self._what = seconds, what
+        self._end = None if seconds is None else time.monotonic() + seconds
+        self.cause: BaseException | None = None
+        """Why the last attempt failed."""
+        self.was_refused: bool | None = None
+        """Whether no attempt can have been accepted. None until one has ended."""
+
+    def note_attempt(self, *, was_refused: bool) -> None:
+        self.was_refused = was_refused and self.was_refused is not False
+
+    def remaining(self) -> float | None:
+        """Seconds left; raises `MeshTimeout` if there are none."""
+        if self._end is None:
+            return None
+        if (left := self._end - time.monotonic()) > 0:
+            return left
+        cause = f"; last error: {self.cause}" if self.cause else ""
+        error = GaveUp(f"{self._what} did not finish within {self._seconds:g} s{cause}")
+        if self.was_refused:
+            error.details["accepted"] = "no"
+        raise error from None
+
+
+class _Pool:
+    """The connections of one event loop."""
+
+    def __init__(self) -> None:
+        self.sessions: dict[Address, aiohttp.ClientSession] = {}
+        self.lifetime = self._live()
+        """`asyncio.run` closes open generators before it closes its loop, which is the last chance to disconnect."""
+
+    async def _live(self) -> AsyncGenerator[None]:
+        try:
+            yield
+        finally:
+            await self.close()
+
+    async def close(self) -> None:
+        while self.sessions:
+            await self.sessions.popitem()[1].close()
+
+
+class Transport:
+    """Stays with a node until it fails. Each process and each event loop has its own connections."""
+
+    def __init__(self, find: Callable[[], list[Address]]) -> None:
+        self.find = find
+        self._nodes: list[Address] = []
+        self._pools: dict[tuple[int, asyncio.AbstractEventLoop], _Pool] = {}
+        """By process id and loop. Those of a parent process are kept unused: closing them would break the parent's."""
+        self.has_connected = False
+
+    async def close(self) -> None:
+        """Closes the connections of this loop. Those of another loop end with it."""
+        self._nodes, self.has_connected = [], False
+        if pool := self._pools.get((os.getpid(), asyncio.get_running_loop())):
+            await pool.close()
+        await self._forget_closed_loops()
+
+    def fork(self) -> Transport:
+        """A transport for another event loop, which starts with the same node."""
+        other = Transport(self.find)
+        other._nodes, other.has_connected = list(self._nodes), self.has_connected
+        return other
+
+    @property
+    def nodes(self) -> list[Address]:
+        """The preferred node first."""
+        if not self._nodes:
+            self._nodes = self.find()
+        return self._nodes
+
+    def avoid(self, node: Address) -> None:
+        """Moves on to the next node. The list is looked up again, since a dev mesh may have started meanwhile."""
+        if self.nodes[0] == node:
+            nodes = self.find()
+            after = nodes.index(node) + 1 if node in nodes else 0
+            self._nodes = nodes[after:] + nodes[:after]
+
+    async def request(
+        self,
+        method: str,
+        path: str,
+        body: bytes | None = None,
+        *,
+        query: Mapping[str, Any] | None = None,
+        headers: Mapping[str, str] | None = None,
+        timeout: float | None = 30,
+        repeatable: bool = True,
+    ) -> Response:
+        """A successful response, or a `MeshError`. `path` is already percent-encoded, and `body` is JSON by default.
+
+        A request that is not `repeatable` is sent again only if it cannot have been accepted.
+        """
+        deadline, failures = Deadline(timeout, f"{method} {path}"), 0
+        began = time.monotonic()
+        while True:
+            if failures and headers and "Idempotency-Key" in headers:
+                # The store refuses a repeat that is older than its memory of writes.
+                age = min(int((time.monotonic() - began) * 1000) + 1, 3_600_000)
+                headers = {**headers, "Meshnode-Age-Ms": str(age)}
+            node = self.nodes[0]
+            limits = aiohttp.ClientTimeout(deadline.remaining(), sock_connect=_CONNECT_SECONDS, ceil_threshold=1e9)
+            try:
+                async with await self._send(node, method, path, body, query, headers, limits) as response:
+                    return Response(response.status, response.headers, await response.read())
+            except (_Retry, *NETWORK_ERRORS) as error:
+                failures += 1
+                await self._recover(node, error, failures, deadline, repeatable)
+
+    async def get(self, path: str, **query: Any) -> Any:
+        return (await self.request("GET", path, query=query)).json()
+
+    async def events(
+        self,
+        path: str,
+        body: bytes | None = None,
+        *,
+        query: Mapping[str, Any] | None = None,
+        headers: Mapping[str, str] | None = None,
+        timeout: float | None = None,
+        repeatable: bool = True,
+        after: str | None = None,
+        resume_at: Callable[[], str] | None = None,
+    ) -> AsyncGenerator[ServerEvent]:
+        """Events until the caller stops reading; a stream that ends or breaks is resumed with `Last-Event-ID`.
+
+        With a `body` the stream starts with a POST, and `resume_at` gives the path to GET after its first event.
+        """
+        deadline, failures = Deadline(timeout, f"reading {path}"), 0
+        while True:
+            node = self.nodes[0]
+            if after is not None and resume_at is not None:
+                path, body, headers = resume_at(), None, None
+            sent = {**(headers or {}), "Accept": "text/event-stream", **({"Last-Event-ID": after} if after else {})}
+            limits = aiohttp.ClientTimeout(
+                deadline.remaining(), sock_connect=_CONNECT_SECONDS, sock_read=_SILENCE_SECONDS, ceil_threshold=1e9
+            )
+            try:
+                method = "GET" if body is None else "POST"
+                async with await self._send(node, method, path, body, query, sent, limits) as response:
+                    buffer = bytearray()
+                    async for data in response.content.iter_any():
+                        buffer += data
+                        if (end := buffer.rfind(b"\n\n", max(0, len(buffer) - len(data) - 1))) < 0:
+                            continue
+                        blocks = bytes(buffer[:end]).split(b"\n\n")
+                        del buffer[: end + 2]
+                        for event in filter(None, map(_parse_event, blocks)):
+                            after, failures, deadline.cause = event.id or after, 0, None
+                            deadline.was_refused = False
+                            yield event
+                raise ConnectionResetError("the event stream ended early")
+            except (_Retry, *NETWORK_ERRORS) as error:
+                failures += 1
+                await self._recover(node, error, failures, deadline, repeatable)
+
+    async def websocket(self, node: Address, path: str) -> aiohttp.ClientWebSocketResponse:
+        # No heartbeat: after a handler has blocked the loop, its timeout would close a healthy connection.
+        session = await self._session(node)
+        connecting = session.ws_connect(node.url + path, max_msg_size=MESSAGE_BYTES_MAX + 1)
+        socket = await asyncio.wait_for(connecting, 10)
+        self.has_connected = True
+        return socket
+
+    async def _send(
+        self,
+        node: Address,
+        method: str,
+        path: str,
+        body: bytes | None,
+        query: Mapping[str, Any] | None,
+        headers: Mapping[str, str] | None,
+        limits: aiohttp.ClientTimeout,
+    ) -> aiohttp.ClientResponse:
+        if query and (given := {name: value for name, value in query.items() if value is not None}):
+            path = f"{path}?{urlencode(given, doseq=True, quote_via=quote)}"
+        if body is not None:
+            headers = {"Content-Type": "application/json", **(headers or {})}
+        # aiohttp writes a file in pieces, so that a large body does not hold up the loop.
+        data = io.BytesIO(body) if body is not None and len(body) > 1 << 20 else body
+        session = await self._session(node)
+        response = await session.request(
+            method, URL(node.url + path, encoded=True), data=data, headers=headers, timeout=limits
+        )
+        self.has_connected = True
+        if response.status < 400:
+            return response
+        async with response:
+            content = await response.read()
+        try:
+            problem = dict(_json.decode(content)["error"])
+        except (ValueError, KeyError, TypeError):
+            problem = {"code": "mesh_error", "message": f"{node} answered {response.status}: {content[:200]!r}"}
+        accepted = problem.get("accepted")
+        is_busy = response.status == 429 and accepted != "yes" and problem.get("code") != "budget_exceeded"
+        if response.status in (503, 504) or is_busy:
+            raise _Retry(from_wire(problem), was_refused=accepted == "no")
+        raise from_wire(problem)
+
+    async def _recover(
+        self, node: Address, error: BaseException, failures: int, deadline: Deadline, repeatable: bool
+    ) -> None:
+        """Waits before the next attempt, or raises if there must be none."""
+        was_sent = not isinstance(error, aiohttp.ClientConnectorError)
+        deadline.note_attempt(was_refused=error.was_refused if isinstance(error, _Retry) else not was_sent)
+        left = deadline.remaining()
+        self.avoid(node)
+        rounds = failures // len(self.nodes)
+        if isinstance(error, _Retry):
+            if not repeatable and (rounds or not error.was_refused):
+                raise error.error from None
+            deadline.cause = error.error
+        else:
+            failed = unreachable(node, error)
+            # A refusal says more than that another node is down.
+            if not deadline.was_refused or deadline.cause is None or isinstance(deadline.cause, ConnectionFailed):
+                deadline.cause = failed
+            # A mesh that was never reached is more likely misconfigured than restarting.
+            if (was_sent and not repeatable) or (rounds and not (repeatable and self.has_connected)):
+                raise failed from None
+        if rounds:
+            await asyncio.sleep(min(backoff(rounds), left or 60))
+
+    async def _forget_closed_loops(self) -> None:
+        for process, loop in self._pools.copy():
+            if process == os.getpid() and loop.is_closed() and (pool := self._pools.pop((process, loop), None)):
+                await pool.lifetime.aclose()
+
+    async def _session(self, node: Address) -> aiohttp.ClientSession:
+        key = (os.getpid(), asyncio.get_running_loop())
+        if (pool := self._pools.get(key)) is None:
+            pool = self._pools[key] = _Pool()
+            await anext(pool.lifetime)
+            await self._forget_closed_loops()
+        if (session := pool.sessions.get(node)) is None:
+            connector: aiohttp.BaseConnector
+            if node.socket and sys.platform == "win32":
+                hint = "give the node's URL, or set MESHNODE_NODE to http://HOST:PORT"
+                raise ConnectionFailed(f"Python on Windows cannot use the Unix socket {node}", hint=hint)
+            if node.socket:
+                connector = aiohttp.UnixConnector(node.socket, limit=0)
+            else:
+                connector = aiohttp.TCPConnector(limit=0, ssl=tls_context(node.ca_file) if node.ca_file else True)
+            session = pool.sessions[node] = aiohttp.ClientSession(
+                connector=connector,
+                headers={"Authorization": f"Bearer {node.token}"} if node.token else None,
+                cookie_jar=aiohttp.DummyCookieJar(),
+                timeout=aiohttp.ClientTimeout(total=None),
+            )
+        return session
+
+
+def backoff(failures: int) -> float:
+    return min(0.05 * 2.0 ** min(failures, 6), 2) * _jitter.uniform(0.5, 1)
+
+
+def unreachable(node: Address, error: BaseException) -> ConnectionFailed:
+    if isinstance(error, aiohttp.ClientConnectorCertificateError):
+        message = f"the certificate of {node} is not trusted: {error.certificate_error}"
+        return ConnectionFailed(message, hint="give its CA as ca_file, or set MESHNODE_CA_FILE")
+    cause = getattr(error, "strerror", None) or str(error) or type(error).__name__
+    hint = _UNREACHABLE_HINT
+    if isinstance(error, aiohttp.ServerDisconnectedError) and str(node).startswith("http://"):
+        hint = "try again; a node with --tls-cert has an https:// URL"
+    return ConnectionFailed(f"cannot reach the node at {node}: {cause}", hint=hint)
+
+
+_jitter = random.Random()
+
+
+class _Retry(Exception):
+    def __init__(self, error: MeshError, was_refused: bool) -> None:
+        self.error, self.was_refused = error, was_refused
+
+
+def _parse_event(block: bytes) -> ServerEvent | None:
+    name, cursor, data = "message", None, []
+    for line in block.split(b"\n"):
+        field, _, value = line.partition(b":")
+        if field == b"data":
+            data.append(value)
+        elif field == b"event":
+            name = value.strip().decode()
+        elif field == b"id":
+            cursor = value.strip().decode()
+    return ServerEvent(name, cursor, _json.decode(b"\n".join(data))) if data else None

@@ -1,0 +1,166 @@
+"""The two contexts. `call` takes functions that take either, so its types are here."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
+from contextvars import ContextVar
+from datetime import timedelta
+from typing import TYPE_CHECKING, Any, Protocol, TypeAlias, TypedDict, TypeVar, overload
+
+from .._threads import block
+from .._values._durations import Seconds
+from .._values._targets import Target
+from .._values._usage import Budget
+from ._blocking import BlockingMethods
+from ._methods import Methods, Pending
+
+if TYPE_CHECKING:
+    from typing_extensions import Unpack
+
+A = TypeVar("A")
+T = TypeVar("T")
+Input = TypeVar("Input", contravariant=True)
+Output = TypeVar("Output", covariant=True)
+
+
+class ChildOptions(TypedDict, total=False):
+    session: str | None
+    context: dict[str, Any] | None
+    timeout: float | timedelta | None
+    budget: Budget | None
+
+
+class _WithKeyword(Protocol[Input, Output]):
+    def __call__(self, input: Input, /, *, ctx: Any) -> Output: ...
+
+
+class _OnlyKeyword(Protocol[Output]):
+    def __call__(self, *, ctx: Any) -> Output: ...
+
+
+class Context(Methods):
+    """The current run. After a crash or a long wait the handler starts again from the top, and each of these methods
+    returns its recorded result. So the handler must make the same calls again, and have its effects inside steps.
+
+        @mesh.agent
+        async def research(topic: str, ctx: Context) -> str:
+            hits = await ctx.step("search", search, topic)
+            return await ctx.call("writer", await ctx.traverse(hits, "summarize"))
+
+    A method takes its key when it is called, not when it is awaited. A call that is never awaited fails the run.
+    """
+
+    @property
+    def blocking(self) -> BlockingContext:
+        """The same methods for use in a thread, such as in a step's plain `def` function."""
+        return BlockingContext(self, self._execution.loop)
+
+    @overload
+    def call(
+        self, agent: str, input: Any = None, *, returns: type[T], **options: Unpack[ChildOptions]
+    ) -> Pending[T]: ...
+    @overload
+    def call(
+        self, agent: str, input: Any = None, *, returns: Any = None, **options: Unpack[ChildOptions]
+    ) -> Pending[Any]: ...
+    @overload
+    def call(
+        self, agent: Agent[A, Any], input: A, *, returns: type[T], **options: Unpack[ChildOptions]
+    ) -> Pending[T]: ...
+    @overload
+    def call(
+        self, agent: Trigger[Any], input: None = None, *, returns: type[T], **options: Unpack[ChildOptions]
+    ) -> Pending[T]: ...
+    @overload
+    def call(self, agent: Agent[A, Chunks], input: A, **options: Unpack[ChildOptions]) -> Pending[Any]: ...
+    @overload
+    def call(self, agent: Trigger[Chunks], input: None = None, **options: Unpack[ChildOptions]) -> Pending[Any]: ...
+    @overload
+    def call(self, agent: Agent[A, Awaitable[T]], input: A, **options: Unpack[ChildOptions]) -> Pending[T]: ...
+    @overload
+    def call(self, agent: Trigger[Awaitable[T]], input: None = None, **options: Unpack[ChildOptions]) -> Pending[T]: ...
+    @overload
+    def call(self, agent: Agent[A, T], input: A, **options: Unpack[ChildOptions]) -> Pending[T]: ...
+    @overload
+    def call(self, agent: Trigger[T], input: None = None, **options: Unpack[ChildOptions]) -> Pending[T]: ...
+    @overload
+    def call(
+        self, agent: Agent[A, Any], input: A, *, returns: Any, **options: Unpack[ChildOptions]
+    ) -> Pending[Any]: ...
+    @overload
+    def call(
+        self, agent: Trigger[Any], input: None = None, *, returns: Any, **options: Unpack[ChildOptions]
+    ) -> Pending[Any]: ...
+    def call(
+        self,
+        agent: Target,
+        input: Any = None,
+        *,
+        session: str | None = None,
+        context: dict[str, Any] | None = None,
+        timeout: Seconds | None = None,
+        budget: Budget | None = None,
+        returns: Any = None,
+    ) -> Pending[Any]:
+        """Runs an agent as a child, on any worker, and returns its output: JSON data, or the type `returns`.
+
+        With `AgentMesh(keep_types=True)`, `returns` is by default the return annotation of a function given as `agent`.
+        """
+        return self._call_agent(
+            agent, input, session=session, context=context, timeout=timeout, budget=budget, returns=returns
+        )
+
+
+class BlockingContext(BlockingMethods):
+    """The methods of `Context`, blocking the handler's thread instead of being awaited.
+
+    @mesh.agent
+    def resize(url: str, ctx: BlockingContext) -> str:
+        return ctx.step("upload", upload, ctx.step("download", download, url))
+    """
+
+    @overload
+    def call(self, agent: str, input: Any = None, *, returns: type[T], **options: Unpack[ChildOptions]) -> T: ...
+    @overload
+    def call(self, agent: str, input: Any = None, *, returns: Any = None, **options: Unpack[ChildOptions]) -> Any: ...
+    @overload
+    def call(self, agent: Agent[A, Any], input: A, *, returns: type[T], **options: Unpack[ChildOptions]) -> T: ...
+    @overload
+    def call(
+        self, agent: Trigger[Any], input: None = None, *, returns: type[T], **options: Unpack[ChildOptions]
+    ) -> T: ...
+    @overload
+    def call(self, agent: Agent[A, Chunks], input: A, **options: Unpack[ChildOptions]) -> Any: ...
+    @overload
+    def call(self, agent: Trigger[Chunks], input: None = None, **options: Unpack[ChildOptions]) -> Any: ...
+    @overload
+    def call(self, agent: Agent[A, Awaitable[T]], input: A, **options: Unpack[ChildOptions]) -> T: ...
+    @overload
+    def call(self, agent: Trigger[Awaitable[T]], input: None = None, **options: Unpack[ChildOptions]) -> T: ...
+    @overload
+    def call(self, agent: Agent[A, T], input: A, **options: Unpack[ChildOptions]) -> T: ...
+    @overload
+    def call(self, agent: Trigger[T], input: None = None, **options: Unpack[ChildOptions]) -> T: ...
+    @overload
+    def call(self, agent: Agent[A, Any], input: A, *, returns: Any, **options: Unpack[ChildOptions]) -> Any: ...
+    @overload
+    def call(
+        self, agent: Trigger[Any], input: None = None, *, returns: Any, **options: Unpack[ChildOptions]
+    ) -> Any: ...
+    def call(self, agent: Target, input: Any = None, **options: Any) -> Any:
+        return block(self._loop, lambda: self._context._call_agent(agent, input, **options))
+
+
+Chunks: TypeAlias = AsyncIterator[Any] | Iterator[Any]
+Agent: TypeAlias = (
+    Callable[[A], T]
+    | Callable[[A, Context], T]
+    | Callable[[A, BlockingContext], T]
+    | Callable[[Context, A], T]
+    | Callable[[BlockingContext, A], T]
+    | _WithKeyword[A, T]
+)
+Trigger: TypeAlias = Callable[[], T] | Callable[[Context], T] | Callable[[BlockingContext], T] | _OnlyKeyword[T]
+
+current_context: ContextVar[Context | None] = ContextVar("meshnode_context", default=None)
+"""For adapters, whose frameworks do not pass a context along."""

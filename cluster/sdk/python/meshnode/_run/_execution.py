@@ -1,0 +1,191 @@
+"""One execution of a run, as its steps see it: matches the node's answers to its requests."""
+
+from __future__ import annotations
+
+import abc
+import asyncio
+import threading
+import weakref
+from collections.abc import Callable
+from typing import Any, NamedTuple, NoReturn, Protocol
+
+from .._errors import ConnectionDenied, NotFound, node_too_old
+from .._network._connection import Connection, Frame
+from .._network._http import segment
+from .._state._files import Files
+from .._values import _json
+from .._values._usage import Usage
+from ._awaits import Awaits
+from ._options import Body, Options
+from ._scope import Scope, TimeoutWatch, current_scope
+
+
+class Request(NamedTuple):
+    """A frame that waits for its answer."""
+
+    kind: str
+    answer: asyncio.Future[Frame]
+    scope: Scope | None
+
+    @property
+    def scopes(self) -> list[Scope]:
+        return self.scope.chain() if self.scope else []
+
+
+class ExecutedAgent(Protocol):
+    """What steps need to know of a `Handler`."""
+
+    name: str
+    package: str
+    keep_types: bool
+    has_text_chunks: bool
+
+    def parse_input(self, value: Any) -> Any: ...
+
+
+class Undoing(Protocol):
+    """What steps tell an `Undo`."""
+
+    def suspends(self, scope: Scope | None) -> bool: ...
+    def keep(self, task: asyncio.Task[Any]) -> None: ...
+    async def note(self, key: str, name: str, body: Body, options: Options) -> None: ...
+
+
+class Execution(abc.ABC):
+    timeouts: TimeoutWatch
+    undo: Undoing | None
+
+    def __init__(self, connection: Connection, frame: Frame, handler: ExecutedAgent, files: Files) -> None:
+        self.connection, self.frame, self.handler = connection, frame, handler
+        self.files = files
+        self.id: int = frame["id"]
+        self.loop = asyncio.get_running_loop()
+        self._thread = threading.get_ident()
+        self.usage = Usage()
+        self.awaits = Awaits()
+        self.has_plain_results = False
+        """A step or a child has been called whose result is JSON data for lack of `keep_types`."""
+        self.is_stopped = False
+        """Nothing more may be sent about its steps, not even that they were canceled."""
+        self.busy_tasks: list[asyncio.Task[Any]] = []
+        """The tasks that are inside a step's function."""
+        self.last_receives: weakref.WeakKeyDictionary[asyncio.Task[Any], str] = weakref.WeakKeyDictionary()
+        """For each task whose latest request is the wait for a signal, its key."""
+        self.listeners: dict[str, Callable[[Frame], None]] = {}
+        """Receivers of a child's chunks, by key."""
+        self.has_deploys = "deploys" in connection.features
+        self.has_changed: bool = frame.get("changed", False)
+        """Other code than this has written the journal."""
+        self.continuation: Frame | None = None
+        """The `continue` of the `finish` frame."""
+        self.requests: dict[str, Request] = {}
+        self._suspended: list[asyncio.Future[NoReturn]] = []
+        self._is_stalled = False
+
+    @abc.abstractmethod
+    def stop(self) -> None:
+        """Cancels the handler and its steps."""
+
+    def receive(self, frame: Frame) -> None:
+        kind = frame["type"]
+        if kind == "stop":
+            self.stop()
+        elif kind in ("chunk", "reset"):
+            if listener := self.listeners.get(frame["key"]):
+                listener(frame)
+        elif kind in ("result", "execute", "recorded", "absent"):
+            request = self.requests.pop(frame["key"], None)
+            if request is not None and not request.answer.done():
+                self.timeouts.note_activity(request.scope)
+                request.answer.set_result(frame)
+        elif kind == "canceled":
+            self.timeouts.note_canceled(frame["key"])
+
+    def send(self, kind: str, key: str, fields: Frame, field: str | None = None, value: bytes = b"") -> None:
+        if self.is_stopped:
+            raise asyncio.CancelledError
+        if self.undo is not None and key == "body":  # Readers have had the handler's chunks.
+            return
+        self.connection.send({"type": kind, "id": self.id, "key": key, **fields}, field, value)
+
+    async def request(self, kind: str, key: str, fields: Frame, field: str | None = None, value: bytes = b"") -> Frame:
+        """Sends a frame, and waits for the node's answer."""
+        scope = current_scope.get()
+        if (self._is_stalled and kind != "end") or (self.undo is not None and self.undo.suspends(scope)):
+            await self.suspend()
+        self.send(kind, key, fields, field, value)
+        answer: asyncio.Future[Frame] = self.loop.create_future()
+        self.requests[key] = Request(kind, answer, scope)
+        self.timeouts.note_activity(scope)
+        task = asyncio.current_task()
+        assert task is not None
+        if kind == "receive":
+            self.last_receives[task] = key
+        else:
+            self.last_receives.pop(task, None)
+        try:
+            return await answer
+        except asyncio.CancelledError:
+            self.requests.pop(key, None)
+            is_over = not answer.cancelled() and answer.done() and answer.result()["type"] == "result"
+            # A signal that has come too late returns to the run's queue.
+            if kind == "receive" or (kind in ("step", "call", "sleep", "ask") and not is_over):
+                self.cancel(key)
+            raise
+
+    async def stall(self, key: str, reason: str) -> NoReturn:
+        """Reports that the journal does not fit this code. The node then stops the execution."""
+        if not self._is_stalled:
+            self.send("stall", key, {"reason": reason[:1000]})
+            self._is_stalled = True
+        await self.suspend()
+
+    async def suspend(self) -> NoReturn:
+        """Waits until the execution has stopped."""
+        if not self.is_stopped:
+            self._suspended.append(future := self.loop.create_future())
+            await future
+        raise asyncio.CancelledError
+
+    def skip(self, prefix: str) -> None:
+        """Exempts the steps whose keys begin like this from the replay check. Any thread may call it."""
+        if threading.get_ident() != self._thread:
+            self.loop.call_soon_threadsafe(self.skip, prefix)
+        elif self.has_deploys and not self.is_stopped:
+            self.send("skip", prefix, {})
+
+    def enter(self, scope: Scope) -> None:
+        """Gives the current task a scope of its own."""
+        current_scope.set(scope)
+        if (task := asyncio.current_task()) is not None:
+            self.timeouts.tasks[task] = scope
+
+    def require_deploys(self, feature: str) -> None:
+        if not self.has_deploys:
+            raise node_too_old(feature)
+
+    async def has_begun(self, key: str) -> bool:
+        """Whether an earlier execution has begun the step or the child."""
+        if self.frame.get("attempt", 1) == 1:
+            return False
+        if (await self.request("peek", key, {}))["type"] == "result":
+            return True
+        try:
+            run = await self.files.transport.get(f"/v1/runs/{segment(self.frame['run'])}")
+        except (NotFound, ConnectionDenied):  # The role `worker` reads only the runs that its key has started.
+            return False
+        return any(step["key"] == key for step in run["steps"])
+
+    def cancel(self, key: str) -> None:
+        if not self.is_stopped:
+            self.send("cancel", key, {})
+            self.timeouts.note_cancel(key)
+
+    async def emit(self, key: str, data: Any, adapter: Any = None) -> None:
+        if self.handler.has_text_chunks and not isinstance(data, str) and adapter is None:
+            raise TypeError(
+                f"the chunks of '{self.handler.name}' are strings, not {type(data).__name__}; "
+                "use ctx.progress(), or make the handler a generator of another type"
+            )
+        self.send("chunk", key, {}, "data", _json.encode_result(data, adapter, f"a chunk of '{self.handler.name}'"))
+        await self.connection.pace()

@@ -1,0 +1,58 @@
+"""The options of a step."""
+
+from __future__ import annotations
+
+import random
+from collections.abc import Awaitable, Callable, Iterator
+from dataclasses import dataclass
+from typing import Any
+
+from .._values._durations import Seconds, milliseconds
+
+Body = Callable[[], Awaitable[Any]]
+_jitter = random.Random()
+
+
+@dataclass(frozen=True)
+class Retry:
+    """How often a step's function is tried before the handler gets its exception.
+
+    await ctx.step("fetch", fetch, url, retry=Retry(attempts=5, on=(TimeoutError,)))  # in memory
+    await ctx.with_options(retry=Retry(attempts=5, delay=60, max_delay=3600)).step("fetch", fetch, url)  # durable
+    """
+
+    attempts: int = 3
+    delay: float = 0.5
+    """Seconds before the second attempt. Each further delay is `backoff` times as long, plus up to 10% of jitter."""
+    backoff: float = 2.0
+    max_delay: float = 30.0
+    on: type[Exception] | tuple[type[Exception], ...] = Exception
+
+    def __post_init__(self) -> None:
+        if self.attempts < 1 or self.delay < 0 or self.backoff < 1:
+            raise ValueError("a retry needs at least 1 attempt, a delay of at least 0 and a backoff of at least 1")
+
+    def pauses(self) -> Iterator[float]:
+        """The seconds before each further attempt."""
+        delay = self.delay
+        while True:
+            yield min(delay, self.max_delay) * _jitter.uniform(1, 1.1)
+            delay = min(delay, self.max_delay) * self.backoff
+
+
+@dataclass(frozen=True)
+class Options:
+    timeout: float | None = None
+    retry: Retry | None = None
+    undo: Callable[[Any], object] | None = None
+
+    @classmethod
+    def checked(cls, timeout: Seconds | None, retry: Retry | int | None, undo: Any) -> Options:
+        if timeout is not None and milliseconds(timeout) == 0:
+            raise ValueError(f"a step's timeout is more than 0 s, not {timeout!r}")
+        if not isinstance(retry, Retry | int | None):
+            raise TypeError(f"retry is a Retry or a number of attempts, not {retry!r}")
+        if undo is not None and not callable(undo):
+            raise TypeError(f"undo is a function that takes the step's result, not {undo!r}")
+        seconds = None if timeout is None else milliseconds(timeout) / 1000
+        return cls(seconds, Retry(retry) if isinstance(retry, int) else retry, undo)

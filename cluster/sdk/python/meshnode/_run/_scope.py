@@ -1,0 +1,184 @@
+"""Step keys that are the same in every execution of a run, however its tasks interleave.
+
+A key is a scope, a name, and a count of that name within the scope. Each asyncio task has a scope of its own: its
+creator's plus its creation number. A task factory assigns it, and a context variable carries it.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import hashlib
+import sys
+import weakref
+from collections.abc import Callable
+from contextvars import ContextVar
+from types import FrameType
+from typing import Any, Protocol
+
+from ._awaits import Call
+
+_PREFIX_BYTES_MAX = 256
+_NAME_BYTES_MAX = 128
+_EXPIRY_POLL_SECONDS = 0.01
+_ESCAPES = str.maketrans({"%": "%25", "/": "%2F", "#": "%23"})
+# Coroutines of these modules have their keys before they start.
+_KEYED_MODULES = frozenset(
+    ["meshnode._threads"]
+    + [f"{__package__}.{name}" for name in ("_context", "_methods", "_steps", "_step_options", "_branches")]
+)
+
+
+class TimeoutWatch(Protocol):
+    """What scopes and their execution tell `Timeouts`."""
+
+    tasks: weakref.WeakKeyDictionary[asyncio.Task[Any], Scope]
+    sleeps_until: float
+
+    def must_wait(self, timer: Timer) -> bool: ...
+    def note_activity(self, scope: Scope | None) -> None: ...
+    def note_cancel(self, key: str) -> None: ...
+    def note_canceled(self, key: str) -> None: ...
+
+
+class Timer:
+    """The timer of one timeout."""
+
+    handle: asyncio.TimerHandle
+
+    def __init__(self, scope: Scope, callback: Callable[..., Any], arguments: tuple[Any, ...]) -> None:
+        self.scope, self._callback, self._arguments = scope, callback, arguments
+        self.has_fired = False
+
+    @property
+    def is_active(self) -> bool:
+        """True until the block that it limits has been left."""
+        if self.has_fired and (state := getattr(getattr(self._callback, "__self__", None), "_state", None)):
+            return bool(state.name == "EXPIRING")
+        return not self.handle.cancelled()
+
+    def fire(self) -> None:
+        if self.is_active and not self.has_fired:
+            self.has_fired = True
+            self._callback(*self._arguments)
+            if hasattr(self._callback, "__self__"):  # A `Timeout` that has fired no longer cancels its timer.
+                self.handle.cancel()
+
+    def expire(self) -> None:
+        if self.scope.timeouts.must_wait(self):
+            asyncio.get_running_loop().call_later(_EXPIRY_POLL_SECONDS, self.expire)
+        else:
+            self.fire()
+
+
+class Scope:
+    __slots__ = ("_counts", "_outer", "active_at", "created_by", "package", "prefix", "timeouts", "timers")
+
+    def __init__(self, package: str, timeouts: TimeoutWatch, prefix: str = "", outer: Scope | None = None) -> None:
+        self.package = package
+        """The top-level package of the handler."""
+        self.created_by: tuple[str, Scope] | None = None
+        """For the scope of a task: the top-level package of its function, and its creator's scope."""
+        self.prefix, self.timeouts, self._outer = prefix, timeouts, outer
+        self.active_at = 0.0
+        """When a request in or below this scope was last sent or answered. Kept only while a replay needs it."""
+        self.timers: list[Timer] = []
+        """The timeouts that were started in this scope, the oldest first. Some may have ended."""
+        self._counts: dict[str, int] = {}
+
+    def key(self, name: str) -> str:
+        name = escaped(name)
+        key = f"{self.prefix}{name}#{self._count(name)}"
+        for observe in key_observers:
+            observe(self, key)
+        return key
+
+    def chain(self) -> list[Scope]:
+        """This scope and those in which it runs, the innermost first."""
+        scopes = [self]
+        while (outer := scopes[-1]._outer) is not None:
+            scopes.append(outer)
+        return scopes
+
+    def below(self, key: str) -> Scope:
+        """The scope inside a step or branch."""
+        return Scope(self.package, self.timeouts, _shortened(key, _PREFIX_BYTES_MAX) + "/", current_scope.get())
+
+    def for_task(self, coroutine: Any) -> Scope:
+        frame = getattr(coroutine, "cr_frame", None)
+        module = frame.f_globals.get("__name__", "") if frame else ""
+        # `wait_for` creates a task before Python 3.12 and none since. A run must be able to move between the two.
+        if module in _KEYED_MODULES or _is_in(asyncio.wait_for, sys._getframe(2)):
+            return self
+        # A library may create tasks in one execution and not in the next, for example to fill a connection pool.
+        # Counting them by function keeps them from shifting any other task's number.
+        is_own = module.partition(".")[0] == self.package
+        origin = "" if is_own else _shortened(getattr(coroutine, "__qualname__", "task"), _NAME_BYTES_MAX) + "."
+        scope = self.below(f"{self.prefix}{origin}{self._count('/' + origin)}")
+        scope.created_by = (module.partition(".")[0], self)
+        return scope
+
+    def _count(self, name: str) -> int:
+        count = self._counts.get(name, 0)
+        self._counts[name] = count + 1
+        return count
+
+
+current_scope: ContextVar[Scope | None] = ContextVar("meshnode_scope", default=None)
+key_observers: list[Callable[[Scope, str], None]] = []
+"""Adapters that must know each key that is taken."""
+
+
+class _TaskFactory:
+    def __init__(self, previous: Any) -> None:
+        self._previous = previous
+
+    def __call__(self, loop: asyncio.AbstractEventLoop, coroutine: Any, **options: Any) -> Any:
+        # A call in a `gather` counts once it starts, so a `gather` that is never awaited fails the run.
+        if isinstance(coroutine, Call) and not _is_in(asyncio.gather, sys._getframe(1)):
+            coroutine.claim()
+        creator = current_scope.get()
+        if creator is None:
+            return self._create(loop, coroutine, options)
+        scope = creator.for_task(coroutine)
+        if options.get("context") is not None:
+            options["context"] = options["context"].copy()
+            options["context"].run(current_scope.set, scope)
+        token = current_scope.set(scope)
+        try:
+            task = self._create(loop, coroutine, options)
+        finally:
+            current_scope.reset(token)
+        if scope is not creator:
+            scope.timeouts.tasks[task] = scope
+        return task
+
+    def _create(self, loop: asyncio.AbstractEventLoop, coroutine: Any, options: dict[str, Any]) -> Any:
+        if self._previous is None:
+            return asyncio.Task(coroutine, loop=loop, **options)
+        return self._previous(loop, coroutine, **options)
+
+
+def install_task_factory(loop: asyncio.AbstractEventLoop) -> None:
+    if not isinstance(previous := loop.get_task_factory(), _TaskFactory):
+        loop.set_task_factory(_TaskFactory(previous))
+
+
+def _is_in(function: Any, frame: FrameType | None) -> bool:
+    """Whether this function of asyncio has led to the frame."""
+    while frame is not None and frame.f_globals.get("__name__", "").startswith("asyncio."):
+        if frame.f_code is function.__code__:
+            return True
+        frame = frame.f_back
+    return False
+
+
+def escaped(name: str) -> str:
+    """A name as part of a key."""
+    return _shortened(name.translate(_ESCAPES), _NAME_BYTES_MAX)
+
+
+def _shortened(text: str, limit: int) -> str:
+    data = text.encode(errors="backslashreplace")
+    if len(data) <= limit:
+        return data.decode()
+    return f"{data[:40].decode(errors='ignore')}~{hashlib.blake2b(data, digest_size=12).hexdigest()}"

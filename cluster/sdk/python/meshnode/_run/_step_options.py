@@ -1,0 +1,74 @@
+"""Steps with a timeout, a durable retry or an undo function."""
+
+from __future__ import annotations
+
+import asyncio
+import functools
+from collections.abc import Callable
+from typing import Any
+
+from .. import _threads
+from .._errors import InvalidOutput, StepTimeout, TooLarge, from_wire
+from .._values._durations import SLEEP_MS_MAX, milliseconds
+from ._execution import Execution
+from ._options import Body, Options, Retry
+from ._scope import Scope
+from ._steps import run_step
+
+# How long a function may clean up after its timeout. After that it runs on, and its result is dropped.
+_CLEANUP_SECONDS = 5
+
+
+async def run_tries(
+    execution: Execution, scope: Scope, key: str, fields: dict[str, Any], body: Body, options: Options, **rest: Any
+) -> Any:
+    """Each try is a step, `KEY`, `KEY~2` and so on, and each pause is a sleep. `rest` goes to `run_step`."""
+    if options.timeout is not None:
+        body = functools.partial(_limited, body, options.timeout, key)
+    if options.undo is not None:
+        fields = {**fields, "undo": True}
+    policy, number, current = options.retry or Retry(1), 1, key
+
+    def is_retried(error: Exception) -> bool:
+        # A result that cannot be recorded comes from a function that has had its effect.
+        is_final = isinstance(error, InvalidOutput | TooLarge) or number >= policy.attempts
+        return isinstance(error, policy.on) and not is_final
+
+    pauses = policy.pauses()
+    while True:
+        try:
+            value = await run_step(execution, scope, current, fields, body, is_retried=is_retried, **rest)
+            break
+        except Exception as error:
+            if not is_retried(error):
+                raise
+        number += 1
+        current, fields = f"{key}~{number}", {**fields, "of": key}
+        pause = milliseconds(min(next(pauses), SLEEP_MS_MAX / 1000))
+        if (slept := await execution.request("sleep", f"{current}~wait", {"ms": pause})).get("error"):
+            raise from_wire(slept["error"])
+    if options.undo is not None and execution.undo is not None:
+        undo = functools.partial(_discarding, options.undo, value)
+        await execution.undo.note(current, fields["name"], undo, Options(options.timeout, options.retry))
+    return value
+
+
+async def _limited(body: Body, seconds: float, key: str) -> Any:
+    """Unlike `asyncio.wait_for`, it tells its own timeout from a `TimeoutError` of the function."""
+
+    async def call() -> Any:
+        return await body()
+
+    task = asyncio.create_task(call())
+    task.add_done_callback(lambda _: task.cancelled() or task.exception())
+    try:
+        if (await asyncio.wait([task], timeout=seconds))[0]:
+            return task.result()
+    finally:
+        if task.cancel():
+            await asyncio.wait([task], timeout=_CLEANUP_SECONDS)
+    raise StepTimeout(f"the step '{key}' did not finish within {seconds:g} s")
+
+
+async def _discarding(function: Callable[[Any], object], value: Any) -> None:
+    await _threads.invoke(function, value)

@@ -1,0 +1,141 @@
+"""Executes a step at least once, and records it once."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import functools
+import inspect
+from collections.abc import Awaitable, Callable
+from contextvars import ContextVar
+from dataclasses import dataclass, field
+from typing import Any
+
+from pydantic import PydanticUserError, TypeAdapter
+
+from .. import _tracing
+from .._errors import InvalidOutput
+from .._state._files import View, current_view
+from .._values import _exceptions, _json, _results
+from .._values._usage import Usage
+from ._execution import Execution
+from ._options import Retry
+from ._scope import Scope, current_scope
+
+
+@dataclass
+class ActiveStep:
+    """The step whose function is executing."""
+
+    key: str
+    idempotency_key: str
+    traceparent: str | None = None
+    usage: Usage = field(default_factory=Usage)
+    has_chunks: bool = False
+    has_ended: bool = False
+    changed_files: set[str] = field(default_factory=set)
+
+
+current_step: ContextVar[ActiveStep | None] = ContextVar("meshnode_step", default=None)
+
+
+async def run_step(
+    execution: Execution,
+    scope: Scope,
+    key: str,
+    fields: dict[str, Any],
+    body: Callable[[], Awaitable[Any]],
+    adapter: TypeAdapter[Any] | None = None,
+    retry: Retry | None = None,
+    keep_types: bool = False,
+    is_retried: Callable[[Exception], bool] | None = None,
+) -> Any:
+    """The step's value as a replay sees it. `fields` are those of the `step` frame.
+
+    `is_retried` tells whether another step will repeat this one after an error, and stream its chunks again.
+    """
+    what = f"the result of the step '{key}'"
+    answer = await execution.request("step", key, fields)
+    if answer["type"] == "result":
+        if "files" in answer:
+            execution.files.replay(answer["files"], current_view.get(None) or View(execution.files))
+        if answer.get("error"):
+            raise _exceptions.rebuild(answer["error"])
+        try:
+            return _results.restore(answer["value"], adapter, what, has_changed=execution.has_changed)
+        except InvalidOutput as error:
+            if not execution.has_deploys:
+                raise
+            await execution.stall(key, str(error))
+    step = ActiveStep(key, answer["idempotency_key"], answer.get("traceparent"))
+    try:
+        with _tracing.continuing(step.traceparent):
+            result = await _execute(execution, scope.below(key), step, body, retry)
+        recorded, value = _results.record(result, adapter, what, keep_types)
+    except asyncio.CancelledError:
+        execution.cancel(key)
+        raise
+    except Exception as error:
+        if step.has_chunks and is_retried is not None and is_retried(error):
+            execution.send("reset", key, {})
+        await _record(execution, step, {"error": _exceptions.record(error)})
+        raise
+    await _record(execution, step, {"value": recorded})
+    return value
+
+
+async def _execute(
+    execution: Execution, scope: Scope, step: ActiveStep, body: Callable[[], Awaitable[Any]], retry: Retry | None
+) -> Any:
+    task = asyncio.current_task()
+    assert task is not None
+    outer_scope, outer_step = current_scope.get(), current_step.get()
+    current_scope.set(scope)
+    current_step.set(step)
+    outer_view = current_view.get(None) or View(execution.files)
+    current_view.set(View(execution.files, (*outer_view.steps, step.changed_files)))
+    execution.busy_tasks.append(task)
+    try:
+        if retry is not None:
+            pauses = retry.pauses()
+            for _ in range(retry.attempts - 1):
+                with contextlib.suppress(retry.on):  # type: ignore[arg-type]  # `suppress` takes a tuple too
+                    return await body()
+                if step.has_chunks:
+                    execution.send("reset", step.key, {})
+                await asyncio.sleep(next(pauses))
+        return await body()
+    finally:
+        step.has_ended = True
+        execution.busy_tasks.remove(task)
+        current_scope.set(outer_scope)
+        current_step.set(outer_step)
+        current_view.set(outer_view)
+
+
+async def _record(execution: Execution, step: ActiveStep, outcome: dict[str, Any]) -> None:
+    files = execution.files.step_fields(step.changed_files)
+    answer = await execution.request("end", step.key, {**outcome, **step.usage.fields(), **files})
+    if answer.get("error"):
+        raise _exceptions.rebuild(answer["error"])
+
+
+def result_adapter(function: Callable[..., Any]) -> TypeAdapter[Any] | None:
+    """For the function's return annotation, if it has one that pydantic can validate."""
+    while isinstance(function, functools.partial):
+        function = function.func
+    function = getattr(function, "__func__", function)
+    if not inspect.isfunction(function):
+        return None
+    try:
+        return _annotated_adapter(function) if "return" in function.__annotations__ else None
+    except NameError:
+        return None
+
+
+@functools.lru_cache(maxsize=1024)
+def _annotated_adapter(function: Callable[..., Any]) -> TypeAdapter[Any] | None:
+    try:
+        return _json.adapter_for(_json.resolve(function.__annotations__["return"], function))
+    except (PydanticUserError, NameError):
+        return None

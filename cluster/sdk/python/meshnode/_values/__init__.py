@@ -1,0 +1,1 @@
+"""Values and exceptions as JSON, and the plain types that clients and workers share."""

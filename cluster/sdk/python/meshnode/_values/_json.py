@@ -1,0 +1,169 @@
+"""JSON for frames and bodies, and conversion between JSON and annotated types."""
+
+from __future__ import annotations
+
+import functools
+import hashlib
+import json
+import typing
+from collections.abc import Callable, Mapping
+from typing import Any
+
+from pydantic import TypeAdapter, ValidationError
+from pydantic_core import from_json, to_json
+
+from .._errors import InvalidInput, InvalidOutput, TooLarge
+from ._losses import Loss, find_dropped_field, find_loss
+
+VALUE_BYTES_MAX = 16 << 20
+Failure = type[InvalidInput | InvalidOutput]
+
+
+def encode(value: Any) -> bytes:
+    return to_json(value, by_alias=True, inf_nan_mode="null")
+
+
+def decode(data: bytes | str) -> Any:
+    return from_json(data)
+
+
+def encode_input(value: Any, what: str) -> bytes:
+    """JSON for something that a caller sends, or a typed error."""
+    data = encode_lossy(value, what, InvalidInput)
+    refuse(loss_in(value, data), what, InvalidInput)
+    return data
+
+
+def encode_result(value: Any, adapter: TypeAdapter[Any] | None, what: str, *, all_fields: bool = False) -> bytes:
+    """JSON for something that a function produced, checked against its annotation.
+
+    `all_fields` is for a value that the code gets back. In an output, the contract says which fields callers see.
+    """
+    value = validate(value, adapter, what)
+    data = encode_lossy(value, what, InvalidOutput, adapter)
+    refuse(loss_in(value, data, adapter, all_fields=all_fields), what, InvalidOutput)
+    return data
+
+
+def encode_lossy(value: Any, what: str, failure: Failure, adapter: TypeAdapter[Any] | None = None) -> bytes:
+    """JSON with asterisks for a secret, and null for NaN."""
+    try:
+        return _limited(encode(value) if adapter is None else adapter.dump_json(value, by_alias=True), what)
+    except ValueError as error:
+        hint = "encode binary data as base64, or store it as an artifact" if "utf-8" in str(error) else _SERIALISABLE
+        raise failure(f"{what} cannot be serialised: {error}", hint=hint) from None
+
+
+def validate(value: Any, adapter: TypeAdapter[Any] | None, what: str) -> Any:
+    try:
+        return value if adapter is None else adapter.validate_python(value)
+    except ValidationError as error:
+        raise InvalidOutput(f"{what} does not match its annotation: {_summary(error)}") from None
+
+
+def loss_in(
+    value: Any, data: bytes, adapter: TypeAdapter[Any] | None = None, *, all_fields: bool = True
+) -> Loss | None:
+    """The first part of `value` that its JSON has lost."""
+    if value is None or type(value) in (str, int, bool):
+        return None
+    stored = decode(data)
+    if is_equal(value, stored):
+        return None
+    try:
+        dumped = (adapter or _ANY).dump_python(value, by_alias=True, warnings=False)
+    except (TypeError, ValueError):  # A set of models has no such form.
+        dumped = value
+    loss = None if is_equal(dumped, stored) else find_loss(dumped, stored)
+    return loss or (find_dropped_field(value, stored) if all_fields else None)
+
+
+def refuse(loss: Loss | None, what: str, failure: Failure) -> None:
+    if loss is not None:
+        raise failure(f"{what} cannot be stored as JSON: {loss.pointer or '(root)'}: {loss.cause}", hint=loss.fix)
+
+
+def is_equal(first: Any, second: Any) -> bool:
+    try:
+        return bool(first == second)
+    except Exception:  # An array with a serializer of its own may refuse the comparison.
+        return False
+
+
+def convert(value: Any, adapter: TypeAdapter[Any] | None, what: str, failure: Failure) -> Any:
+    """A JSON value as an instance of the adapter's type."""
+    return value if adapter is None else parse(encode(value), adapter, what, failure)
+
+
+def parse(data: bytes | str, adapter: TypeAdapter[Any] | None, what: str, failure: Failure) -> Any:
+    try:
+        return from_json(data) if adapter is None else adapter.validate_json(data)
+    except ValidationError as error:
+        raise failure(f"{what} is invalid: {_summary(error)}", details={"errors": _problems(error)}) from None
+
+
+def adapter_for(annotation: Any) -> TypeAdapter[Any] | None:
+    """None for an annotation that allows everything."""
+    if annotation is Any or annotation is object:
+        return None
+    try:
+        hash(annotation)
+    except TypeError:
+        return TypeAdapter(annotation)
+    return _cached_adapter(annotation)
+
+
+@functools.lru_cache(maxsize=1024)
+def _cached_adapter(annotation: Any) -> TypeAdapter[Any]:
+    return TypeAdapter(annotation)
+
+
+def resolve(annotation: Any, function: Callable[..., Any], names: Mapping[str, Any] | None = None) -> Any:
+    """Evaluates one annotation of a function, which may be a string."""
+
+    def holder() -> None: ...
+
+    holder.__annotations__ = {"value": annotation}
+    while isinstance(function, functools.partial) or hasattr(function, "__wrapped__"):
+        function = function.func if isinstance(function, functools.partial) else function.__wrapped__
+    scope = getattr(function, "__globals__", None) or getattr(type(function).__call__, "__globals__", {})
+    return typing.get_type_hints(holder, scope, dict(names or {}), include_extras=True)["value"]
+
+
+def digest(arguments: tuple[Any, ...], keywords: Mapping[str, Any], others: dict[str, Any] | None = None) -> str:
+    """A hash of the arguments that are plain data. The rest count as present only, and are added to `others`."""
+    hashed = hashlib.blake2b(digest_size=12)
+    for name, value in (*enumerate(arguments), *sorted(keywords.items())):
+        try:
+            text = _canonical(value)
+        except (TypeError, ValueError, RecursionError):
+            text = "?"
+            if others is not None:
+                others[str(name)] = value
+        hashed.update(f"{name}={text}\n".encode())
+    return hashed.hexdigest()
+
+
+_canonical = json.JSONEncoder(sort_keys=True, separators=(",", ":")).encode
+_SERIALISABLE = "use JSON data, a dataclass or a pydantic model"
+_ANY: TypeAdapter[Any] = TypeAdapter(Any)
+
+
+def _limited(data: bytes, what: str) -> bytes:
+    if len(data) > VALUE_BYTES_MAX:
+        raise TooLarge(f"{what} has {len(data)} bytes; the limit is 16 MiB", hint="store it as an artifact")
+    return data
+
+
+def _problems(error: ValidationError) -> list[dict[str, str]]:
+    return [
+        {
+            "pointer": "".join("/" + str(part).replace("~", "~0").replace("/", "~1") for part in problem["loc"]),
+            "message": problem["msg"],
+        }
+        for problem in error.errors(include_url=False, include_input=False)[:20]
+    ]
+
+
+def _summary(error: ValidationError) -> str:
+    return "; ".join(f"{each['pointer'] or '(root)'}: {each['message']}" for each in _problems(error))

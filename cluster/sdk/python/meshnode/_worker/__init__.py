@@ -1,0 +1,1 @@
+"""Serves agents and actors over a connection to a node."""

@@ -1,0 +1,182 @@
+"""One activation of an actor: its instance, its turns and its supervision."""
+
+from __future__ import annotations
+
+import asyncio
+import base64
+import functools
+import logging
+import time
+from collections import deque
+from collections.abc import Callable
+from typing import Any
+
+from .. import _threads
+from .._errors import InvalidInput, InvalidOutput, MeshError
+from .._network._connection import Connection, Frame
+from .._values import _exceptions, _json
+from ._actor import ActorContext, ActorDefinition, AfterIdle, AfterMessage, OneTime
+
+log = logging.getLogger("meshnode")
+_STOP_HOOK_SECONDS = 10
+
+
+class Activation:
+    def __init__(
+        self, connection: Connection, frame: Frame, definition: ActorDefinition, on_end: Callable[[int], None]
+    ) -> None:
+        self._connection, self._id, self._definition, self._on_end = connection, frame["id"], definition, on_end
+        self._context = ActorContext(frame["path"], definition.params(frame["path"]))
+        self._turns: asyncio.Queue[Frame | None] = asyncio.Queue()
+        self._instance: Any = None
+        self._restart_cause: Exception | None = None
+        self._restarts: deque[float] = deque()
+        self._crash: BaseException | None = None
+        self._is_in_turn = self._is_stopped = False
+        # What the start hooks did. It outlasts failed turns, and commits with the first that succeeds.
+        self._staged: tuple[dict[str, bytes | None], list[Any], list[Any]] = ({}, [], [])
+        self._task = asyncio.create_task(self._run())
+        self._task.add_done_callback(self._ended)
+
+    def receive(self, frame: Frame) -> None:
+        if frame["type"] == "turn":
+            self._turns.put_nowait(frame)
+        elif frame["type"] == "stop":
+            self.stop()
+
+    def stop(self) -> None:
+        if self._is_in_turn and not self._is_stopped:
+            self._task.cancel()
+        self._is_stopped = True
+        self._turns.put_nowait(None)
+
+    async def _run(self) -> None:
+        policy = self._definition.stop
+        idle = policy.seconds if isinstance(policy, AfterIdle) else None
+        try:
+            while not self._context.is_stopping:
+                try:
+                    frame = await asyncio.wait_for(self._turns.get(), idle)
+                except asyncio.TimeoutError:
+                    break
+                if frame is None or self._is_stopped:
+                    break
+                self._is_in_turn = True
+                await self._turn(frame)
+                self._is_in_turn = False
+        except KeyboardInterrupt:
+            raise
+        except BaseException as error:
+            if not self._is_stopped:
+                self._crash = error
+                log.warning("the actor %s crashed", self._context.path, exc_info=error)
+        self._is_in_turn = False
+        await self._retire()
+
+    async def _turn(self, frame: Frame) -> None:
+        context = self._context
+        context.envelope = envelope = frame["message"]
+        if frame.get("state") is not None:
+            context.state.load(frame["state"])
+        if self._instance is None:
+            await self._start()
+        context.state.settle(self._staged[0], is_committed=False)
+        context.outbox, context.timers = list(self._staged[1]), list(self._staged[2])
+        try:
+            message = self._message(envelope)
+            reply = await self._dispatch(0, message)
+            adapter = self._definition.reply_adapter if context.kind in ("ask", "tell") else None
+            reply = _json.decode(_json.encode_result(reply, adapter, f"the reply of {context.path}"))
+            changes = context.state.changes()
+            self._answer(reply, changes)
+        except Exception as error:
+            answer = {"id": envelope["id"], "error": _exceptions.describe(error)}
+            self._connection.send({"type": "answer", "id": self._id, "answer": answer})
+            context.state.settle(self._staged[0], is_committed=False)
+            context.is_stopping = False
+            # A MeshError is a deliberate refusal, and says nothing about the health of the instance.
+            if not isinstance(error, MeshError):
+                log.warning("a turn of %s failed", context.path, exc_info=error)
+                await self._supervise(error)
+            return
+        context.state.settle(changes, is_committed=True)
+        self._staged = ({}, [], [])
+        policy = self._definition.stop
+        if isinstance(policy, OneTime) or (isinstance(policy, AfterMessage) and policy.message == message):
+            context.stop()
+
+    def _answer(self, reply: Any, changes: dict[str, bytes | None]) -> None:
+        context = self._context
+        answer = {"id": context.envelope["id"], "reply": reply}
+        answer.update({name: each for name, each in (("send", context.outbox), ("timers", context.timers)) if each})
+        fields = {
+            "answer": answer,
+            "set": {key: _json.decode(value) for key, value in changes.items() if value is not None},
+            "delete": [key for key, value in changes.items() if value is None],
+        }
+        _json.encode_lossy(fields, f"the turn of {context.path}", InvalidOutput)
+        self._connection.send({"type": "answer", "id": self._id, **fields})
+
+    def _message(self, envelope: Frame) -> Any:
+        if "body_base64" in envelope:
+            return base64.b64decode(envelope["body_base64"])
+        adapter = self._definition.message_adapter if envelope["kind"] in ("ask", "tell") else None
+        return _json.convert(envelope.get("body"), adapter, f"the message to {self._context.path}", InvalidInput)
+
+    async def _dispatch(self, depth: int, message: Any) -> Any:
+        context, middleware = self._context, self._definition.middleware
+        if depth < len(middleware):
+            return await middleware[depth](context, message, functools.partial(self._dispatch, depth + 1))
+        if context.kind in ("ask", "tell"):
+            return await self._hook("on_receive", message, context)
+        if f"on_{context.kind}" not in self._definition.arities:
+            log.warning("%s dropped a %s, since it has no method on_%s", context.path, context.kind, context.kind)
+        if context.kind == "timer":
+            return await self._hook("on_timer", context.envelope.get("timer"), message, context)
+        return await self._hook(f"on_{context.kind}", message, context)
+
+    async def _start(self) -> None:
+        context = self._context
+        context.outbox, context.timers = [], []
+        context.state.settle({}, is_committed=False)
+        self._instance = self._definition.cls()
+        if self._restart_cause is not None:
+            await self._hook("on_restart", self._restart_cause, context)
+        await self._hook("on_started", context)
+        self._staged = (context.state.changes(), context.outbox, context.timers)
+
+    async def _supervise(self, error: Exception) -> None:
+        budget, now = self._definition.restarts, time.monotonic()
+        directive = budget.decide(error) if budget.decide else "restart"
+        if directive == "stop":
+            self._context.stop()
+        elif directive == "restart":
+            while self._restarts and now - self._restarts[0] > budget.within_seconds:
+                self._restarts.popleft()
+            self._restarts.append(now)
+            if len(self._restarts) > budget.max_restarts:
+                self._crash = error
+                self._context.stop()
+            else:
+                self._restart_cause = error
+                await self._retire()
+
+    async def _retire(self) -> None:
+        if self._instance is None:
+            return
+        try:
+            await asyncio.wait_for(self._hook("on_stopped", self._context), _STOP_HOOK_SECONDS)
+        except Exception:
+            log.warning("on_stopped of %s failed", self._context.path, exc_info=True)
+        finally:
+            self._instance = None
+
+    async def _hook(self, name: str, *arguments: Any) -> Any:
+        if (arity := self._definition.arities.get(name)) is None:
+            return None
+        return await _threads.invoke(getattr(self._instance, name), *arguments[:arity])
+
+    def _ended(self, _: object) -> None:
+        error = {} if self._crash is None else {"error": _exceptions.describe(self._crash)}
+        self._connection.send({"type": "stopped", "id": self._id, **error})
+        self._on_end(self._id)

@@ -1,0 +1,129 @@
+"""Calls the handler for one execution of a run, and reports its outcome."""
+
+from __future__ import annotations
+
+import contextlib
+import logging
+from collections.abc import Callable
+
+from .. import _tracing
+from .._errors import MeshError, from_wire
+from .._network._connection import Connection, Frame
+from .._run._context import Context, current_context
+from .._run._execution import Execution
+from .._run._scope import Scope, current_scope
+from .._run._timeouts import Timeouts
+from .._run._undo import Undo
+from .._state import _intercept
+from .._state._files import Files, View, current_view
+from .._values import _exceptions, _json, _results
+from ._handler import Handler
+
+log = logging.getLogger("meshnode")
+
+
+class Runner(Execution):
+    handler: Handler
+    undo: Undo | None
+
+    def __init__(
+        self,
+        connection: Connection,
+        frame: Frame,
+        handler: Handler,
+        files: Files,
+        on_end: Callable[[int], object],
+        on_error: Callable[[Handler, MeshError], None],
+    ) -> None:
+        super().__init__(connection, frame, handler, files)
+        self.timeouts = Timeouts(self)
+        self.undo = None if frame.get("undo") is None else Undo(self, frame["undo"])
+        self._has_finished = False
+        self._on_end, self._on_error = on_end, on_error
+        self._task = self.loop.create_task(self._run())
+        self._task.add_done_callback(self._ended)
+
+    def stop(self) -> None:
+        if not self.is_stopped:
+            self._task.cancel()
+            self._abandon_steps()
+
+    async def _run(self) -> None:
+        output, failure = None, None
+        try:
+            with _tracing.continuing(self.frame.get("traceparent")):
+                _intercept.install()
+                current_view.set(View(self.files))
+                current_context.set(context := Context(self))
+                if self.undo is None:
+                    output = await self._execute(context)
+                else:
+                    await self.undo.run(self._execute(context))
+        except KeyboardInterrupt:
+            raise
+        except BaseException as error:
+            failure = error
+        if self._is_stalled:
+            await self.suspend()
+        if self.is_stopped:
+            return
+        if self.undo is not None:
+            self._finish({} if failure is None else {"error": _exceptions.describe(failure)})
+        elif self.continuation is not None and not isinstance(failure, Exception):
+            self._finish({**self.files.finish_fields(), "continue": self.continuation})
+        elif failure is not None:
+            self._fail(failure)
+        else:
+            self._finish(self.files.finish_fields(), None if output is None else "output", output or b"")
+
+    async def _execute(self, context: Context) -> bytes | None:
+        handler = self.handler
+        current_scope.set(Scope(handler.package, self.timeouts))
+        value = handler.parse_input(self.frame.get("input"))
+        if not handler.streaming:
+            output = await handler(value, context)
+            self.awaits.check_at_end()
+            return _json.encode_result(output, handler.output_adapter, f"the output of '{handler.name}'")
+        async with contextlib.aclosing(handler.iterate(value, context)) as chunks:
+            async for chunk in chunks:
+                self.awaits.check()
+                await self.emit("body", chunk, handler.output_adapter)
+        self.awaits.check_at_end()
+        return None
+
+    def _fail(self, error: BaseException) -> None:
+        described = _exceptions.describe(error)
+        if self.has_plain_results and (hint := _results.hint_for(error)):
+            described["hint"] = hint
+        self._finish({"error": described})
+        run, is_expected = self.frame.get("run", ""), isinstance(error, MeshError)
+        log.warning(
+            "run %s of %s failed: %s",
+            run,
+            self.handler.name,
+            described["message"],
+            exc_info=None if is_expected else error,
+        )
+        current_scope.set(None)
+        self._on_error(self.handler, from_wire(described, self.handler.name, run))
+
+    def _finish(self, fields: Frame, field: str | None = None, value: bytes = b"") -> None:
+        self._has_finished = True
+        self.connection.send({"type": "finish", "id": self.id, **fields, **self.usage.fields()}, field, value)
+        self._abandon_steps()
+
+    def _abandon_steps(self) -> None:
+        """Cancels what the handler started and did not wait for."""
+        self.is_stopped = True
+        for request in self.requests.values():
+            request.answer.cancel()
+        for future in self._suspended:
+            future.cancel()
+        for task in set(self.busy_tasks) - {self._task}:
+            task.cancel()
+
+    def _ended(self, _: object) -> None:
+        if not self._has_finished:
+            self.connection.send({"type": "stopped", "id": self.id})
+        self.files.is_closed = True
+        self._on_end(self.id)

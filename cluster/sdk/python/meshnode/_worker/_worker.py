@@ -1,0 +1,215 @@
+"""Keeps a set of agents and actors attached to the mesh."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import logging
+import os
+import time
+from collections.abc import Callable, Mapping
+from typing import Any
+
+import aiohttp
+
+from .._errors import ConnectionDenied, ConnectionFailed, MeshError, from_wire
+from .._network._address import Address
+from .._network._connection import Connection, Frame
+from .._network._http import NETWORK_ERRORS, Transport, backoff, unreachable
+from .._run._scope import install_task_factory
+from .._run._timeouts import watch_timers
+from .._state._files import Files
+from ._activation import Activation
+from ._actor import ActorDefinition
+from ._handler import Handler
+from ._runner import Runner
+
+PROTOCOL = 1
+log = logging.getLogger("meshnode")
+
+
+def prepare_loop(loop: asyncio.AbstractEventLoop) -> None:
+    """Installs what the executions on this loop need to know about their tasks and timeouts."""
+    install_task_factory(loop)
+    watch_timers(loop)
+
+
+class Worker:
+    """Connects, and connects again to the next node whenever its connection ends."""
+
+    def __init__(
+        self,
+        transport: Transport,
+        agents: Mapping[str, Handler],
+        actors: Mapping[str, ActorDefinition],
+        *,
+        instance: str,
+        slots: int,
+        on_error: Callable[[Handler, MeshError], None],
+    ) -> None:
+        self.agents, self.actors, self.on_error = agents, actors, on_error
+        self.attached = asyncio.Event()
+        """Set by the first welcome."""
+        self.last_error: MeshError | None = None
+        self.has_tried_all_nodes = False
+        self._transport, self._instance, self._slots = transport, instance, slots
+        self._inactive = {name for name, each in agents.items() if each.active_when and not each.active_when.initial}
+        self._attachments: set[_Attachment] = set()
+        prepare_loop(asyncio.get_running_loop())
+        self.task = asyncio.create_task(self._run())
+        """Ends only with an error that another attempt cannot fix."""
+
+    def set_active(self, agent: str, is_active: bool) -> None:
+        if is_active == (agent in self._inactive):
+            self._inactive ^= {agent}
+            for attachment in self._attachments:
+                attachment.connection.send({"type": "inactive", "agents": sorted(self._inactive)})
+
+    async def drain(self, timeout: float) -> None:
+        """Lets the current steps and turns end, and disconnects."""
+        self.task.cancel()
+        attachments = list(self._attachments)
+        try:
+            for attachment in attachments:
+                attachment.drain()
+            if attachments:
+                await asyncio.wait([each.task for each in attachments], timeout=timeout)
+        finally:
+            tasks = [self.task, *(each.task for each in attachments)]
+            for task in tasks:
+                task.cancel()
+            await asyncio.gather(*tasks, return_exceptions=True)
+
+    async def _run(self) -> None:
+        failures = 0
+        while True:
+            node, began = self._transport.nodes[0], time.monotonic()
+            error = await self._attach(node)
+            if time.monotonic() - began > 5:
+                failures = 0
+            is_news = failures <= len(self._transport.nodes) and error.message != getattr(
+                self.last_error, "message", ""
+            )
+            log.log(logging.WARNING if is_news or failures == 0 else logging.DEBUG, "%s; trying again", error)
+            self.last_error = error
+            self._transport.avoid(node)
+            failures += 1
+            if rounds := failures // len(self._transport.nodes):
+                self.has_tried_all_nodes = True
+                await asyncio.sleep(backoff(rounds))
+
+    async def _attach(self, node: Address) -> MeshError:
+        """Serves through one node, and returns why that ended."""
+        try:
+            connection = Connection(await self._transport.websocket(node, "/v1/workers/connect"))
+        except aiohttp.WSServerHandshakeError as error:
+            if error.status not in (401, 403):
+                hint = "its version may be too old for workers" if error.status == 404 else None
+                return ConnectionFailed(f"the node at {node} answered {error.status} to a worker", hint=hint)
+            hint = "set MESHNODE_API_KEY to a key with the role worker, or set MESHNODE_ADMIN_TOKEN"
+            denied = ConnectionDenied(f"the node at {node} refused the token", hint=hint)
+            if self.attached.is_set():
+                return denied
+            raise denied from None
+        except NETWORK_ERRORS as error:
+            return unreachable(node, error)
+        connection.send(self._hello())
+        attachment = _Attachment(self, node, connection)
+        self._attachments.add(attachment)
+        attachment.task.add_done_callback(lambda _: self._attachments.discard(attachment))
+        return await asyncio.shield(attachment.ending)
+
+    def _hello(self) -> Frame:
+        hello = {
+            "type": "hello",
+            "protocol": PROTOCOL,
+            "instance": self._instance,
+            "slots": self._slots,
+            "agents": [handler.declaration for handler in self.agents.values()],
+            "actors": [actor.contract for actor in self.actors.values()],
+            "inactive": sorted(self._inactive),
+        }
+        return {**hello, "worker": name} if (name := os.environ.get("MESHNODE_WORKER")) else hello
+
+
+class _Attachment:
+    """The work that one connection has brought."""
+
+    def __init__(self, worker: Worker, node: Address, connection: Connection) -> None:
+        self._worker, self._node, self.connection = worker, node, connection
+        self._work: dict[int, Runner | Activation] = {}
+        self._is_idle, self._is_draining = asyncio.Event(), asyncio.Event()
+        self._is_idle.set()
+        loop = asyncio.get_running_loop()
+        self.ending: asyncio.Future[MeshError] = loop.create_future()
+        """Why the worker needs another connection. This one may still have work to finish."""
+        self._welcome_timer = loop.call_later(30, self._give_up)
+        self.task = asyncio.create_task(self._run())
+
+    def drain(self) -> None:
+        self.connection.send({"type": "drain"})
+        self._is_draining.set()
+
+    async def _run(self) -> None:
+        tasks = [asyncio.create_task(self._read()), asyncio.create_task(self._wait_until_drained())]
+        try:
+            done, _ = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
+            if (error := done.pop().exception()) is not None:
+                log.error("the connection to %s failed", self._node, exc_info=error)
+        finally:
+            self._welcome_timer.cancel()
+            for task in tasks:
+                task.cancel()
+            for work in list(self._work.values()):
+                work.stop()
+            self._end(ConnectionFailed(f"the connection to {self._node} was closed"))
+            await self.connection.close()
+            with contextlib.suppress(asyncio.TimeoutError):
+                await asyncio.wait_for(self._is_idle.wait(), 2)
+
+    async def _wait_until_drained(self) -> None:
+        await self._is_draining.wait()
+        # The node may have sent work before it saw the drain.
+        await asyncio.sleep(0.05)
+        await self._is_idle.wait()
+
+    async def _read(self) -> None:
+        async for frame in self.connection.frames():
+            kind = frame["type"]
+            if (work := self._work.get(frame.get("id", -1))) is not None:
+                work.receive(frame)
+            elif kind == "run":
+                handler = self._worker.agents[frame["agent"]]
+                files = Files(self._worker._transport, frame)
+                self._begin(frame, Runner(self.connection, frame, handler, files, self._ended, self._worker.on_error))
+            elif kind == "activate":
+                self._begin(frame, Activation(self.connection, frame, self._worker.actors[frame["actor"]], self._ended))
+            elif kind == "welcome":
+                self._welcome_timer.cancel()
+                self.connection.features = frame.get("features", [])
+                self._worker.attached.set()
+                names = ", ".join([*self._worker.agents, *(each.path for each in self._worker.actors.values())])
+                log.info("serving %s through the node %s", names, frame.get("node"))
+            elif kind == "drain":
+                self._is_draining.set()
+                self._end(ConnectionFailed(f"the node at {self._node} is going away"))
+            elif kind == "error":
+                self._end(from_wire(frame["error"]), is_final=not frame.get("retry"))
+                return
+
+    def _begin(self, frame: Frame, work: Any) -> None:
+        self._work[frame["id"]] = work
+        self._is_idle.clear()
+
+    def _ended(self, id: int) -> None:
+        del self._work[id]
+        if not self._work:
+            self._is_idle.set()
+
+    def _give_up(self) -> None:
+        self._end(ConnectionFailed(f"the node at {self._node} sent no welcome within 30 s"))
+        self.task.cancel()
+
+    def _end(self, reason: MeshError, is_final: bool = False) -> None:
+        if not self.ending.done():
+            (self.ending.set_exception if is_final else self.ending.set_result)(reason)
