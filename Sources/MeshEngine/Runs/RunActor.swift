@@ -52,7 +52,8 @@ struct RunActor: CommandActor {
         case finish(attempt: Int, end: RunEnd, next: RunRequest? = nil)
 
         // From other actors, and from timers.
-        case admitted(gate: String, history: Int)
+        /// `user` is the session's end user.
+        case admitted(gate: String, history: Int, user: String? = nil)
         case refused(AgentError)
         case indexed(slot: Int)
         case waitEnded(StepEnd)
@@ -133,7 +134,7 @@ struct RunActor: CommandActor {
         case .start(let request): turn = try RunMachine.start(request, turn, self.engine)
         case .claim, .renew, .release, .begin, .end, .record, .cancelWait, .returnSignal, .park, .finish:
             turn.reply(Verdict.stale)
-        case .admitted(let gate, _): turn.leave(Gate(path: gate, capacity: 1))
+        case .admitted(let gate, _, _): turn.leave(Gate(path: gate, capacity: 1))
         case .indexed(let slot): turn.updateIndex(slot, nil)
         case .signal: turn.reply(SignalReceipt.noRun)
         case .handOver(let retry, _):

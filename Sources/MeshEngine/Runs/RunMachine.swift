@@ -106,11 +106,13 @@ struct RunMachine {
         case .start(let request):
             // Older releases have no digest of the digits.
             let digits = Set([request.digitsDigest, self.record.digitsDigest].compactMap(\.self))
-            guard request.fingerprint == self.record.fingerprint, digits.count < 2, request.owner == self.record.owner
+            let users = Set([request.tags?.user, self.record.tags?.user].compactMap(\.self))
+            guard request.fingerprint == self.record.fingerprint, digits.count < 2, users.count < 2,
+                request.owner == self.record.owner
             else {
                 throw MeshError(
                     .conflict,
-                    "this idempotency key belongs to run \(self.turn.runID), which has a different input, context or session",
+                    "this idempotency key belongs to run \(self.turn.runID), which has a different input, context, session or user",
                     hint: "use a new key for a new request")
             }
             let isClaimed = request.claim != nil && request.claim?.token == self.record.open?.claim?.token
@@ -138,7 +140,13 @@ struct RunMachine {
         case .renew, .release, .begin, .end, .record, .cancelWait, .returnSignal, .park, .finish:
             let verdict = self.handleAttempt(command)
             self.turn.reply(verdict)
-        case .admitted(let gate, let history): self.admitted(by: gate, history: history)
+        case .admitted(let gate, let history, let user):
+            // A run that names no user acts for the session's.
+            if let user, self.record.tags?.user == nil, self.record.open?.awaitedGate?.path == gate {
+                self.record.tags = self.record.tags ?? RunTags()
+                self.record.tags?.user = user
+            }
+            self.admitted(by: gate, history: history)
         case .refused(let error):
             guard self.record.attempts == 0 || self.record.open?.awaitedGate != nil else { return }
             self.finish(RunEnd(status: .failed, error: error))
