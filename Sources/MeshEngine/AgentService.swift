@@ -151,7 +151,8 @@ public struct AgentService: Sendable {
     func request(for start: RunStart, checksInput: Bool = true) throws -> RunRequest {
         try self.caller.checkMayChange()
         let (name, input, variables, session) = (start.agent, start.input, start.variables, start.session)
-        let (agent, stored) = try self.definition(of: name)
+        let own = start.spec.map { StoredAgent(kind: "Agent", spec: $0) }
+        let (agent, stored) = try own.map { (try self.catalog.load($0), $0) } ?? self.definition(of: name)
         guard agent.contract.invocable else {
             throw MeshError(
                 .invalidArgument, "\(name) is a background task and cannot be called",
@@ -302,6 +303,8 @@ public struct RunStart: Sendable {
     public var idempotencyKey: String?
     /// Replaces the key for a protocol that must find the run without knowing its agent: 32 hexadecimal digits.
     package var id: String?
+    /// A compiled `kind: Agent` for this run alone, in place of the applied definition.
+    package var spec: String?
     /// For the models of this run, but not of its children. Only this node's memory has it.
     public var providerKey: ProviderKey?
     public var budget: Budget?

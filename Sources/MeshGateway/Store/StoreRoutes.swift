@@ -101,7 +101,7 @@ extension RoutedRequest {
         return name
     }
 
-    fileprivate func writeOptions() throws(MeshError) -> Store.WriteOptions {
+    func writeOptions() throws(MeshError) -> Store.WriteOptions {
         let revision = self.query["revision"].map { Int($0) ?? -1 }
         guard revision ?? 0 >= 0 else {
             throw MeshError(.invalidArgument, "revision is a whole number, or 0 for a key that must not exist")
@@ -113,6 +113,6 @@ extension RoutedRequest {
 }
 
 extension HTTPField.Name {
-    fileprivate static let revision = Self("Meshnode-Revision") ?? .eTag
+    static let revision = Self("Meshnode-Revision") ?? .eTag
     fileprivate static let tryAge = Self("Meshnode-Age-Ms") ?? .eTag
 }

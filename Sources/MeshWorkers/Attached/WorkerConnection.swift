@@ -225,7 +225,8 @@ final class WorkerConnection: Sendable {
         }
         self.state.withLock { ($0.instance, $0.versions) = (hello.instance, hello.versions) }
         let welcome: JSONValue = [
-            "type": "welcome", "protocol": .integer(Self.version), "node": .string(self.node), "features": ["deploys"],
+            "type": "welcome", "protocol": .integer(Self.version), "node": .string(self.node),
+            "features": ["deploys", "chat", "approvers"],
         ]
         guard case .attach(let register) = purpose else {
             self.state.withLock { $0.isOpen = true }
