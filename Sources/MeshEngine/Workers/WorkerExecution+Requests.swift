@@ -16,12 +16,17 @@ extension WorkerExecution {
                     timeout: frame.timeout.map(Duration.milliseconds), budget: frame.budget, key: key)
             }
             return result(try await frame.stream == true ? self.streaming(call, key: key) : call())
+        case .chat(let frame): return try await self.chat(frame, key: key)
         case .sleep(let milliseconds):
             try await self.run.sleep(for: .milliseconds(milliseconds), key: key)
             return result(JSONValue.null)
         case .ask(let frame):
             let timeout = frame.timeout.map(Duration.milliseconds)
-            return result(try await self.run.ask(frame.prompt, schema: frame.schema ?? [:], timeout: timeout, key: key))
+            let rule = Approvers(names: frame.approvers, excludesOwner: frame.excludesOwner ?? false)
+            return result(
+                try await self.run.ask(
+                    frame.prompt, schema: frame.schema ?? [:], timeout: timeout,
+                    approvers: rule == Approvers() ? nil : rule, key: key))
         case .receive(let frame):
             let step = StepIdentity(key: key, kind: "signal", name: frame.name, input: nil)
             let timeout = frame.timeout.map(Duration.milliseconds)

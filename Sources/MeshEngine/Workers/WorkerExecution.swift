@@ -226,6 +226,7 @@ final class WorkerExecution: Sendable {
     private func beginStep(_ frame: WorkerFrame.Step, key: String) {
         var start = StepStart(frame, key: key)
         start.node = self.channel.node
+        if frame.parks == true { self.attempt.change { $0.parkingKeys.insert(key) } }
         let (frames, continuation) = AsyncStream.makeStream(of: StepFrame.self)
         self.spawn(key, frames: continuation) { [start] in
             var outcome: StepEnd?

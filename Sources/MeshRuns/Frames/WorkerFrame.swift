@@ -27,6 +27,8 @@ package enum WorkerFrame: Sendable {
         package var of: String?
         /// The worker can undo it.
         package var undo: Bool?
+        /// The run may park while a wait inside the step is open. The step is then executed again.
+        package var parks: Bool?
 
         package init(_ step: StepIdentity, once: Bool) {
             (self.kind, self.name, self.digest, self.once) = (step.kind, step.name, step.inputDigest, once)
@@ -69,6 +71,7 @@ package enum WorkerFrame: Sendable {
     /// What the node does for the worker, and answers with a result.
     package enum Request: Sendable {
         case call(Call)
+        case chat(Chat)
         case sleep(milliseconds: UInt64)
         case ask(Ask)
         case receive(Receive)
@@ -101,13 +104,18 @@ package enum WorkerFrame: Sendable {
         package var prompt: String
         package var schema: JSONValue?
         package var timeout: UInt64?
+        /// Patterns for the names of the callers that may answer.
+        package var approvers: [String]?
+        /// The run's owner may not answer.
+        package var excludesOwner: Bool?
 
         package init(_ prompt: String, schema: JSONValue, timeout: Duration?) {
             (self.prompt, self.schema, self.timeout) = (prompt, schema, timeout?.timerMilliseconds)
         }
 
         private enum CodingKeys: String, CodingKey {
-            case prompt, schema
+            case prompt, schema, approvers
+            case excludesOwner = "exclude_owner"
             case timeout = "timeout_ms"
         }
     }
@@ -128,7 +136,7 @@ package enum WorkerFrame: Sendable {
 
     package enum Kind: String, Codable, Sendable {
         case step, end, chunk, progress, reset, call, sleep, ask, peek, history, cancel, finish, stopped, drain
-        case receive, patch, skip, stall, file
+        case receive, patch, skip, stall, file, chat
     }
 
     /// The key of the step that takes the chunks and the usage outside all other steps.
@@ -155,6 +163,7 @@ extension WorkerFrame: Codable {
         case .progress: self = try .output(key: key(), .progress(data()))
         case .reset: self = try .output(key: key(), .reset)
         case .call: self = try .request(key: key(), .call(Call(from: decoder)))
+        case .chat: self = try .request(key: key(), .chat(Chat(from: decoder)))
         case .sleep: self = try .request(key: key(), .sleep(milliseconds: fields.decode(UInt64.self, forKey: .ms)))
         case .ask: self = try .request(key: key(), .ask(Ask(from: decoder)))
         case .receive: self = try .request(key: key(), .receive(Receive(from: decoder)))
@@ -191,6 +200,7 @@ extension WorkerFrame: Codable {
             try fields.encode(data, forKey: .data)
         case .output(let key, .reset): try write(.reset, key)
         case .request(let key, .call(let call)): try write(.call, key, call)
+        case .request(let key, .chat(let chat)): try write(.chat, key, chat)
         case .request(let key, .sleep(let milliseconds)):
             try write(.sleep, key)
             try fields.encode(milliseconds, forKey: .ms)

@@ -1,0 +1,32 @@
+package import MeshAPI
+
+extension WorkerFrame {
+    /// One call of a model, which the node makes and records. It names no address and no key.
+    package struct Chat: Codable, Sendable {
+        package var model: String
+        /// Chat messages. A user's message may have `attach`, the positions of files of the run's input.
+        package var messages: [JSONValue]
+        package var tools: [Tool]?
+        /// The JSON Schema of the answer.
+        package var schema: JSONValue?
+        /// How many of the session's last exchanges follow the leading system messages.
+        package var history: Int?
+        /// The text reaches the run's readers.
+        package var stream: Bool?
+        package var temperature: Double?
+        package var tokensMax: Int?
+        package var digest: String?
+
+        private enum CodingKeys: String, CodingKey {
+            case model, messages, tools, schema, history, stream, temperature, digest
+            case tokensMax = "max_tokens"
+        }
+    }
+
+    /// A function that the worker offers to a model.
+    package struct Tool: Codable, Sendable {
+        package var name: String
+        package var description: String?
+        package var parameters: JSONValue
+    }
+}
