@@ -28,6 +28,8 @@ public struct AgentSettings: Sendable {
     public var pollPeriod = Duration.seconds(5)
     /// Where the webhooks of runs may lead.
     public var webhookAddresses = AddressGuard()
+    /// From where the files that callers name by URL may be fetched.
+    public var fileAddresses = AddressGuard()
     /// Receives the ends of steps and runs, for metrics and traces.
     public var telemetry: Telemetry?
     /// The models that workers may call, besides those of agents.

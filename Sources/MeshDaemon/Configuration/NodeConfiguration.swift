@@ -42,6 +42,7 @@ public struct NodeConfiguration: Sendable {
     public var runRetention = Duration.seconds(7 * 86_400)
     /// Names, addresses and CIDR blocks that push notifications may reach although they are not public.
     public var pushHosts: [String] = []
+    public var fileHosts: [String] = []
     public var profile = Profile.lan
     public var zone = ""
     /// Sorted by key, keys unique; so are the capabilities.

@@ -133,6 +133,14 @@ public struct Setting: Sendable {
         } show: {
             $0.pushHosts.joined(separator: ",")
         },
+        .list(
+            "file-host", key: "file-hosts", "HOST|CIDR",
+            "A private host or network from which the files of A2A messages may be fetched; may be given several times."
+        ) {
+            $0.fileHosts = try $1.map { try word($0) }
+        } show: {
+            $0.fileHosts.joined(separator: ",")
+        },
         .one("profile", "lan|local|wan", "Timing of the failure detector. Default lan.") {
             $0.profile = try choice($1)
         } show: {

@@ -14,6 +14,7 @@ extension Daemon {
         settings.retention = self.configuration.runRetention
         settings.backlogMax = self.configuration.maxBacklog
         settings.webhookAddresses = AddressGuard(allowing: self.configuration.pushHosts)
+        settings.fileAddresses = AddressGuard(allowing: self.configuration.fileHosts)
         // An executing run usually has a connection to a model.
         settings.activationsMax = min(self.configuration.maxRuns, max(1, OpenFiles.shared / 4))
         for warning in NetworkSettings.current.warnings { self.logger.warning("\(warning)") }

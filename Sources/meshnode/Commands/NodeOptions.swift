@@ -23,6 +23,7 @@ struct NodeOptions: ParsableArguments {
     @Option(help: .of("max-backlog")) var maxBacklog: String?
     @Option(help: .of("run-retention")) var runRetention: String?
     @Option(help: .of("push-host")) var pushHost: [String] = []
+    @Option(help: .of("file-host")) var fileHost: [String] = []
     @Option(help: .of("profile")) var profile: String?
     @Option(help: .of("zone")) var zone: String?
     @Option(help: .of("tag")) var tag: [String] = []
@@ -45,7 +46,7 @@ struct NodeOptions: ParsableArguments {
             "data": self.data.map { [$0] }, "name": self.name.map { [$0] }, "bind": self.bind.map { [$0] },
             "advertise": self.advertise.map { [$0] }, "http": self.http.map { [$0] },
             "profile": self.profile.map { [$0] }, "zone": self.zone.map { [$0] }, "tag": self.tag,
-            "push-host": self.pushHost,
+            "push-host": self.pushHost, "file-host": self.fileHost,
             "capability": self.capability, "nvml": self.nvml.map { [$0] }, "replicas": self.replicas.map { [$0] },
             "memory": self.memory.map { [$0] }, "log-format": self.logFormat.map { [$0] },
             "log-level": self.logLevel.map { [$0] }, "join": self.join, "token-file": self.tokenFile.map { [$0] },
