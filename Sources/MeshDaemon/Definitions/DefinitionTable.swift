@@ -28,14 +28,26 @@ struct DefinitionTable: Sendable {
     }
 
     func delete(_ key: String) async throws {
-        try await self.audit.recording([AuditEntry(.definitionDeleted, Self.subject(key))]) {
-            try await self.runtime.delete(definition: key)
-        }
+        var entry = AuditEntry(.definitionDeleted, Self.subject(key))
+        entry.namespace = self.runtime.definition(named: key).flatMap(Self.namespace)
+        try await self.audit.recording([entry]) { try await self.runtime.delete(definition: key) }
     }
 
     private static func subject(_ key: String) -> String { key.contains("/") ? key : "actor/" + key }
 
+    private static func namespace(of definition: ActorDefinition) -> String? {
+        guard case .named(_, let spec) = definition.handler, let json = try? JSON.decode(JSONValue.self, from: spec)
+        else { return nil }
+        return (json["metadata"] ?? json["contract"] ?? json)["namespace"]?.string
+    }
+
     private static func entry(for definition: ActorDefinition, old: ActorDefinition?) -> AuditEntry {
+        var entry = Self.change(to: definition, old: old)
+        entry.namespace = Self.namespace(of: definition)
+        return entry
+    }
+
+    private static func change(to definition: ActorDefinition, old: ActorDefinition?) -> AuditEntry {
         guard let key = Self.apiKey(in: definition) else {
             return AuditEntry(old == nil ? .definitionCreated : .definitionUpdated, Self.subject(definition.name))
         }

@@ -60,5 +60,10 @@ extension AgentService {
         return AuditPage(entries: entries, next: end > 0 ? String(end) : nil)
     }
 
-    private func maySee(_ entry: AuditEntry) -> Bool { self.caller.seesOthers && self.caller.agents == nil }
+    private func maySee(_ entry: AuditEntry) -> Bool {
+        guard self.caller.namespace == nil || self.caller.namespace == entry.namespace else { return false }
+        let agent =
+            entry.subject.hasPrefix("agent/") ? String(entry.subject.dropFirst(6)) : entry.details["agent"]?.string
+        return agent.map(self.caller.mayUse) ?? (self.caller.agents == nil)
+    }
 }

@@ -100,11 +100,12 @@ extension AuditEntry {
         var entry = self
         (entry.time, entry.node) = (wallTime(wallClock()), mesh.name(of: mesh.localNode))
         entry.credential = caller?.credential ?? "node:self"
+        entry.namespace = entry.namespace ?? caller?.namespace
         return entry
     }
 }
 
 extension Caller {
     /// How records name the caller. No key's name has a colon.
-    var credential: String { self.id ?? "node:admin" }
+    var credential: String { self.name ?? "node:admin" }
 }

@@ -10,25 +10,66 @@ extension AgentService {
     /// - Parameter questionID: may be nil while only one question is open.
     public func resume(_ id: String, with answer: Answer, to questionID: String? = nil) async throws -> RunHistory {
         try self.caller.checkMayChange()
-        let question = try Self.question(questionID, of: try await self.run(id))
+        return try await self.record(answer, to: questionID, of: try await self.run(id), isOutsider: false)
+    }
+
+    func record(_ answer: Answer, to questionID: String?, of run: RunHistory, isOutsider: Bool) async throws
+        -> RunHistory
+    {
+        func refusal(_ question: Question) -> AccessError? {
+            self.refusal(toAnswer: question, owner: run.record.owner, isOutsider: isOutsider)
+        }
+        // An answer may end the caller's right to see the run.
+        func read(_ id: String) async throws -> RunHistory {
+            guard let history = try await self.actors.history(of: id, detail: .shown) else { throw MeshError.noRun(id) }
+            return history
+        }
+        let own = isOutsider ? run.questions.filter { refusal($0) == nil } : run.questions
+        let question = try Self.question(questionID, among: questionID == nil ? own : run.questions, of: run)
+        if let refusal = refusal(question) { throw refusal }
         try Self.check(answer, to: question)
+        var answer = answer
+        answer.credential = self.caller.credential
         let end = StepEnd(key: question.step, result: RawJSON(JSONValue(encoding: answer)), token: randomID())
-        _ = try await self.actors.call(SystemPath.run(question.run), RunActor.Command.answer(end), as: Ignored.self)
+        let command = RunActor.Command.answer(end, audit: self.auditEntry(for: answer, to: question, of: run.record))
+        _ = try await self.actors.call(SystemPath.run(question.run), command, as: Ignored.self)
         // The command may have been repeated, so only the journal says whose answer it holds.
-        let asker = try await self.run(question.run)
+        let asker = try await read(question.run)
         guard asker.steps[question.step]?.end?.token == end.token else {
             throw Self.closed(question.id, in: asker)
         }
         // The ancestors hear of it a moment later.
-        var (history, backoff) = (question.run == id ? asker : try await self.run(id), PollBackoff(for: .seconds(5)))
+        var (history, backoff) = (
+            question.run == run.id ? asker : try await read(run.id), PollBackoff(for: .seconds(5))
+        )
         while history.questions.contains(where: { $0.id == question.id }), try await backoff.wait() {
-            history = try await self.run(id)
+            history = try await read(run.id)
         }
         return history
     }
 
-    private static func question(_ id: String?, of run: RunHistory) throws(MeshError) -> Question {
-        let open = run.questions
+    /// Nothing can erase the audit log, so it gets no text that may have an end user's words.
+    private func auditEntry(for answer: Answer, to question: Question, of record: RunRecord) -> AuditEntry? {
+        guard self.engine.mesh.usesPartitionKeys else { return nil }
+        func text(_ text: String?) -> JSONValue? {
+            text.map { .string(String(String.UnicodeScalarView($0.unicodeScalars.prefix(512)))) }
+        }
+        let hasUser = record.tags?.user != nil
+        var entry = AuditEntry(
+            .questionAnswered, question.run,
+            details: [
+                "agent": text(question.agent), "question": text(question.id), "owner": text(record.owner),
+                "answer": answer.input.bool.map(JSONValue.bool), "prompt": hasUser ? nil : text(question.prompt),
+                "by": hasUser ? nil : text(answer.by), "comment": hasUser ? nil : text(answer.comment),
+            ]
+        ).signed(by: self.caller, on: self.engine.mesh)
+        entry.namespace = record.tags?.namespace
+        return entry
+    }
+
+    private static func question(_ id: String?, among open: [Question], of run: RunHistory) throws(MeshError)
+        -> Question
+    {
         if let id {
             guard let question = open.first(where: { $0.id == id }) else { throw self.closed(id, in: run) }
             return question

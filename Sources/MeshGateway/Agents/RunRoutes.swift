@@ -15,13 +15,13 @@ public struct RunRoutes: RouteGroup {
 
     public func register(in routes: inout Routes) {
         routes.add(
-            .get, "/v1/runs", label: "runs", access: .read,
+            .get, "/v1/runs", label: "runs", access: .answer,
             query: RunQuery.filters + ["after", "limit"], on: self.engine
         ) {
             try await self.list($0)
         }
-        routes.add(.get, "/v1/runs/{id}", label: "runs", access: .read, on: self.engine) {
-            .json(try await $0.agents(self.engine).run($0.runID(self.engine)).view)
+        routes.add(.get, "/v1/runs/{id}", label: "runs", access: .answer, on: self.engine) {
+            .json(try await $0.agents(self.engine).view(ofRun: $0["id"]))
         }
         routes.add(.delete, "/v1/runs/{id}", label: "runs", access: .invoke, options: .uninterrupted, on: self.engine) {
             try await $0.agents(self.engine).delete($0.runID(self.engine))
@@ -44,7 +44,7 @@ public struct RunRoutes: RouteGroup {
             .json(try await $0.agents(self.engine).cancel($0.runID(self.engine)).view)
         }
         routes.add(
-            .post, "/v1/runs/{id}/resume", label: "resume", access: .invoke, options: [.body, .uninterrupted],
+            .post, "/v1/runs/{id}/resume", label: "resume", access: .answer, options: [.body, .uninterrupted],
             on: self.engine
         ) {
             try await self.resume($0)
@@ -67,12 +67,9 @@ public struct RunRoutes: RouteGroup {
                 throw MeshError(.invalidArgument, "'\(field)' must be a string")
             }
         }
-        let answer = Answer(input, by: body["by"]?.string ?? request.caller.id, comment: body["comment"]?.string)
+        let answer = Answer(input, by: body["by"]?.string ?? request.caller.name, comment: body["comment"]?.string)
         return .json(
-            try await request.agents(self.engine).resume(
-                request.runID(self.engine), with: answer, to: body["question"]?.string
-            )
-            .view)
+            try await request.agents(self.engine).answer(request["id"], with: answer, to: body["question"]?.string))
     }
 
     private func list(_ request: RoutedRequest) async throws -> Response {
@@ -81,6 +78,6 @@ public struct RunRoutes: RouteGroup {
         guard let limit = Int(query["limit"] ?? "50"), Self.limits.contains(limit) else {
             throw MeshError(.invalidArgument, "limit is a whole number from 1 to \(Self.limits.upperBound)")
         }
-        return .json(try await request.agents(self.engine).runs(filter, after: query["after"], limit: limit))
+        return .json(try await request.agents(self.engine).listing(filter, after: query["after"], limit: limit))
     }
 }
