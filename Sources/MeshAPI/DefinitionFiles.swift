@@ -22,6 +22,10 @@ public struct DefinitionFiles: Hashable, Sendable, Codable {
     public static let directoryHeader = "Meshnode-Directory"
 
     public var files: [File]
+    /// Warnings about the files of a directory that were left out. They are not sent.
+    public var skipped: [String] = []
+
+    private enum CodingKeys: String, CodingKey { case files }
 
     public init(_ files: [File]) { self.files = files }
 

@@ -39,7 +39,7 @@ extension AgentError {
         case let error as AgentError: self = error
         case is CancellationError: self = .canceled
         case let error as MeshError: self.init(error.code.rawValue, error.message, hint: error.hint)
-        default: self.init(.internal, "\(error)")
+        default: self.init(.internal, plainText(of: error))
         }
         func clipped(_ text: String, _ count: Int) -> String {
             String(String.UnicodeScalarView(text.unicodeScalars.prefix(count)))

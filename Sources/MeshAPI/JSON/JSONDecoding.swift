@@ -88,7 +88,7 @@ final class JSONDecoding: Decoder {
         let number = try reader.number()
         guard let value = convert(number) else {
             throw DecodingError.dataCorrupted(
-                self.context("The number \(number.json.prefix(64)) does not fit \(Value.self)."))
+                self.context("The number \(number.json.prefix(64)) is out of range, or is not whole."))
         }
         return value
     }

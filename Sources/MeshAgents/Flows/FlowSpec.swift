@@ -56,6 +56,8 @@ public struct FlowSpec: Sendable, Decodable {
         if self.contract.kind == Self.workflowKind {
             self.body = .workflow(try Workflow(spec))
             self.timeout = self.timeout ?? .seconds(300)
+        } else if ActorFlow.isUsed(in: try spec.required("flow")) {
+            self.body = .flow(try spec.required("flow", as: ActorFlow.self).node)
         } else {
             self.body = .flow(try spec.required("flow"))
         }

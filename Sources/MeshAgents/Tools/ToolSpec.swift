@@ -65,7 +65,11 @@ extension ToolSpec: Decodable {
         "mcp_sse": { .mcp(try MCPServer($0, type: "mcp_sse")) },
         "mcp_stdio": { .mcp(try MCPServer($0, type: "mcp_stdio")) },
         "rag": { .builtin(try Builtin(.ragQuery, config: $0)) },
-        "webhook": { .external(try WebhookTool($0)) },
+        "webhook": {
+            // Astromesh's reference shows one without.
+            guard try $0.has("url") else { throw $0.unsupported("url", "is missing", hint: "say where the call goes") }
+            return .external(try WebhookTool($0))
+        },
     ]
     private static let unsupportedTypes = ["internal", "integration", "api", "mcp"]
 

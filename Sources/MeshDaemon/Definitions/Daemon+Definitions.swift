@@ -18,7 +18,8 @@ extension Daemon {
         }
         let logger = Logger(label: "apply")
         await DefinitionWatcher(directory: directory, interval: .milliseconds(500)).run { files in
-            try await mesh.apply(mesh.read(files.withDirectories()))
+            for warning in files.skipped { logger.warning("\(warning)") }
+            return try await mesh.apply(mesh.read(files.withDirectories()))
         } report: { result in
             switch result {
             case .success(let definitions):

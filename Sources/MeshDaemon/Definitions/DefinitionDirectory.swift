@@ -18,6 +18,7 @@ package struct DefinitionDirectory {
     private var files: [DefinitionFiles.File] = []
     /// Device and inode of what was read, so that links cause neither cycles nor duplicates.
     private var visited: Set<[UInt]> = []
+    private var skipped: [String] = []
     private var entryCount = 0
     private var byteCount = 0
 
@@ -27,7 +28,9 @@ package struct DefinitionDirectory {
         var directory = DefinitionDirectory(root: path)
         if let status = status(of: path) { directory.visited.insert(status.identity) }
         try directory.walk(path)
-        return DefinitionFiles(directory.files)
+        var files = DefinitionFiles(directory.files)
+        files.skipped = directory.skipped
+        return files
     }
 
     private mutating func walk(_ directory: String) throws {
@@ -62,6 +65,9 @@ package struct DefinitionDirectory {
         }
         guard let bytes = try FileIO.read(path, limit: DocumentParser.bytesMax) else { return }
         let file = try DefinitionFiles.File(name: path, bytes: bytes)
+        if let reason = AstromeshFiles.reasonToSkip(file.text, named: path) {
+            return self.skipped.append("\(path) is left out: \(reason)")
+        }
         // Data files of tools may lie beside the definitions. One key is enough, so that a typo in another is reported.
         let isDefinition = file.text.split(whereSeparator: \.isNewline).contains { line in
             !line.drop(while: \.isWhitespace).hasPrefix("#")

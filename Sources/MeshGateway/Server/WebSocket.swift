@@ -179,7 +179,8 @@ private final class WebSocketHandler: ChannelDuplexHandler {
     func errorCaught(context: ChannelHandlerContext, error: any Error) {
         guard !(error is IOError), !(error is NIOSSLError) else { return self.close() }
         self.inbox.finish(
-            throwing: MeshError(.invalidArgument, "a WebSocket message is invalid or too large: \(error)"))
+            throwing: MeshError(
+                .invalidArgument, "a WebSocket message is invalid or too large: \(plainText(of: error))"))
     }
 
     func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {

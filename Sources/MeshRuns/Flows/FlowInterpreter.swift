@@ -57,7 +57,7 @@ public struct FlowInterpreter: Sendable {
             return try Self.bounded(.object(try await self.quorum(count, flows, input, in: run).members))
         case .branch(let cases, let key, let otherwise):
             let name = try key?.value(run.scope(of: input)).plainText ?? input["type"]?.string ?? input.kindName
-            guard let chosen = cases[name] ?? otherwise else {
+            guard let chosen = cases[name] ?? otherwise ?? (key == nil ? cases[input.kindName] : nil) else {
                 throw AgentError(
                     .noBranch, "branch has no case '\(name.prefix(64))'",
                     hint: "add 'otherwise'; the cases are: \(cases.keys.sorted().joined(separator: ", "))")

@@ -5,9 +5,9 @@ package import MeshDocuments
 // The written form of a flow: an agent's name, a list of steps, or a mapping with exactly one of `nodes`.
 extension FlowNode: Decodable {
     package static let iterationsMax = 10_000
-    private static let branchesMax = 128
-    private static let durations = Duration.milliseconds(1) ... .seconds(365 * 86_400)
-    private static let nodes = [
+    static let branchesMax = 128
+    static let durations = Duration.milliseconds(1) ... .seconds(365 * 86_400)
+    static let nodes = [
         "agent", "flow", "tool", "map", "pure", "steps", "flat_map", "zip", "zip_all", "all", "each", "race",
         "at_least", "branch", "branch_on", "filter", "try", "retry", "divert_to", "and_then", "loop",
         "loop_with_state", "mixture", "sleep", "approval", "ask", "receive", "fail",
@@ -19,6 +19,10 @@ extension FlowNode: Decodable {
             self = .steps(try [FlowNode](from: decoder))
         } else if let fields = try? FieldReader(decoder) {
             let keys = try Self.nodes.filter(fields.has)
+            if keys.isEmpty, ActorFlow.isUsed(in: try JSONValue(from: decoder)) {
+                self = try ActorFlow(from: decoder).node
+                return
+            }
             guard keys.count == 1 else {
                 throw decoder.error(
                     "must have exactly one of \((keys.isEmpty ? Self.nodes : keys).joined(separator: ", "))",
@@ -55,6 +59,12 @@ extension FlowNode: Decodable {
         case "all": return .all(try self.branches(key, fields, least: 1))
         case "each":
             let concurrency = try fields.integer("concurrency", in: 1...self.branchesMax)
+            if concurrency == nil, try fields.required(key, as: JSONValue.self).array?.count ?? 0 > 1 {
+                fields.warn(
+                    key,
+                    "runs these flows one after the other for each element; write {each: {steps: [...]}} for that, or "
+                        + "{zip: [...]} to give each flow its own element, as everything-is-an-actor's each does")
+            }
             return .each(try fields.required(key), concurrency: concurrency ?? self.concurrencyDefault)
         case "race": return .race(try self.branches(key, fields, least: 2))
         case "at_least":

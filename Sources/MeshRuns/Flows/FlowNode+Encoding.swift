@@ -16,6 +16,8 @@ extension FlowNode: Encodable {
         case .zip(let flows): ["zip": flows.json]
         case .all(let flows): ["all": flows.json]
         case .fields(let flows): ["all": .object(flows.mapValues(\.json))]
+        case .each(.steps(let flows), let limit) where flows.count > 1:
+            mapping(["each": ["steps": flows.json], "concurrency": limit.unless(Self.concurrencyDefault)])
         case .each(let flow, let limit):
             mapping(["each": flow.json, "concurrency": limit.unless(Self.concurrencyDefault)])
         case .race(let flows): ["race": flows.json]

@@ -75,7 +75,7 @@ extension Meshnode {
         case .validationFailure:
             warn(raw: UsageText.mended(text))
             return .usage
-        default: return self.say(CommandFailure("\(error)"))
+        default: return self.say(CommandFailure(plainText(of: error)))
         }
     }
 

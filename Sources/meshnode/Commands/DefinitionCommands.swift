@@ -49,13 +49,14 @@ extension DefinitionFiles {
                 files.append(try DefinitionFiles.File(name: path == "-" ? "standard input" : path, bytes: bytes))
                 continue
             }
-            let found = try DefinitionDirectory.read(path).files
-            guard !found.isEmpty else {
+            let found = try DefinitionDirectory.read(path)
+            for warning in found.skipped { warn(printable(warning)) }
+            guard !found.files.isEmpty else {
                 throw CommandFailure(
                     "there are no definitions in \(path)", hint: "definition files must end in .yaml, .yml or .json",
                     status: .usage)
             }
-            files += found
+            files += found.files
         }
         // A file may be named twice, for example alone and with its directory.
         var seen: Set<String> = []
