@@ -1,20 +1,20 @@
 internal import MeshAPI
 internal import MeshAgents
 
-// A push notification configuration is a webhook of the run.
+// A push notification configuration is a webhook of the task's first run, and of its later runs that are open.
 extension A2AAgent {
     private static let tokenHeader = "X-A2A-Notification-Token"
 
     func push(_ operation: A2AOperation, _ params: JSONValue) async throws -> JSONValue {
         let isCurrent = self.version == .current
-        let task = try params.requiredString(isCurrent || operation == .createPush ? "taskId" : "id")
-        _ = try await self.run(task)
+        let found = try await self.task(params.requiredString(isCurrent || operation == .createPush ? "taskId" : "id"))
+        let task = found.id
         let idField = isCurrent ? "id" : "pushNotificationConfigId"
         switch operation {
         case .createPush:
             let webhook = try self.webhook(isCurrent ? params : params["pushNotificationConfig"] ?? [:])
             try await self.service.check(webhook)
-            try await self.service.add(webhook, to: task)
+            try await self.add(webhook, to: found)
             return self.configuration(webhook, of: task)
         case .getPush:
             let id = try isCurrent ? params.requiredString(idField) : params.optionalString(idField)
@@ -23,7 +23,8 @@ extension A2AAgent {
             }
             return self.configuration(webhook, of: task)
         case .deletePush:
-            try await self.service.removeWebhook(params.requiredString(idField), from: task)
+            let id = try params.requiredString(idField)
+            for run in Set([task] + found.turns.map(\.run.id)) { try await self.service.removeWebhook(id, from: run) }
             return isCurrent ? [:] : .null
         default:
             let all = JSONValue.array(
@@ -32,11 +33,16 @@ extension A2AAgent {
         }
     }
 
+    func add(_ webhook: RunWebhook, to task: A2ATask) async throws {
+        let later = task.turns.map(\.run).filter { !$0.status.isFinal && $0.id != task.id }
+        for run in [task.id] + later.map(\.id) { try await self.service.add(webhook, to: run) }
+    }
+
     func webhook(_ json: JSONValue) throws -> RunWebhook {
         let url = try json.requiredString("url")
         var headers = ["Content-Type": self.version == .current ? "application/a2a+json" : "application/json"]
         headers[Self.tokenHeader] = try json.optionalString("token")
-        if let authentication = json.member("authentication"),
+        if let authentication = try json.optionalObject("authentication"),
             let credentials = try authentication.optionalString("credentials")
         {
             guard let scheme = (authentication["scheme"] ?? authentication["schemes"]?.array?.first)?.string,

@@ -3,9 +3,18 @@ internal import HummingbirdCore
 internal import MeshAPI
 
 /// Puts A2A's results and errors into the envelopes of JSON-RPC or HTTP+JSON.
-struct A2ABinding: Sendable {
-    /// The id of the JSON-RPC request; nil for HTTP+JSON.
-    let id: JSONValue?
+enum A2ABinding: Sendable {
+    case rpc(id: JSONValue)
+    case rest(mediaType: String)
+    case legacyREST(A2ALegacyREST)
+
+    private static let ownMediaType = "application/a2a+json"
+
+    /// A2A 1.0.0 requires `application/json`, and 1.0.1 prefers its own type. A client gets the latter by naming it.
+    init(restFor headers: HTTPFields) {
+        let isNamed = [headers[.accept], headers[.contentType]].contains { $0?.contains(Self.ownMediaType) == true }
+        self = .rest(mediaType: isNamed ? Self.ownMediaType : "application/json")
+    }
 
     func response(_ reply: A2AReply) -> Response {
         switch reply {
@@ -20,20 +29,31 @@ struct A2ABinding: Sendable {
     }
 
     /// JSON-RPC reports the protocol's own errors with status 200.
-    func response(failing thrown: any Error) -> Response {
-        let error = RPCError(wrapping: thrown)
-        let keepsStatus = self.id == nil || error.code == .refused || thrown is HTTPFailure
-        return self.response(self.body(of: error), status: keepsStatus ? error.status : .ok, headers: error.headers)
+    ///
+    /// - Parameter asEvent: for a client that reads nothing but a stream after that status.
+    func response(failing thrown: any Error, asEvent: Bool = false) -> Response {
+        let error = thrown is HTTPFailure ? RPCError(wrapping: thrown) : RPCError(reporting: thrown)
+        let body = self.body(of: error)
+        let keepsStatus = [.refused, .internalError].contains(error.code)
+        guard case .rpc = self, !keepsStatus, !(thrown is HTTPFailure) else {
+            return self.response(body, status: error.status, headers: error.headers)
+        }
+        guard asEvent else { return self.response(body, status: .ok, headers: error.headers) }
+        return .eventStream { try await $0.send(data: body) }
     }
 
     private func response(_ body: JSONValue, status: HTTPResponse.Status, headers: HTTPFields) -> Response {
         var response = Response.json(body, status: status, headers: headers)
-        if self.id == nil { response.headers[.contentType] = "application/a2a+json" }
+        if case .rest(let mediaType) = self { response.headers[.contentType] = mediaType }
         return response
     }
 
     private func wrapping(_ result: JSONValue) -> JSONValue {
-        self.id.map { RPCMessage.response(to: $0, result) } ?? result
+        switch self {
+        case .rpc(let id): RPCMessage.response(to: id, result)
+        case .rest: result
+        case .legacyREST(let translation): translation.response(result)
+        }
     }
 
     private func body(of error: RPCError) -> JSONValue {
@@ -46,12 +66,21 @@ struct A2ABinding: Sendable {
             ]
         ]
         error.data = details
-        if let id = self.id { return error.json(id: id) }
         let fields: JSONValue = [
             "code": .integer(error.status.code), "status": .string(status), "message": .string(error.message),
             "details": details,
         ]
-        return ["error": fields]
+        switch self {
+        case .rpc(let id): return error.json(id: id)
+        case .rest: return ["error": fields]
+        case .legacyREST:
+            // The official client raises the exception that `type` names, such as `TaskNotFoundError`.
+            let type = ("_" + reason.lowercased() + "_error").lowerCamelCased
+            return [
+                "error": fields, "code": .integer(error.code.rawValue), "message": .string(error.message),
+                "type": .string(type),
+            ]
+        }
     }
 
     /// A2A's name for the error, and that of its `google.rpc.Code`.

@@ -3,53 +3,110 @@ internal import MeshAgents
 
 /// A checked message from an A2A client, of either version.
 struct A2AMessage: Sendable {
+    /// The member of a run's context that describes its message.
+    static let contextName = "a2a"
+
     let id: String
     let task: String?
     let context: String?
-    /// The question that it answers, if it names one.
-    let question: String?
+    /// That of the request, and over it that of the message.
+    let metadata: JSONValue
+    let files: [A2AFile]
+    /// The texts and the data, in order.
     private let parts: [JSONValue]
-    /// The content of the data part, if there is exactly one.
-    private let data: JSONValue?
+    private let texts: [String]
+    private let data: [JSONValue]
+    private let details: JSONValue
 
-    init(_ json: JSONValue?) throws(RPCError) {
-        guard let json, json.object != nil else { throw RPCError(.invalidParams, "'message' must be an object") }
+    /// `params` are those of `SendMessage`.
+    init(in params: JSONValue) throws(RPCError) {
+        guard let json = params["message"], json.object != nil else {
+            throw RPCError(.invalidParams, "'message' must be an object")
+        }
         self.id = try json.requiredString("messageId")
         (self.task, self.context) = (try json.optionalString("taskId"), try json.optionalString("contextId"))
-        self.question = try json["metadata"]?.optionalString("question")
+        let (outer, own) = (try params.optionalObject("metadata"), try json.optionalObject("metadata"))
+        self.metadata = .object((outer?.object ?? [:]).merging(own?.object ?? [:]) { $1 })
         guard let role = json["role"], ["ROLE_USER", "user", 1].contains(role) else {
             throw RPCError(.invalidParams, "the message's 'role' must be ROLE_USER, or 'user' in A2A 0.3")
         }
         guard let parts = json["parts"]?.array, !parts.isEmpty else {
             throw RPCError(.invalidParams, "the message's 'parts' must be a list with at least one part")
         }
-        var (contents, data): ([JSONValue], [JSONValue]) = ([], [])
+        var (contents, texts, data, files): ([JSONValue], [String], [JSONValue], [A2AFile]) = ([], [], [], [])
         for (index, part) in parts.enumerated() {
-            if let text = part["text"], text.string != nil {
-                contents.append(text)
+            if let file = try A2AFile(part, at: index) {
+                files.append(file)
+            } else if let text = part["text"]?.string {
+                contents.append(.string(text))
+                texts.append(text)
             } else if let value = part["data"] {
                 contents.append(value)
                 data.append(value)
-            } else if (part["raw"] ?? part["url"] ?? part["file"]) != nil {
-                throw RPCError(
-                    .contentTypeNotSupported, "parts[\(index)] is a file; an agent takes text and data parts")
             } else {
-                throw RPCError(.invalidParams, "parts[\(index)] must have 'data', or a string as 'text'")
+                throw RPCError(.invalidParams, "parts[\(index)] must have a string as 'text', 'data', or a file")
             }
         }
-        self.parts = contents
-        self.data = data.count == 1 ? data[0] : nil
+        (self.parts, self.texts, self.data, self.files) = (contents, texts, data, files)
+        let ofParts = parts.map { $0["metadata"] ?? .null }
+        self.details = JSONValue(present: [
+            "message_id": .string(self.id), "metadata": self.metadata == [:] ? nil : self.metadata,
+            "part_metadata": ofParts.allSatisfy { $0 == .null } ? nil : .array(ofParts),
+            "extensions": try json.optionalStrings("extensions"),
+            "reference_task_ids": try json.optionalStrings("referenceTaskIds"),
+            "accepted_output_modes": try params["configuration"]?.optionalStrings("acceptedOutputModes"),
+        ])
     }
 
     private var text: String { self.parts.map(\.text).joined(separator: "\n") }
+    /// The content of the data part, if there is exactly one.
+    private var onlyData: JSONValue? { self.data.count == 1 ? self.data[0] : nil }
+
+    /// The only part, or all of them as text.
+    var content: JSONValue { self.parts.count == 1 ? self.parts[0] : .string(self.text) }
 
     func input(for agent: AgentContract) -> JSONValue {
-        let isAny = agent.inputSchema == [:]
-        guard isAny || agent.inputSchema.namesType("string") else {
-            return self.data ?? (try? JSON.decode(JSONValue.self, from: self.text.utf8)) ?? .string(self.text)
+        if agent.isAsyaActor { return self.asyaPayload }
+        guard agent.inputSchema == [:] || agent.inputSchema.namesType("string") else {
+            guard !self.parts.isEmpty else { return agent.inputSchema.namesType("object") ? [:] : .null }
+            return self.onlyData ?? (try? JSON.decode(JSONValue.self, from: self.text.utf8)) ?? .string(self.text)
         }
-        return self.parts.count == 1 && agent.inputSchema["type"] != "string" ? self.parts[0] : .string(self.text)
+        return agent.inputSchema["type"] == "string" ? .string(self.text) : self.content
     }
 
-    func answer(to question: Question) -> JSONValue { self.data ?? question.input(from: self.text) }
+    /// As Asya's gateway makes it.
+    private var asyaPayload: JSONValue {
+        if self.texts.isEmpty, let value = self.onlyData, value.object == nil { return value }
+        var payload = self.data.reduce(JSONObject()) { $0.merging($1.object ?? [:]) { $1 } }
+        if !self.texts.isEmpty { payload["query"] = .string(self.texts.joined(separator: "\n")) }
+        let turn = JSONValue(present: [
+            "id": .string(self.id), "role": "user", "text": self.texts.last.map(JSONValue.string),
+            "data": self.data.last,
+        ])
+        payload["a2a"] = ["task": ["history": [turn]]]
+        return .object(payload)
+    }
+
+    /// The run's context. Metadata hides no member of the input from a template, and sets none of the node's own names.
+    func variables(beside input: JSONValue) -> [String: JSONValue] {
+        let members = self.metadata.object?.filter { !$0.key.hasPrefix("_") && input[$0.key] == nil }
+        return (members?.dictionary ?? [:]).merging([Self.contextName: self.details]) { $1 }
+    }
+
+    func answer(to question: Question) -> JSONValue { self.onlyData ?? question.input(from: self.text) }
+}
+
+extension JSONValue {
+    /// ProtoJSON has two names for each field, such as `message_id` and `messageId`. The callers' own values keep theirs.
+    var withJSONNames: JSONValue {
+        if let elements = self.array { return .array(elements.map(\.withJSONNames)) }
+        guard let members = self.object else { return self }
+        var renamed: [String: JSONValue] = [:]
+        for (key, value) in members {
+            let name = key.lowerCamelCased
+            guard key == name || renamed[name] == nil else { continue }
+            renamed[name] = name == "data" || name == "metadata" ? value : value.withJSONNames
+        }
+        return .object(renamed)
+    }
 }

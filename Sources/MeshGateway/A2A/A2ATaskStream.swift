@@ -35,57 +35,71 @@ struct A2ATaskStream: Sendable {
         }
     }
 
-    let service: AgentService
-    let version: A2AVersion
-    let snapshot: RunHistory
-    let historyLength: Int?
-    /// A subscriber waits for the answer to a question that is already open. The sender of a message must give it.
-    let isSubscription: Bool
-
-    func write(_ send: (JSONValue) async throws -> Void) async throws {
-        var run = self.snapshot.view
-        var draft = Draft()
-        var first = run
-        // A client sees the same kinds of events, however quick the run is.
-        if run.status.isFinal { (first.status, first.output) = (.running, nil) }
-        try await send(self.version.event(task: self.version.task(first, historyLength: self.historyLength)))
-        if !run.status.isFinal, self.isSubscription || run.status != .inputRequired {
-            run = try await self.follow(run, draft: &draft, send)
-        }
-        if run.status.isFinal {
-            let output = run.output.flatMap { $0 == .null ? nil : $0 } ?? draft.text.map { _ in "" }
-            if let output {
-                let isSent = draft.text.map(JSONValue.string) == output
-                try await send(
-                    self.version.event(
-                        output: isSent ? "" : output, of: (run.id, run.contextID), appends: isSent, isLast: true))
-            }
-        }
-        try await send(self.version.event(statusOf: run, isLast: true))
+    enum Purpose {
+        /// The sender of a message must answer a question that is already open.
+        case message
+        /// A subscriber waits for that answer.
+        case subscription
+        /// Nothing is sent until it is known whether one message can stand for the task.
+        case directReply
     }
 
-    /// Returns the run when it has ended or has asked a new question.
-    private func follow(
-        _ start: RunView, draft: inout Draft, _ send: (JSONValue) async throws -> Void
-    ) async throws -> RunView {
-        var run = start
-        try await self.service.follow(self.snapshot, id: run.id) { event in
-            let (data, isOwn) = (event.body.data, event.body.run == run.id)
+    let agent: A2AAgent
+    let snapshot: A2ATask
+    let historyLength: Int?
+    let purpose: Purpose
+
+    private var version: A2AVersion { self.agent.version }
+
+    func write(_ send: (JSONValue) async throws -> Void) async throws {
+        var task = self.purpose == .directReply ? try await self.agent.settled(self.snapshot) : self.snapshot
+        if self.purpose == .directReply, task.run.status == .completed {
+            return try await send(self.version.event(replyOf: task.withFiles(from: self.agent.service)))
+        }
+        var (first, draft) = (task, Draft())
+        // A client sees the same kinds of events, however quick the run is.
+        if task.run.status.isFinal { (first.run.status, first.run.output) = (.running, nil) }
+        try await send(self.version.event(task: self.version.task(first, historyLength: self.historyLength)))
+        var isFollowing = self.purpose == .subscription || !task.isSettled
+        while isFollowing {
+            try await self.follow(task, draft: &draft, send)
+            task = try await self.agent.task(task.id)
+            isFollowing = !task.isSettled
+            if isFollowing { draft = Draft() }
+        }
+        if task.run.status.isFinal {
+            task = try await task.withFiles(from: self.agent.service)
+            if let output = task.run.output.flatMap({ $0 == .null ? nil : $0 }) ?? draft.text.map({ _ in "" }) {
+                let isSent = draft.text.map(JSONValue.string) == output
+                let artifact = self.version.artifact(isSent ? "" : output)
+                try await send(self.version.event(artifact: artifact, of: task, appends: isSent, isLast: true))
+            }
+            for artifact in self.version.artifacts(ofFilesIn: task) {
+                try await send(self.version.event(artifact: artifact, of: task, appends: false, isLast: true))
+            }
+        }
+        try await send(self.version.event(statusOf: task, isLast: true))
+    }
+
+    /// Returns when the task's current run has ended or has asked a new question.
+    private func follow(_ start: A2ATask, draft: inout Draft, _ send: (JSONValue) async throws -> Void) async throws {
+        var task = start
+        try await self.agent.service.follow(start.run.id, after: start.current.cursor) { event in
+            let (data, isOwn) = (event.body.data, event.body.run == start.run.id)
             if event.kind == .step, data.member("ended") != nil, let answered = data["question"]?["id"]?.string {
-                run.questions.removeAll { $0.id == answered }
+                task.run.questions.removeAll { $0.id == answered }
             }
             if isOwn, event.kind == .inputRequired { return false }
             let isActive = event.kind == .step || event.kind == .chunk
-            if isActive, run.status != .running, run.questions.isEmpty {
-                run.status = .running
-                try await send(self.version.event(statusOf: run, isLast: false))
+            if isActive, task.run.status != .running, task.run.questions.isEmpty {
+                task.run.status = .running
+                try await send(self.version.event(statusOf: task, isLast: false))
             }
             if isOwn, let (content, appends) = draft.add(event) {
-                try await send(
-                    self.version.event(output: content, of: (run.id, run.contextID), appends: appends, isLast: false))
+                let artifact = self.version.artifact(content)
+                try await send(self.version.event(artifact: artifact, of: task, appends: appends, isLast: false))
             }
             return true
         }
-        return try await self.service.endOrQuestion(of: run.id).view
     }
 }

@@ -1,13 +1,10 @@
 internal import MeshAPI
 internal import MeshAgents
 
-/// A version of A2A, and the JSON that it has for runs.
+/// A version of A2A, and the JSON that it has for tasks.
 enum A2AVersion: String, Sendable {
     case current = "1.0"
     case legacy = "0.3"
-
-    /// The id of a task's only artifact.
-    private static let artifactID: JSONValue = "output"
 
     /// A patch number is ignored.
     init(header: String) throws(RPCError) {
@@ -22,108 +19,171 @@ enum A2AVersion: String, Sendable {
         return .string(self == .current ? "TASK_STATE_" + name.uppercased() : name.replacing("_", with: "-"))
     }
 
-    func task(_ run: RunView, historyLength: Int? = nil, includesArtifacts: Bool = true) -> JSONValue {
-        let history = historyLength == 0 ? nil : Array(self.history(of: run).suffix(historyLength ?? .max))
-        let output = includesArtifacts && run.output != .null ? run.output : nil
-        let usage: JSONValue = [
-            "tokens_in": .integer(run.usage.tokensIn), "tokens_out": .integer(run.usage.tokensOut),
-            "cost": .number(run.usage.cost),
-        ]
+    func task(_ task: A2ATask, historyLength: Int? = nil, includesArtifacts: Bool = true) -> JSONValue {
+        let history = historyLength == 0 ? nil : Array(self.history(of: task).suffix(historyLength ?? .max))
+        var artifacts: [JSONValue] = []
+        if includesArtifacts {
+            if let output = task.run.output, output != .null { artifacts = [self.artifact(output)] }
+            artifacts += self.artifacts(ofFilesIn: task)
+        }
         return self.object(
             "task",
             [
-                "id": .string(run.id), "contextId": .string(run.contextID), "status": self.status(of: run),
-                "artifacts": output.map { [self.artifact($0)] }, "history": history.map(JSONValue.array),
-                "metadata": ["usage": usage],
+                "id": .string(task.id), "contextId": .string(task.contextID), "status": self.status(of: task),
+                "artifacts": artifacts.isEmpty ? nil : .array(artifacts), "history": history.map(JSONValue.array),
+                "metadata": ["usage": Self.usage(of: task)],
             ])
     }
 
     /// A task as the result of a message, as an event, or as a push notification.
     func event(task: JSONValue) -> JSONValue { self == .current ? ["task": task] : task }
 
+    /// The output of a completed task as a direct reply, which names no task.
+    func event(replyOf task: A2ATask) -> JSONValue {
+        var message =
+            self.message(
+                Self.parts(of: task.run.output ?? .null) + task.files.map(OutputPart.file), id: task.id + "-output",
+                from: "agent", in: task, metadata: ["run": .string(task.id), "usage": Self.usage(of: task)]
+            ).object ?? [:]
+        message["taskId"] = nil
+        return self == .current ? ["message": .object(message)] : .object(message)
+    }
+
     /// `isLast` says that the stream ends after this event.
-    func event(statusOf run: RunView, isLast: Bool) -> JSONValue {
+    func event(statusOf task: A2ATask, isLast: Bool) -> JSONValue {
         let update = self.object(
             "status-update",
             [
-                "taskId": .string(run.id), "contextId": .string(run.contextID), "status": self.status(of: run),
+                "taskId": .string(task.id), "contextId": .string(task.contextID), "status": self.status(of: task),
                 "final": self == .legacy ? .bool(isLast) : nil,
             ])
         return self == .current ? ["statusUpdate": update] : update
     }
 
     /// Unless it `appends`, the event replaces the artifact.
-    func event(output: JSONValue, of task: (id: String, context: String), appends: Bool, isLast: Bool) -> JSONValue {
+    func event(artifact: JSONValue, of task: A2ATask, appends: Bool, isLast: Bool) -> JSONValue {
         let update = self.object(
             "artifact-update",
             [
-                "taskId": .string(task.id), "contextId": .string(task.context), "artifact": self.artifact(output),
+                "taskId": .string(task.id), "contextId": .string(task.contextID), "artifact": artifact,
                 "append": .bool(appends), "lastChunk": .bool(isLast),
             ])
         return self == .current ? ["artifactUpdate": update] : update
     }
 
-    private func status(of run: RunView) -> JSONValue {
-        var message: JSONValue?
-        if run.status == .inputRequired, let question = run.question { message = self.message(question, in: run) }
-        if run.status == .failed, let error = run.error {
-            message = self.message(
-                .string(error.description), id: run.id + "-error", from: "agent", in: run,
-                metadata: ["code": .string(error.code)])
+    func artifact(_ output: JSONValue) -> JSONValue {
+        ["artifactId": "output", "parts": .array(Self.parts(of: output).map(self.part))]
+    }
+
+    func artifacts(ofFilesIn task: A2ATask) -> [JSONValue] {
+        task.files.enumerated().map { index, file -> JSONValue in
+            ["artifactId": .string("file-\(index + 1)"), "name": .string(file.name), "parts": [self.part(.file(file))]]
         }
+    }
+
+    /// The parts of an output that has the form of an agent's message.
+    static func messageParts(in output: JSONValue) -> [JSONValue]? {
+        guard output.object?.count == 2, output["role"] == "agent", let parts = output["parts"]?.array, !parts.isEmpty
+        else { return nil }
+        return parts.map { $0.object?.count == 1 ? $0["text"] ?? $0["data"] ?? $0 : $0 }
+    }
+
+    private static func parts(of output: JSONValue) -> [OutputPart] {
+        (self.messageParts(in: output) ?? [output]).flatMap(OutputPart.parts)
+    }
+
+    private static func usage(of task: A2ATask) -> JSONValue {
+        let usage = task.usage
+        return [
+            "tokens_in": .integer(usage.tokensIn), "tokens_out": .integer(usage.tokensOut), "cost": .number(usage.cost),
+        ]
+    }
+
+    private func status(of task: A2ATask) -> JSONValue {
+        let run = task.run
+        var message: JSONValue?
+        if run.status == .inputRequired, let question = run.question { message = self.message(question, in: task) }
+        if run.status == .failed { message = self.message(errorOf: run, in: task) }
         return JSONValue(present: [
-            "state": self.state(run.status), "message": message, "timestamp": .string(run.changed),
+            "state": self.state(run.status), "message": message, "timestamp": .string(task.changed),
         ])
     }
 
-    /// The input, and the run's own questions that were answered.
-    private func history(of run: RunView) -> [JSONValue] {
-        var messages = [self.message(run.input, id: run.id + "-input", from: "user", in: run)]
-        for step in run.steps {
-            guard let question = step.question, let answer = step.answer else { continue }
-            messages.append(self.message(question, in: run))
-            messages.append(self.message(answer.input, id: question.id + "-answer", from: "user", in: run))
+    /// For each turn the input, the questions that were answered, and its end if another turn has followed.
+    private func history(of task: A2ATask) -> [JSONValue] {
+        var messages: [JSONValue] = []
+        for turn in task.turns {
+            let (start, run) = (turn.start, turn.run)
+            let files = (start.files ?? []).enumerated().filter { $1.step == nil }.map {
+                OutputPart.file($1.link(at: $0, of: start.id, origin: task.origin))
+            }
+            messages.append(
+                self.message(
+                    (start.input == "" && !files.isEmpty ? [] : [.value(start.input)]) + files,
+                    id: turn.message["message_id"]?.string ?? start.id + "-input", from: "user", in: task,
+                    metadata: turn.message["metadata"]?.object.map(JSONValue.object)))
+            for step in run.steps {
+                guard let question = step.question, let answer = step.answer else { continue }
+                messages.append(self.message(question, in: task))
+                messages.append(
+                    self.message([.value(answer.input)], id: question.id + "-answer", from: "user", in: task))
+            }
+            guard run.id != task.run.id else { continue }
+            if run.status == .completed, let output = run.output, output != .null {
+                messages.append(self.message(Self.parts(of: output), id: run.id + "-output", from: "agent", in: task))
+            }
+            if run.status == .failed, let error = self.message(errorOf: run, in: task) { messages.append(error) }
         }
         return messages
     }
 
-    private func message(_ question: Question, in run: RunView) -> JSONValue {
+    private func message(errorOf run: RunView, in task: A2ATask) -> JSONValue? {
+        run.error.map {
+            self.message(
+                [.value(.string($0.description))], id: run.id + "-error", from: "agent", in: task,
+                metadata: ["code": .string($0.code)])
+        }
+    }
+
+    private func message(_ question: Question, in task: A2ATask) -> JSONValue {
         self.message(
-            .string(question.prompt), id: question.id, from: "agent", in: run,
+            [.value(.string(question.prompt))], id: question.id, from: "agent", in: task,
             metadata: ["question": .string(question.id), "schema": question.schema])
     }
 
     private func message(
-        _ content: JSONValue, id: String, from role: String, in run: RunView, metadata: JSONValue? = nil
+        _ parts: [OutputPart], id: String, from role: String, in task: A2ATask, metadata: JSONValue? = nil
     ) -> JSONValue {
         self.object(
             "message",
             [
-                "messageId": .string(id), "taskId": .string(run.id), "contextId": .string(run.contextID),
-                "role": .string(self == .current ? "ROLE_" + role.uppercased() : role), "parts": [self.part(content)],
-                "metadata": metadata,
+                "messageId": .string(id), "taskId": .string(task.id), "contextId": .string(task.contextID),
+                "role": .string(self == .current ? "ROLE_" + role.uppercased() : role),
+                "parts": .array(parts.map(self.part)), "metadata": metadata,
             ])
     }
 
-    private func artifact(_ content: JSONValue) -> JSONValue {
-        ["artifactId": Self.artifactID, "parts": [self.part(content)]]
-    }
-
-    /// A data part of 0.3 holds only objects.
-    private func part(_ content: JSONValue) -> JSONValue {
-        let isText = content.string != nil || content == .null || self == .legacy && content.object == nil
-        return isText ? self.object("text", ["text": .string(content.text)]) : self.object("data", ["data": content])
+    private func part(_ part: OutputPart) -> JSONValue {
+        switch part {
+        case .value(let content):
+            // A data part of 0.3 holds only objects.
+            let isText = content.string != nil || content == .null || self == .legacy && content.object == nil
+            return isText
+                ? self.object("text", ["text": .string(content.text)]) : self.object("data", ["data": content])
+        case .file(let file):
+            var fields: [String: JSONValue] = [
+                self == .current ? "filename" : "name": .string(file.name),
+                self == .current ? "mediaType" : "mimeType": .string(file.mediaType),
+            ]
+            switch file.content {
+            case .base64(let data): fields[self == .current ? "raw" : "bytes"] = .string(data)
+            case .url(let url): fields[self == .current ? "url" : "uri"] = .string(url)
+            }
+            return self == .current ? .object(fields) : self.object("file", ["file": .object(fields)])
+        }
     }
 
     private func object(_ kind: JSONValue, _ members: [String: JSONValue?]) -> JSONValue {
         JSONValue(present: self == .current ? members : members.merging(["kind": kind]) { $1 })
     }
-}
-
-extension RunView {
-    /// A run that another API has started may have no session.
-    var contextID: String { self.session ?? self.id }
-
-    /// When the run last changed, in RFC 3339.
-    var changed: String { self.ended ?? self.steps.map { $0.ended ?? $0.started }.max() ?? self.created }
 }

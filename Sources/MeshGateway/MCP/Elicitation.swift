@@ -1,22 +1,30 @@
 internal import MeshAPI
 internal import MeshAgents
 
-/// A question to a person as an MCP form, which is a flat object of strings, numbers and booleans.
+/// A question to a person as an MCP form: a flat object of strings, numbers, booleans and lists of choices.
 struct Elicitation {
+    enum Reply {
+        case answer(JSONValue)
+        /// The person has declined or dismissed the form.
+        case refusal
+        case malformed(String)
+    }
+
     private static let field = "answer"
-    private static let keywords: Set = [
-        "type", "title", "description", "default", "enum", "minimum", "maximum", "minLength", "maxLength",
-    ]
+    private static let formats: [JSONValue] = ["email", "uri", "date", "date-time"]
+    private static let keywords: Set = ["title", "description", "default"]
 
     let question: Question
+    /// False before MCP 2025-11-25, which has no lists and gives titles to choices in another way.
+    var hasMultiSelect = true
 
     /// The fields of a question whose schema is a form already.
     private var fields: JSONObject? {
-        let schema = self.question.schema
+        let schema = self.resolved(self.question.schema)
         guard schema["type"] == "object", let properties = schema["properties"]?.object, !properties.isEmpty else {
             return nil
         }
-        let fields = properties.compactMapValues(Self.primitive)
+        let fields = properties.compactMapValues(self.field)
         return fields.count == properties.count ? fields : nil
     }
 
@@ -28,34 +36,94 @@ struct Elicitation {
         ]
         let fields = self.fields
         let form: JSONValue = [
-            "type": "object", "properties": .object(fields ?? [Self.field: Self.primitive(schema) ?? text]),
-            "required": fields == nil ? [.string(Self.field)] : schema["required"] ?? [],
+            "type": "object", "properties": .object(fields ?? [Self.field: self.field(schema) ?? text]),
+            "required": fields == nil ? [.string(Self.field)] : self.resolved(schema)["required"] ?? [],
         ]
         let message = self.question.prompt + (problem.map { "\n\n" + $0 } ?? "")
         return ["mode": "form", "message": .string(message), "requestedSchema": form]
     }
 
-    /// The answer in a client's result, or nil if the person gave none. Declining a yes-or-no question means no.
-    func answer(in result: JSONValue?) -> JSONValue? {
-        if result?["action"] == "decline", self.question.schema["type"] == "boolean" { return false }
-        guard result?["action"] == "accept" else { return nil }
-        let content = result?.member("content") ?? [:]
-        guard self.fields == nil else { return content }
-        let value = content[Self.field] ?? .null
-        return value.string.map(self.question.input) ?? value
+    /// What a client's result says. Declining a yes-or-no question means no.
+    func reply(in result: JSONValue) -> Reply {
+        if result["action"] == "decline", self.question.schema["type"] == "boolean" { return .answer(false) }
+        if result["action"] == "decline" || result["action"] == "cancel" { return .refusal }
+        let content = result.member("content") ?? [:]
+        guard result["action"] == "accept", content.object != nil else {
+            return .malformed(
+                "the answer is malformed: it needs 'action' as accept, decline or cancel, and an object as 'content'")
+        }
+        // A client may have been shown the form for JSON by an earlier release.
+        if let fields = self.fields, fields[Self.field] != nil || content.object?.keys != [Self.field] {
+            return .answer(content)
+        }
+        guard let value = content[Self.field] ?? (self.question.schema.namesType("null") ? .null : nil) else {
+            return .malformed("the answer is malformed: its 'content' lacks '\(Self.field)'")
+        }
+        let isText = self.field(self.question.schema)?["type"] == "string"
+        return .answer(isText ? value : value.string.map(self.question.input) ?? value)
     }
 
-    /// An optional value counts as its type, since a field can be left out.
-    private static func primitive(_ schema: JSONValue) -> JSONValue? {
+    /// Follows references. An optional value counts as its type, since a field can be left out.
+    private func resolved(_ schema: JSONValue) -> JSONObject {
         var keywords = schema.object ?? [:]
-        if let choices = schema["anyOf"]?.array?.filter({ $0["type"] != "null" }), choices.count == 1 {
-            keywords = keywords.merging(choices[0].object ?? [:]) { outer, _ in outer }
+        for _ in 0..<8 {
+            let inner: JSONValue?
+            if let path = keywords.removeValue(forKey: "$ref")?.string?.split(separator: "/"), path.first == "#" {
+                inner = path.dropFirst().reduce(Optional(self.question.schema)) { $0?[String($1)] }
+            } else if let choices = keywords["anyOf"]?.array?.filter({ $0["type"] != "null" }), choices.count == 1 {
+                (inner, keywords["anyOf"]) = (choices[0], nil)
+            } else {
+                break
+            }
+            keywords = keywords.merging(inner?.object ?? [:]) { outer, _ in outer }
         }
-        if keywords["type"] == nil, keywords["enum"]?.array?.allSatisfy({ $0.string != nil }) == true {
-            keywords["type"] = "string"
+        if let types = keywords["type"]?.array?.filter({ $0 != "null" }), types.count == 1 {
+            keywords["type"] = types[0]
         }
-        guard let type = keywords["type"], ["string", "number", "integer", "boolean"].contains(type) else { return nil }
-        if type != "string" { keywords["enum"] = nil }
-        return .object(keywords.filter { self.keywords.contains($0.key) && $0.value != .null })
+        return keywords
+    }
+
+    /// Nil unless the schema allows only certain strings. The titles are nil if no choice has one.
+    private func choices(in schema: JSONObject) -> (values: [JSONValue], titles: [JSONValue]?)? {
+        let options = (schema["oneOf"] ?? schema["anyOf"])?.array?.filter { $0["type"] != "null" }
+        let listed = schema["enum"]?.array?.filter { $0 != .null } ?? schema["const"].map { [$0] }
+        let values = listed ?? options?.map { $0["const"] ?? .null } ?? []
+        guard !values.isEmpty, values.allSatisfy({ $0.string != nil }) else { return nil }
+        let titles = listed == nil ? options?.map { $0["title"] ?? $0["const"] ?? .null } : schema["enumNames"]?.array
+        return (values, titles?.count == values.count ? titles : nil)
+    }
+
+    /// Nil if a form has no field for such values.
+    private func field(_ original: JSONValue) -> JSONValue? {
+        let schema = self.resolved(original)
+        var field = schema.filter { Self.keywords.contains($0.key) && $0.value != .null }
+        func copy(_ names: String...) { for name in names { field[name] = schema[name] } }
+        func titled(_ values: [JSONValue], _ titles: [JSONValue]) -> JSONValue {
+            .array(zip(values, titles).map { ["const": $0, "title": $1] })
+        }
+        if let (values, titles) = self.choices(in: schema) {
+            field["type"] = "string"
+            if let titles, self.hasMultiSelect, schema["enumNames"] == nil {
+                field["oneOf"] = titled(values, titles)
+            } else {
+                (field["enum"], field["enumNames"]) = (.array(values), titles.map(JSONValue.array))
+            }
+            return .object(field)
+        }
+        switch schema["type"]?.string {
+        case "string":
+            copy("type", "minLength", "maxLength")
+            if Self.formats.contains(schema["format"] ?? .null) { copy("format") }
+        case "number", "integer": copy("type", "minimum", "maximum")
+        case "boolean": copy("type")
+        case "array":
+            guard self.hasMultiSelect, let (values, titles) = self.choices(in: self.resolved(schema["items"] ?? [:]))
+            else { return nil }
+            copy("type", "minItems", "maxItems")
+            let items: JSONValue? = titles.map { ["anyOf": titled(values, $0)] }
+            field["items"] = items ?? ["type": "string", "enum": .array(values)]
+        default: return nil
+        }
+        return .object(field)
     }
 }

@@ -51,13 +51,13 @@ struct MCPCall: Sendable {
     private(set) var start: RunStart
 
     init(_ params: JSONValue, service: AgentService, runID: String? = nil) throws {
-        let meta = params["_meta"] ?? [:]
+        let meta = try params.optionalObject("_meta") ?? [:]
         var service = service
         if let trace = meta["traceparent"]?.string.map({ RoutedRequest.trace(in: $0) }), !trace.isEmpty {
             service.trace = trace
         }
         self.service = service
-        self.tool = try Self.tool(named: params.requiredString("name"), of: service)
+        self.tool = try MCPTool(named: params.requiredString("name"), of: service)
         self.progress = Progress(token: meta.member("progressToken"))
         guard self.progress.token.map(RPCMessage.isID) ?? true else {
             throw RPCError(.invalidParams, "'progressToken' must be an integer, or a string of at most 256 bytes")
@@ -70,13 +70,6 @@ struct MCPCall: Sendable {
         self.start = RunStart(
             agent: self.tool.agent.name, input: input, session: try meta.optionalString("meshnode/session"))
         self.start.id = runID
-    }
-
-    static func tool(named name: String, of service: AgentService) throws -> MCPTool {
-        do {
-            if let tool = MCPTool(try service.agent(name)) { return tool }
-        } catch let error as MeshError where error.code == .notFound {}
-        throw RPCError(.invalidParams, "there is no tool '\(name.prefix(64))'; tools/list has their names")
     }
 
     /// Not interrupted by a disconnect, which would leave a run whose id is unknown.
@@ -98,15 +91,20 @@ struct MCPCall: Sendable {
 }
 
 extension AgentService {
-    /// Gives a client's elicitation result to a run. Without an answer the run cannot go on, and is canceled.
-    func answer(_ question: Question, of run: String, withElicited result: JSONValue?) async throws {
-        guard let input = Elicitation(question: question).answer(in: result) else {
-            _ = try await self.cancel(run)
-            return
+    /// Gives a client's result to a run, and returns what is wrong with it, if anything. The question is then still open.
+    /// If the person refuses to answer, the run cannot go on, and is canceled.
+    func answer(_ form: Elicitation, of run: String, with result: JSONValue) async throws -> String? {
+        switch form.reply(in: result) {
+        case .malformed(let problem): return problem
+        case .refusal: _ = try await self.cancel(run)
+        case .answer(let input):
+            do {
+                _ = try await self.resume(run, with: Answer(input, by: self.caller.id), to: form.question.id)
+            } catch let error as MeshError where [.invalidArgument, .tooLarge, .conflict].contains(error.code) {
+                // After a conflict, someone else has answered first.
+                return error.code == .conflict ? nil : error.message
+            }
         }
-        // Someone else may have answered first.
-        do { _ = try await self.resume(run, with: Answer(input, by: self.caller.id), to: question.id) } catch let error
-            as MeshError where error.code == .conflict
-        {}
+        return nil
     }
 }

@@ -5,7 +5,7 @@ public import MeshAgents
 
 /// The agents as tools of an MCP server, over streamable HTTP. A request says which version of MCP it uses.
 public struct MCPRoutes: RouteGroup {
-    private static let statelessVersion = "2026-07-28"
+    private static let statelessVersion = MCPStatelessCall.version
     private static let metaPrefix = "io.modelcontextprotocol/"
     private static let capabilities: JSONValue = ["tools": [:]]
 
@@ -20,8 +20,10 @@ public struct MCPRoutes: RouteGroup {
     public func register(in routes: inout Routes) {
         routes.add(.post, "/mcp", label: "mcp", access: .invoke, options: .body) { request in
             let message: RPCMessage
-            do { message = try RPCMessage(request.body) } catch { return RPCError(wrapping: error).response() }
-            return try await Self.failing(id: message.method == nil ? nil : message.id) {
+            do throws(RPCError) { message = try RPCMessage(request.body) } catch {
+                return error.response(id: error.request)
+            }
+            return await Self.failing(id: message.method == nil ? nil : message.id) {
                 try await self.engine.checkAvailable()
                 return try await self.respond(to: message, request)
             }
@@ -32,7 +34,7 @@ public struct MCPRoutes: RouteGroup {
                     .methodNotAllowed, "method_not_allowed", "this server sends messages only in response to a POST",
                     headers: [.allow: "POST"])
             }
-            return try await Self.failing(id: nil) {
+            return await Self.failing(id: nil) {
                 try await MCPSession(id: id, service: request.agents(self.engine)).resume(after: event)
             }
         }
@@ -47,27 +49,19 @@ public struct MCPRoutes: RouteGroup {
         return .object(fields)
     }
 
-    private static func failing(id: JSONValue?, _ body: () async throws -> Response) async throws -> Response {
-        do { return try await body() } catch  where !RPCError.isUnexpected(error) {
-            return RPCError(wrapping: error).response(id: id ?? .null)
-        }
+    private static func failing(id: JSONValue?, _ body: () async throws -> Response) async -> Response {
+        do { return try await body() } catch { return RPCError(reporting: error).response(id: id ?? .null) }
     }
 
     private func respond(to message: RPCMessage, _ request: RoutedRequest) async throws -> Response {
         let service = request.agents(self.engine)
         let header = request.headers[.mcpVersion]
-        guard message.method != "initialize" else { return try self.initialize(message, service) }
         let declared = message.params["_meta"]?[Self.metaPrefix + "protocolVersion"]
-        let isStateless = declared != nil || header == Self.statelessVersion
-        let version = declared?.text ?? header ?? MCPSession.versions[0]
-        guard isStateless ? version == Self.statelessVersion : MCPSession.versions.contains(version) else {
-            let supported = [Self.statelessVersion] + MCPSession.versions
-            throw RPCError(
-                .unsupportedProtocolVersion,
-                "the protocol version '\(version.prefix(32))' is not supported; use \(Self.statelessVersion), "
-                    + "or 'initialize' with \(MCPSession.versions[0])",
-                data: ["supported": .array(supported.map(JSONValue.string)), "requested": "\(version.prefix(32))"])
+        if message.method == "initialize", declared.map({ MCPSession.versions.contains($0.text) }) ?? true {
+            return try self.initialize(message, service)
         }
+        let isStateless = declared != nil || header == Self.statelessVersion
+        if !isStateless, let header, !MCPSession.versions.contains(header) { throw Self.unsupported(header) }
         let streams = request.headers[.accept]?.contains(EventStream.contentType) == true
         do {
             guard !isStateless else { return try await self.respond(to: message, request.headers, streams, service) }
@@ -81,8 +75,20 @@ public struct MCPRoutes: RouteGroup {
         }
     }
 
-    private static func tools(of service: AgentService) -> JSONValue {
-        .array(service.agents().compactMap { MCPTool($0)?.json })
+    private static func unsupported(_ version: String) -> RPCError {
+        let supported = [Self.statelessVersion] + MCPSession.versions
+        return RPCError(
+            .unsupportedProtocolVersion,
+            "the protocol version '\(version.prefix(32))' is not supported; use \(Self.statelessVersion), "
+                + "or 'initialize' with \(MCPSession.versions[0])",
+            data: ["supported": .array(supported.map(JSONValue.string)), "requested": "\(version.prefix(32))"])
+    }
+
+    private static func tools(of service: AgentService, _ params: JSONValue) throws -> JSONValue {
+        guard try params.optionalString("cursor") == nil else {
+            throw RPCError(.invalidParams, "'cursor' is not from this server, which lists all tools on one page")
+        }
+        return .array(MCPTool.all(of: service).map { $1.json(named: $0) })
     }
 
     /// A client that names only `url` cannot show a form.
@@ -125,7 +131,8 @@ public struct MCPRoutes: RouteGroup {
         do {
             switch method {
             case "ping": return .json(RPCMessage.response(to: id, [:]))
-            case "tools/list": return .json(RPCMessage.response(to: id, ["tools": self.tools(of: service)]))
+            case "tools/list":
+                return .json(RPCMessage.response(to: id, ["tools": try self.tools(of: service, message.params)]))
             case "tools/call": return try await session.call(message.params, id: id, streams: streams)
             default: throw self.unknown(method)
             }
@@ -143,7 +150,7 @@ public struct MCPRoutes: RouteGroup {
         guard let method = message.method else { throw RPCError(.invalidRequest, "'method' must be a string") }
         guard let id = message.id else { return Response(status: .accepted) }
         let meta = message.params["_meta"] ?? [:]
-        guard meta[Self.metaPrefix + "protocolVersion"] != nil,
+        guard let version = meta[Self.metaPrefix + "protocolVersion"]?.string,
             let capabilities = meta[Self.metaPrefix + "clientCapabilities"], capabilities.object != nil
         else {
             throw RPCError(
@@ -151,14 +158,15 @@ public struct MCPRoutes: RouteGroup {
                 "'_meta' needs \(Self.metaPrefix)protocolVersion and \(Self.metaPrefix)clientCapabilities"
             )
         }
-        try Self.check(.mcpVersion, in: headers, is: Self.statelessVersion)
+        try Self.check(.mcpVersion, in: headers, is: version)
+        guard version == Self.statelessVersion else { throw Self.unsupported(version) }
         try Self.check(.mcpMethod, in: headers, is: method)
         var result: [String: JSONValue] = ["ttlMs": 5_000, "cacheScope": "private"]
         switch method {
         case "server/discover":
             result["supportedVersions"] = .array(([Self.statelessVersion] + MCPSession.versions).map(JSONValue.string))
             result["capabilities"] = Self.capabilities
-        case "tools/list": result["tools"] = Self.tools(of: service)
+        case "tools/list": result["tools"] = try Self.tools(of: service, message.params)
         case "tools/call":
             try Self.check(.mcpName, in: headers, is: message.params.requiredString("name"))
             return try await MCPStatelessCall(

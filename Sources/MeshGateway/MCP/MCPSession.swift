@@ -6,7 +6,7 @@ internal import MeshCore
 
 /// A session of MCP 2025-11-25 and earlier.
 ///
-/// Nothing is stored, so any node serves any request. The session's id holds what was negotiated, a run's id follows
+/// A session is not stored, so any node serves any request. The session's id holds what was negotiated, a run's id follows
 /// from the session and the request's id, and the id of an elicitation names its question. None of them grants access:
 /// the service checks who owns a run.
 struct MCPSession: Sendable {
@@ -20,7 +20,9 @@ struct MCPSession: Sendable {
         var text: String { Base64.encode(JSON.encode(self)) }
     }
 
-    static let versions = ["2025-11-25", "2025-06-18", "2025-03-26"]
+    static let versions = ["2025-11-25", "2025-06-18", "2025-03-26", "2024-11-05"]
+    /// A client that answers by itself would repeat a bad answer for ever.
+    private static let triesMax = 3
 
     let id: String
     let version: String
@@ -57,7 +59,9 @@ struct MCPSession: Sendable {
             snapshot = try await streams ? self.service.run(run) : self.service.endOrQuestion(of: run)
         } catch let error as MeshError where error.code == .conflict { throw reused }
         guard snapshot.agent == call.start.agent else { throw reused }
-        guard streams else { return .json(RPCMessage.response(to: id, Self.result(of: snapshot.view, call.tool))) }
+        guard streams else {
+            return .json(RPCMessage.response(to: id, try await self.result(of: snapshot.view, call.tool)))
+        }
         return self.stream(snapshot, call.tool, from: Position(request: id, progress: call.progress))
     }
 
@@ -68,7 +72,7 @@ struct MCPSession: Sendable {
             (0..<1 << 40).contains(position.progress.count)
         else { throw RPCError(.invalidRequest, "Last-Event-ID is not the id of an event") }
         let snapshot = try await self.service.run(self.run(of: position.request))
-        return self.stream(snapshot, try MCPCall.tool(named: snapshot.agent, of: self.service), from: position)
+        return self.stream(snapshot, try MCPTool(named: snapshot.agent, of: self.service), from: position)
     }
 
     /// The notification may overtake its request, so a run that is not found gets a moment to appear.
@@ -82,28 +86,42 @@ struct MCPSession: Sendable {
         }
     }
 
-    /// Takes the client's response to `elicitation/create`.
+    /// Takes the client's response to `elicitation/create`. The call's stream may be on another node, so a note tells it
+    /// of an answer that the run has not taken.
     func receive(_ response: RPCMessage) async throws {
-        guard let parts = response.id?.string?.split(separator: ".").map(String.init), parts.count == 3,
-            response.id == self.elicitationID(run: parts[0], question: parts[1])
+        guard let id = response.id?.string, case let parts = id.split(separator: ".").map(String.init),
+            parts.count >= 3, let tries = parts.count == 3 ? 0 : Int(parts[3]), 0..<Self.triesMax ~= tries,
+            id == self.elicitationID(run: parts[0], question: parts[1], tries: tries)
         else { throw RPCError(.invalidRequest, "this session has sent no request with this id") }
         let run = try await self.service.run(parts[0]).view
         guard let question = run.questions.first(where: { $0.id == parts[1] }) else { return }
-        do { try await self.service.answer(question, of: run.id, withElicited: response.result) } catch let error
-            as MeshError where error.code == .invalidArgument || error.code == .tooLarge
-        {
-            // The call's stream may be on another node, and would wait for ever.
-            _ = try await self.service.cancel(run.id)
-            throw RPCError(.invalidParams, "\(error.message); the call is canceled")
+        var (problem, isLast): (String?, Bool) = ("the client could not show the form", true)
+        if let result = response.result {
+            do {
+                problem = try await self.service.answer(self.form(question), of: run.id, with: result)
+                isLast = tries + 1 == Self.triesMax
+            } catch let error as AccessError where error.code == .forbidden { problem = error.message }
         }
+        guard let problem else { return }
+        try await self.service.leave(
+            note: ["problem": .string(problem), "last": .bool(isLast)], as: id, for: .seconds(3_600))
+        self.service.wakeReaders(of: run.id)
     }
 
-    private func elicitationID(run: String, question: String) -> JSONValue {
-        "\(run).\(question).\(digest(self.id, run, question).prefix(16))"
+    private func form(_ question: Question) -> Elicitation {
+        Elicitation(question: question, hasMultiSelect: self.version >= "2025-11-25")
     }
 
-    private static func result(of run: RunView, _ tool: MCPTool) -> JSONValue {
-        run.status.isFinal ? tool.result(of: run) : MCPTool.failure(MCPCall.waiting(run), run: run.id)
+    /// `tries` counts the earlier requests for this question.
+    private func elicitationID(run: String, question: String, tries: Int) -> String {
+        "\(run).\(question).\(digest(self.id, run, question).prefix(16))" + (tries == 0 ? "" : ".\(tries)")
+    }
+
+    private func result(of run: RunView, _ tool: MCPTool, problem: String? = nil) async throws -> JSONValue {
+        guard !run.status.isFinal else {
+            return try await tool.result(of: run, from: self.service, version: self.version)
+        }
+        return MCPTool.failure((problem.map { $0 + "; " } ?? "") + MCPCall.waiting(run), run: run.id)
     }
 
     private func stream(_ snapshot: RunHistory, _ tool: MCPTool, from start: Position) -> Response {
@@ -111,39 +129,61 @@ struct MCPSession: Sendable {
             do {
                 // Older clients fail on an event without data.
                 if self.version >= "2025-11-25" { try await stream.write("id: \(start.text)\nretry: 500\ndata: \n\n") }
-                let run = try await self.follow(snapshot, from: start, to: &stream)
-                try await stream.send(data: RPCMessage.response(to: start.request, Self.result(of: run, tool)))
+                let (run, problem) = try await self.follow(snapshot, from: start, to: &stream)
+                let result = try await self.result(of: run, tool, problem: problem)
+                try await stream.send(data: RPCMessage.response(to: start.request, result))
             } catch  where !Task.isCancelled {
                 try await stream.send(data: RPCError(wrapping: error).json(id: start.request))
             }
         }
     }
 
-    /// Returns the run when it has ended, or has a question that the client cannot ask.
+    /// Returns the run when it has ended, or has a question to which the client can get no valid answer.
     private func follow(_ snapshot: RunHistory, from start: Position, to stream: inout EventStream) async throws
-        -> RunView
+        -> (RunView, problem: String?)
     {
         let run = snapshot.view
-        guard !run.status.isFinal, self.canElicit || run.question == nil else { return run }
-        var position = start
+        guard !run.status.isFinal, self.canElicit || run.question == nil else { return (run, nil) }
+        var (position, lastProblem) = (start, String?.none)
+        let sent = run.questions.firstIndex { $0.id == start.question }.map { $0 + 1 } ?? 0
+        // The questions that were sent, and how often each was sent again.
+        var open = Dictionary(run.questions.prefix(sent).map { ($0.id, 0) }) { $1 }
         func send(_ message: JSONValue) async throws {
             try await stream.write("id: \(position.text)\ndata: \(message.json)\n\n")
         }
-        func ask(_ question: Question) async throws {
-            position.question = question.id
-            let id = self.elicitationID(run: run.id, question: question.id)
-            try await send(RPCMessage.request("elicitation/create", Elicitation(question: question).params(), id: id))
+        func ask(_ question: Question, tries: Int = 0, problem: String? = nil) async throws {
+            if tries == 0 { position.question = question.id }
+            open[question.id] = tries
+            let id = JSONValue.string(self.elicitationID(run: run.id, question: question.id, tries: tries))
+            try await send(
+                RPCMessage.request("elicitation/create", self.form(question).params(problem: problem), id: id))
         }
-        let sent = run.questions.firstIndex { $0.id == start.question }.map { $0 + 1 } ?? 0
+        func askAgain() async throws -> Bool {
+            guard !open.isEmpty else { return true }
+            let questions = try await self.service.lookUp(run.id, isWhole: false)?.view.questions ?? []
+            open = open.filter { entry in questions.contains { $0.id == entry.key } }
+            for question in questions {
+                guard let tries = open[question.id],
+                    let note = try await self.service.note(
+                        self.elicitationID(run: run.id, question: question.id, tries: tries))
+                else { continue }
+                guard note["last"] == false else {
+                    lastProblem = note["problem"]?.string
+                    return false
+                }
+                try await ask(question, tries: tries + 1, problem: note["problem"]?.string)
+            }
+            return true
+        }
         for question in run.questions.dropFirst(sent) { try await ask(question) }
         if self.canElicit || start.progress.token != nil {
-            try await self.service.follow(snapshot, id: run.id) { event in
+            try await self.service.follow(run.id, after: snapshot.eventCursor, idle: askAgain) { event in
                 if let message = position.progress.notification(of: event, in: run.id) { try await send(message) }
                 guard event.kind == .inputRequired, event.body.run == run.id else { return true }
                 if self.canElicit { try await ask(JSON.decode(Question.self, from: JSON.encode(event.body.data))) }
                 return self.canElicit
             }
         }
-        return try await self.service.endOrQuestion(of: run.id).view
+        return (try await self.service.endOrQuestion(of: run.id).view, lastProblem)
     }
 }

@@ -5,6 +5,8 @@ internal import MeshCore
 
 /// `tools/call` in MCP 2026-07-28. A question ends the request, and the client repeats it with the answer.
 struct MCPStatelessCall: Sendable {
+    static let version = "2026-07-28"
+
     private let call: MCPCall
     private let id: JSONValue
     private let params: JSONValue
@@ -19,6 +21,7 @@ struct MCPStatelessCall: Sendable {
         completing: @escaping @Sendable (JSONValue) -> JSONValue
     ) throws {
         self.call = try MCPCall(params, service: service)
+        _ = try params.optionalObject("inputResponses")
         (self.id, self.params, self.canElicit, self.complete) = (id, params, canElicit, completing)
     }
 
@@ -48,15 +51,19 @@ struct MCPStatelessCall: Sendable {
     }
 
     /// The state only refers to a run. The service checks who owns that, and the digest ties it to this call.
-    private func state(of run: String) -> String {
-        "\(run).\(digest(run, self.service.caller.id ?? "", self.call.start.agent, self.call.start.input.canonical))"
+    ///
+    /// - Parameter round: makes the state differ for each question; empty in that of an earlier release.
+    private func state(of run: String, round: String) -> String {
+        let (caller, start) = (self.service.caller.id ?? "", self.call.start)
+        return "\(run).\(digest(run + round, caller, start.agent, start.input.canonical))\(round)"
     }
 
     private func waitingRun() async throws -> RunView? {
         guard let state = try self.params.optionalString("requestState") else { return nil }
         let id = String(state.prefix { $0 != "." })
+        let round = String(state.dropFirst(id.count + 1).drop { $0 != "." })
         do {
-            if state == self.state(of: id) {
+            if state == self.state(of: id, round: round) {
                 let run = try await self.service.run(id).view
                 if run.agent == self.call.start.agent { return run }
             }
@@ -86,20 +93,24 @@ struct MCPStatelessCall: Sendable {
         do {
             for question in waiting?.questions ?? [] {
                 guard let response = self.params["inputResponses"]?[question.id] else { continue }
-                do { try await self.service.answer(question, of: id, withElicited: response) } catch let error
-                    as MeshError where error.code == .invalidArgument || error.code == .tooLarge
-                {
-                    problems[question.id] = error.message
-                }
+                problems[question.id] = try await self.service.answer(
+                    Elicitation(question: question), of: id, with: response)
             }
             try await meanwhile(id)
             run = try await self.service.endOrQuestion(of: id).view
+        } catch let error as AccessError where error.code == .forbidden {
+            throw MCPCall.Refusal(result: MCPTool.failure("\(error.message); run \(id) still needs input", run: id))
+        } catch let error as MeshError where waiting != nil && !Task.isCancelled {
+            // The client can repeat the call with the same state.
+            throw error
         } catch {
             // A disconnect is this version's way to cancel. This task may be cancelled already.
             Task { _ = try? await self.service.cancel(id) }
             throw error
         }
-        guard !run.status.isFinal else { return self.call.tool.result(of: run) }
+        guard !run.status.isFinal else {
+            return try await self.call.tool.result(of: run, from: self.service, version: Self.version)
+        }
         guard self.canElicit else {
             throw RPCError(
                 .missingClientCapability, MCPCall.waiting(run),
@@ -112,7 +123,8 @@ struct MCPStatelessCall: Sendable {
         }
         return [
             "resultType": "input_required", "inputRequests": .object(requests),
-            "requestState": .string(self.state(of: id)),
+            "requestState": .string(
+                self.state(of: id, round: ".\(digest(run.questions.map(\.id).joined()).prefix(8))")),
         ]
     }
 }

@@ -13,6 +13,7 @@ struct MCPTool: Sendable {
 
     /// A YAML agent without a schema takes any value, but a model should give it text.
     private var inputSchema: JSONValue {
+        if self.agent.isAsyaActor { return ["type": "object", "additionalProperties": true] }
         guard self.agent.inputSchema == [:], self.agent.kind == "Agent" else { return self.agent.inputSchema }
         return ["type": "string", "description": "The question or task for the agent."]
     }
@@ -27,9 +28,9 @@ struct MCPTool: Sendable {
         return schema["type"] == "object" ? schema : Self.wrapping(schema, as: "result", isRequired: true)
     }
 
-    var json: JSONValue {
+    func json(named name: String) -> JSONValue {
         JSONValue(present: [
-            "name": .string(self.agent.name),
+            "name": .string(name), "title": name == self.agent.name ? nil : .string(self.agent.name),
             "description": self.agent.description.isEmpty ? nil : .string(self.agent.description),
             "inputSchema": self.wrapsInput
                 ? Self.wrapping(self.inputSchema, as: "input", isRequired: self.needsInput) : self.inputSchema,
@@ -39,11 +40,15 @@ struct MCPTool: Sendable {
 
     /// Nil if a wrapped input is missing.
     func input(from arguments: JSONValue) -> JSONValue? {
-        self.wrapsInput ? arguments["input"] ?? (self.needsInput ? nil : .null) : arguments
+        // Callers of an earlier release wrap the payload of an Asya actor.
+        if self.agent.isAsyaActor, arguments.object?.count == 1, let payload = arguments["input"]?.object {
+            return .object(payload)
+        }
+        return self.wrapsInput ? arguments["input"] ?? (self.needsInput ? nil : .null) : arguments
     }
 
-    /// The result for a run that has ended.
-    func result(of run: RunView) -> JSONValue {
+    /// The result for a run that has ended, with the images that its tools have returned.
+    func result(of run: RunView, from service: AgentService, version: String) async throws -> JSONValue {
         guard run.status == .completed else {
             let cause = run.error.map { "failed with \($0.code): \($0)" }
             return Self.failure(
@@ -51,11 +56,40 @@ struct MCPTool: Sendable {
         }
         let output = run.output ?? .null
         let wraps = self.outputSchema != nil && self.agent.outputSchema["type"] != "object"
+        let images = try await service.toolFiles(of: run, origin: "", bytesMax: RunFile.bytesMax) {
+            $0.mediaType.hasPrefix("image/")
+        }
+        let parts = OutputPart.parts(of: output)
+        // Some clients give a model the structured result, and base64 is of no use to it.
+        let isStructured = self.outputSchema != nil || parts.allSatisfy { $0.file == nil }
         let structured: JSONValue? = wraps ? ["result": output] : output.object.map(JSONValue.object)
+        let content = (parts + images.map(OutputPart.file)).enumerated().map { index, part in
+            Self.content(part, uri: "meshnode://runs/\(run.id)/content/\(index)", version: version)
+        }
         return JSONValue(present: [
-            "content": [["type": "text", "text": .string(output.text)]], "structuredContent": structured,
-            "isError": false, "_meta": ["meshnode/run": .string(run.id)],
+            "content": .array(content), "structuredContent": isStructured ? structured : nil, "isError": false,
+            "_meta": ["meshnode/run": .string(run.id)],
         ])
+    }
+
+    /// Audio came with 2025-03-26, and links with 2025-06-18.
+    private static func content(_ part: OutputPart, uri: String, version: String) -> JSONValue {
+        switch part {
+        case .value(let value): return ["type": "text", "text": .string(value.text)]
+        case .file(let file):
+            let (type, kind) = (JSONValue.string(file.mediaType), String(file.mediaType.prefix { $0 != "/" }))
+            switch file.content {
+            case .base64(let data) where kind == "image" || kind == "audio" && version >= "2025-03-26":
+                return ["type": .string(kind), "data": .string(data), "mimeType": type]
+            case .base64(let data):
+                return [
+                    "type": "resource", "resource": ["uri": .string(uri), "mimeType": type, "blob": .string(data)],
+                ]
+            case .url(let url) where version >= "2025-06-18" && url.contains("://"):
+                return ["type": "resource_link", "uri": .string(url), "name": .string(file.name), "mimeType": type]
+            case .url(let url): return ["type": "text", "text": "\(file.name): \(url)"]
+            }
+        }
     }
 
     /// A result that tells the calling model what went wrong.

@@ -1,5 +1,6 @@
 internal import HTTPTypes
 internal import HummingbirdCore
+internal import Logging
 internal import MeshAPI
 
 /// A JSON-RPC error, with the HTTP status and headers that go with it.
@@ -31,12 +32,21 @@ struct RPCError: Error, Sendable {
     var data: JSONValue?
     var status: HTTPResponse.Status
     var headers: HTTPFields = [:]
+    /// The id of a request that was refused while it was read.
+    var request = JSONValue.null
 
     init(_ code: Code, _ message: String, data: JSONValue? = nil, status: HTTPResponse.Status? = nil) {
         self.code = code
         self.message = message
         self.data = data
         self.status = status ?? (code == .methodNotFound || code == .taskNotFound ? .notFound : .badRequest)
+    }
+
+    /// Whatever a handler threw. The cause of an internal error goes to the log, and not to the caller.
+    init(reporting error: any Error) {
+        self.init(wrapping: error)
+        guard self.code == .internalError else { return }
+        Logger(label: "http").error("request failed", metadata: ["error": "\(error)"])
     }
 
     /// Whatever a handler or the middleware threw.
@@ -67,20 +77,37 @@ struct RPCError: Error, Sendable {
         return ["jsonrpc": "2.0", "id": id, "error": error]
     }
 
-    func response(id: JSONValue = .null) -> Response {
+    func response(id: JSONValue) -> Response {
         .json(self.json(id: id), status: self.status, headers: self.headers)
     }
 
     /// The response to a failure on a path of A2A or MCP, or nil for any other path.
     static func response(to failure: HTTPFailure, at path: String) -> Response? {
-        let segments = path.split(separator: "/", maxSplits: 2)
+        self.response(to: failure, at: path, id: .null, headers: [:])
+    }
+
+    /// The same with the request's id. A refusal comes before the body is read, so a small body is read now.
+    static func response(to failure: HTTPFailure, for request: Request, _ exchange: Exchange) async -> Response? {
+        let segments = exchange.path.split(separator: "/")
+        var id = JSONValue.null
+        if segments == ["mcp"] || segments.count == 2 && segments[0] == "a2a",
+            [400, 401, 403, 429].contains(failure.status.code),
+            let body = try? await exchange.body.collect(upTo: 64 << 10, within: .seconds(1)),
+            let json = try? RPCMessage.object(in: body)
+        {
+            id = RPCMessage.id(in: json)
+        }
+        return self.response(to: failure, at: exchange.path, id: id, headers: request.headers)
+    }
+
+    private static func response(to failure: HTTPFailure, at path: String, id: JSONValue, headers: HTTPFields)
+        -> Response?
+    {
+        let segments = path.split(separator: "/")
         switch segments.first {
-        case "mcp": return RPCError(wrapping: failure).response()
-        case "a2a": return A2ABinding(id: segments.count > 2 ? nil : .null).response(failing: failure)
+        case "mcp": return RPCError(wrapping: failure).response(id: id)
+        case "a2a": return (segments.count > 2 ? A2ABinding(restFor: headers) : .rpc(id: id)).response(failing: failure)
         default: return nil
         }
     }
-
-    /// Whether `ErrorResponses` must get this error, so that it is logged.
-    static func isUnexpected(_ error: any Error) -> Bool { RPCError(wrapping: error).code == .internalError }
 }

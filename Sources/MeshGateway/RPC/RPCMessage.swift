@@ -1,3 +1,4 @@
+internal import HTTPTypes
 internal import MeshAPI
 internal import MeshAgents
 
@@ -5,6 +6,8 @@ internal import MeshAgents
 struct RPCMessage: Sendable {
     /// Leaves room for the envelope around the deepest input.
     private static let depthMax = AgentLimits.valueDepthMax + 8
+    /// Of a body, outside its strings. Only files justify a larger body, and parsed values take far more memory.
+    private static let structureBytesMax = 1 << 20
 
     /// Nil for a notification.
     let id: JSONValue?
@@ -15,27 +18,39 @@ struct RPCMessage: Sendable {
     /// Of a response that is no error.
     let result: JSONValue?
 
-    init(_ body: [UInt8]) throws(RPCError) {
+    /// An error has the request's id if that can be read.
+    init(_ body: [UInt8], allowsNullID: Bool = false) throws(RPCError) {
         let json = try Self.object(in: body)
-        guard json["jsonrpc"] == "2.0" else { throw RPCError(.invalidRequest, #"'jsonrpc' must be "2.0""#) }
+        func invalid(_ code: RPCError.Code, _ message: String) -> RPCError {
+            var error = RPCError(code, message)
+            error.request = Self.id(in: json)
+            return error
+        }
+        guard json["jsonrpc"] == "2.0" else { throw invalid(.invalidRequest, #"'jsonrpc' must be "2.0""#) }
         (self.id, self.method, self.result) = (json["id"], json["method"]?.string, json["result"])
-        guard self.id.map(Self.isID) ?? true else {
-            throw RPCError(.invalidRequest, "'id' must be an integer, or a string of at most 256 bytes")
+        guard self.id.map({ Self.isID($0) || allowsNullID && $0 == .null }) ?? true else {
+            throw invalid(.invalidRequest, "'id' must be an integer, or a string of at most 256 bytes")
         }
         guard self.method != nil || self.id != nil && (self.result ?? json["error"]) != nil else {
-            throw RPCError(.invalidRequest, "'method' must be a string")
+            throw invalid(.invalidRequest, "'method' must be a string")
         }
         self.params = json.member("params") ?? [:]
-        guard self.params.object != nil else { throw RPCError(.invalidRequest, "'params' must be an object") }
+        guard self.params.object != nil else { throw invalid(.invalidParams, "'params' must be an object") }
+    }
+
+    /// The id for an error. That of a response is the server's own, and must not come back.
+    static func id(in json: JSONValue) -> JSONValue {
+        guard let id = json["id"], Self.isID(id) || id.double != nil,
+            json["method"] != nil || (json["result"] ?? json["error"]) == nil
+        else { return .null }
+        return id
     }
 
     static func isID(_ value: JSONValue) -> Bool { value.integer != nil || value.string?.utf8.count ?? .max <= 256 }
 
     /// The JSON object in a request's body.
     static func object(in body: [UInt8]) throws(RPCError) -> JSONValue {
-        guard !self.isTooDeep(body) else {
-            throw RPCError(.invalidRequest, "the body is nested more than \(self.depthMax) levels deep")
-        }
+        try self.checkStructure(of: body)
         guard let json = try? JSON.decode(JSONValue.self, from: body) else {
             throw RPCError(.parse, "the body is not valid JSON in UTF-8")
         }
@@ -46,9 +61,10 @@ struct RPCMessage: Sendable {
     }
 
     /// Checked before decoding, which is recursive.
-    private static func isTooDeep(_ body: [UInt8]) -> Bool {
-        var (depth, isInString, isEscaped) = (0, false, false)
+    private static func checkStructure(of body: [UInt8]) throws(RPCError) {
+        var (depth, size, isInString, isEscaped) = (0, 0, false, false)
         for byte in body {
+            if !isInString { size += 1 }
             switch byte {
             case _ where isEscaped: isEscaped = false
             case UInt8(ascii: "\""): isInString.toggle()
@@ -57,9 +73,15 @@ struct RPCMessage: Sendable {
             case UInt8(ascii: "]"), UInt8(ascii: "}"): depth -= 1
             default: break
             }
-            if depth > self.depthMax { return true }
+            guard depth <= self.depthMax else {
+                throw RPCError(.invalidRequest, "the body is nested more than \(self.depthMax) levels deep")
+            }
+            guard size <= self.structureBytesMax else {
+                throw RPCError(
+                    .invalidRequest, "the body has more than 1 MiB outside its strings; send large data as a file",
+                    status: .contentTooLarge)
+            }
         }
-        return false
     }
 
     static func response(to id: JSONValue, _ result: JSONValue) -> JSONValue {
@@ -99,6 +121,29 @@ extension JSONValue {
                 .invalidParams, "'\(name)' must be a whole number from \(range.lowerBound) to \(range.upperBound)")
         }
         return number
+    }
+
+    /// Also reads `true` and `false` in a string, as a query has them.
+    func optionalBool(_ name: String) throws(RPCError) -> Bool? {
+        guard let value = self.member(name) else { return nil }
+        guard let flag = value.bool ?? value.string.flatMap({ Bool($0) }) else {
+            throw RPCError(.invalidParams, "'\(name)' must be true or false")
+        }
+        return flag
+    }
+
+    func optionalObject(_ name: String) throws(RPCError) -> JSONValue? {
+        guard let value = self.member(name) else { return nil }
+        guard value.object != nil else { throw RPCError(.invalidParams, "'\(name)' must be an object") }
+        return value
+    }
+
+    func optionalStrings(_ name: String) throws(RPCError) -> JSONValue? {
+        guard let value = self.member(name) else { return nil }
+        guard value.array?.allSatisfy({ $0.string != nil }) == true else {
+            throw RPCError(.invalidParams, "'\(name)' must be a list of strings")
+        }
+        return value
     }
 
     /// Whether this JSON Schema names the type, alone or among others.
