@@ -96,7 +96,7 @@ public final class RocksStorage: Storage {
     }
 
     /// Leaves no file with a value that was deleted or overwritten, or with an entry that was dropped, before this call.
-    /// Reports false if the disk lacks room for that. Not during a call of `reclaimSpace`.
+    /// Reports false if the disk lacks room for that.
     public func purge(freeBytes: Int, done: @escaping @Sendable (_ hasPurged: Bool) -> Void) {
         let purge = Reclaimer.Request(occasion: .purge, freeBytes: freeBytes, done: done)
         // On a busy node, one pass keeps the journal's segment that was open during its flush.

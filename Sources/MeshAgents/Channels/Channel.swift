@@ -6,12 +6,22 @@ internal import MeshModels
 
 /// One element of an agent's `spec.channels`: a service that posts signed messages to the mesh, and gets the answers.
 struct Channel: Sendable, Decodable {
-    enum Kind: String, Sendable { case webhook, whatsapp }
+    enum Kind: String, Sendable {
+        case webhook, whatsapp
+
+        /// Of the route that names no agent.
+        static let sharedPrefix = "wa_"
+
+        /// What the names of senders' sessions begin with. The first is that of the agent's own route.
+        var sessionPrefixes: [String] { [self.rawValue + "_"] + (self == .whatsapp ? [Self.sharedPrefix] : []) }
+    }
 
     struct Message: Sendable {
         var id: String
         var sender: String
         var text: String
+        /// One of several conversations of the sender.
+        var session: String?
     }
 
     let kind: Kind
@@ -68,7 +78,11 @@ struct Channel: Sendable, Decodable {
                 .invalidArgument, "the body is not a message",
                 hint: #"send {"id": "1", "sender": "ann", "text": "Hello"}"#)
         }
-        return [Message(id: id, sender: sender, text: text)]
+        let sessions = ["session", "session_id", "sessionId"].compactMap { json?[$0] }.filter { $0 != .null }
+        guard sessions.allSatisfy({ $0.string != nil && $0 == sessions.first }) else {
+            throw MeshError(.invalidArgument, "a message names at most one session, as a string")
+        }
+        return [Message(id: id, sender: sender, text: text, session: sessions.first?.string)]
     }
 
     /// The key of a message's run. No `Idempotency-Key` has a line feed, so only a channel can start such a run.

@@ -21,7 +21,7 @@ public struct ChannelInbox: Sendable {
                 hint: "give an agent spec.channels, and use /v1/agents/NAME/channels/TYPE/webhook")
         }
         (self.agent, self.channel) = found[0]
-        self.sessionPrefix = agent == nil ? "wa_" : type + "_"
+        self.sessionPrefix = agent == nil ? Channel.Kind.sharedPrefix : self.channel.kind.sessionPrefixes[0]
         self.service = service
     }
 
@@ -57,9 +57,11 @@ public struct ChannelInbox: Sendable {
                 "type": .string(self.channel.kind.rawValue), "id": .string(message.id),
                 "sender": .string(message.sender),
             ]
-            let start = RunStart(
+            var start = RunStart(
                 agent: self.agent, input: .string(message.text), variables: ["channel": origin],
-                session: self.sessionPrefix + message.sender, idempotencyKey: key)
+                session: self.sessionPrefix + message.sender + (message.session.map { ":" + $0 } ?? ""),
+                idempotencyKey: key)
+            start.user = self.service.user(message.sender)
             runs.append(try await self.service.start(start))
         }
         return runs

@@ -46,9 +46,7 @@ struct AgentMemory: Sendable {
         if let semantic = self.spec.semantic {
             recall.semantic = try await Self.step("recall", in: run) { _ in
                 let found = try await self.environment.memory().collection(semantic, of: run.agent).search(
-                    query, scope: semantic.scope(agent: run.agent, session: run.session, owner: run.owner),
-                    limit: 2 * semantic.resultsMax
-                )
+                    query, among: semantic.scope(of: run).recalled, limit: 2 * semantic.resultsMax)
                 var seen: Set<String> = []
                 let distinct = found.filter { $0.score >= semantic.threshold && seen.insert($0.content).inserted }
                 return Array(distinct.prefix(semantic.resultsMax))
@@ -56,10 +54,7 @@ struct AgentMemory: Sendable {
         }
         if let episodic = self.spec.episodic, episodic.recalled > 0, run.session != nil || !episodic.isPerSession {
             recall.episodes = try await Self.step("episodes", in: run) { _ -> [Episode] in
-                var query = EpisodeQuery(limit: episodic.recalled)
-                query.session = episodic.isPerSession ? run.session : nil
-                return try await self.environment.memory().owned(by: run.owner).episodes(of: run.agent, query).episodes
-                    .reversed()
+                try await self.episodes(episodic.recalled, isPerSession: episodic.isPerSession, in: run)
             }
         }
         if let knowledge = self.spec.knowledge {
@@ -71,6 +66,20 @@ struct AgentMemory: Sendable {
             }
         }
         return recall
+    }
+
+    /// The oldest first.
+    private func episodes(_ count: Int, isPerSession: Bool, in run: RunContext) async throws -> [Episode] {
+        var query = EpisodeQuery(limit: count)
+        (query.user, query.isAnonymous) = (run.endUser?.name, run.endUser == nil)
+        let memory = try self.environment.memory().owned(by: run.owner)
+        var found = isPerSession ? [] : try await memory.episodes(of: run.agent, query).episodes
+        // A user's log lacks what the session recorded before it had a user.
+        if run.session != nil, isPerSession || query.user != nil {
+            query.session = run.session
+            found += try await memory.episodes(of: run.agent, query).episodes.filter { isPerSession || $0.user == nil }
+        }
+        return found.prefix(count).reversed()
     }
 
     /// A summary is a system message in the conversation. It covers all but the last `kept` exchanges before it.
@@ -104,10 +113,13 @@ struct AgentMemory: Sendable {
             let passages = [("User", question), ("Assistant", answer)].flatMap { role, text in
                 chunker.chunks(of: text).prefix(Self.passagesPerMessage).map { "\(role): \($0)" }
             }
-            try await self.environment.memory().collection(semantic, of: run.agent).store(
-                passages, source: run.id,
-                scope: semantic.scope(agent: run.agent, session: run.session, owner: run.owner),
-                metadata: run.session.map { ["session": .string($0)] } ?? [:])
+            let (memory, scope) = (try self.environment.memory(), semantic.scope(of: run))
+            if let user = run.endUser {
+                try await memory.log(of: user, at: run.agent).send(
+                    .assign(user: user.key, external: semantic.store != nil))
+            }
+            try await memory.collection(semantic, of: run.agent).store(
+                passages, source: run.id, scope: scope.name, metadata: scope.metadata)
         }
     }
 
@@ -116,7 +128,7 @@ struct AgentMemory: Sendable {
         let calls = run.remembered.flatMap { $0.toolCalls ?? [] }
         try await Self.optionalStep("episode", in: run) {
             let episode = Episode(
-                run: run.id, session: run.session, time: wallTime(wallClock()), type: type,
+                run: run.id, session: run.session, user: run.endUser?.name, time: wallTime(wallClock()), type: type,
                 input: input.clipped(to: Self.episodeTextLength), output: output.clipped(to: Self.episodeTextLength),
                 tools: Array(Set(calls.map { $0.name.clipped(to: 64) }).sorted().prefix(64)))
             try await self.environment.memory().owned(by: run.owner).record(episode, of: run.agent)

@@ -5,6 +5,7 @@ internal import MeshCore
 public struct Episode: Codable, Sendable {
     var run: String
     var session: String?
+    var user: String?
     /// RFC 3339, in UTC.
     var time: String
     /// `completed` or `failed`.
@@ -18,6 +19,9 @@ public struct Episode: Codable, Sendable {
 /// Selects episodes. Unset fields match all.
 public struct EpisodeQuery: Sendable {
     public var session: String?
+    public var user: String?
+    /// Leaves out the episodes of end users.
+    var isAnonymous = false
     public var type: String?
     /// The start of an RFC 3339 time in UTC.
     public var since: String?
@@ -31,6 +35,9 @@ public struct EpisodeQuery: Sendable {
 
     fileprivate func matches(_ episode: Episode) -> Bool {
         guard self.type ?? episode.type == episode.type, episode.time >= self.since ?? "" else { return false }
+        guard episode.user == nil || !self.isAnonymous && self.user ?? episode.user == episode.user else {
+            return false
+        }
         guard let text = self.text?.lowercased() else { return true }
         return (episode.tools + [episode.input, episode.output]).contains { $0.lowercased().contains(text) }
     }
@@ -47,13 +54,16 @@ extension MemoryService {
     private static let scannedMax = 4_096
 
     public func episodes(of agent: String, _ query: EpisodeQuery) async throws -> EpisodePage {
-        let log = try self.episodeLog(of: agent, session: query.session)
+        var log = try self.episodeLog(of: agent, session: query.session)
+        if let user = query.user, query.session == nil {
+            log = self.log(of: EndUser(user, owner: self.owner), at: agent)
+        }
         let record = try await log.record()
         var (page, seen) = (EpisodePage(), Set<String>())
         var end = min(max(0, query.before ?? .max), record.log.count)
-        let floor = max(0, end - Self.scannedMax)
+        let (floor, last) = (max(0, end - Self.scannedMax), end)
         while end > floor, page.episodes.count < query.limit {
-            let start = max(floor, end - (seen.isEmpty ? query.limit : 256))
+            let start = max(floor, end - (end == last ? query.limit : 256))
             var entries: [[UInt8]] = []
             while start + entries.count < end {
                 let read = try await log.page(from: start + entries.count, of: record)
@@ -61,33 +71,59 @@ extension MemoryService {
                 entries += read.prefix(end - start - entries.count)
             }
             for entry in entries.reversed() where page.episodes.count < query.limit {
-                let episode = try JSON.decode(Episode.self, from: entry)
-                if seen.insert(episode.run).inserted, query.matches(episode) { page.episodes.append(episode) }
                 end -= 1
+                guard let episode = try JSON.decode(Episode?.self, from: entry) else { continue }
+                if seen.insert(episode.run).inserted, query.matches(episode) { page.episodes.append(episode) }
             }
         }
         page.next = end > 0 ? end : nil
         return page
     }
 
-    /// Deletes the agent's log, or a session's.
+    /// Deletes the episodes of the agent, or those of one session. Sessions keep their copies of the former.
     public func clearEpisodes(of agent: String, session: String?) async throws {
+        var (query, users) = (EpisodeQuery(limit: Self.scannedMax), Set<String>())
+        query.session = session
+        repeat {
+            let page = try await self.episodes(of: agent, query)
+            users.formUnion(page.episodes.compactMap(\.user))
+            query.before = page.next
+        } while query.before != nil
+        let copies = users.map { self.log(of: EndUser($0, owner: self.owner), at: agent) }
+        if let session {
+            // Members of earlier releases cannot read a log with erased entries.
+            let isUpgraded = (self.actors.mesh as? any PartitionedMesh)?.usesPartitionKeys == true
+            for log in try copies + [self.episodeLog(of: agent, session: nil)] where isUpgraded {
+                try await self.actors.forget("session", session, inLog: log.path)
+            }
+        } else {
+            for log in copies { try await log.send(.empty) }
+        }
         try await self.episodeLog(of: agent, session: session).send(.clear)
     }
 
-    /// A session has its own copy of its episodes, so that recalling them scans nothing.
+    /// A session and an end user have their own copies of their episodes, so that recalling them scans nothing.
     func record(_ episode: Episode, of agent: String) async throws {
+        if let user = episode.user.map({ EndUser($0, owner: self.owner) }) {
+            try await self.log(of: user, at: agent).send(.assign(user: user.key, external: false))
+            try await self.log(of: user, at: agent).append(episode)
+        }
         for session in Set([nil, episode.session]) {
             try await self.episodeLog(of: agent, session: session).append(episode)
         }
     }
 
-    private func episodeLog(of agent: String, session: String?) throws -> MemoryLog {
+    func log(of user: EndUser, at agent: String) -> MemoryLog {
+        MemoryLog(actors: self.actors, path: SystemPath.episodes(of: agent, user: user))
+    }
+
+    func episodeLog(of agent: String, session: String?) throws -> MemoryLog {
         guard AgentSpec.isName(agent) else { throw MeshError(.notFound, "there is no agent '\(agent.prefix(64))'") }
         let path = try session.map {
             SystemPath.episodes(ofSession: try AgentService.path(ofSession: $0, agent: agent, owner: self.owner))
         }
-        let owned = self.owner.map { SystemPath.memory("episodes", agent, digest($0)) }
-        return MemoryLog(actors: self.actors, path: path ?? owned ?? SystemPath.memory("episodes", agent))
+        return MemoryLog(
+            actors: self.actors,
+            path: path ?? SystemPath.episodes(of: agent, ownerDigest: self.owner.map { digest($0) }))
     }
 }

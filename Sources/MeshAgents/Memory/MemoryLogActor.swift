@@ -12,6 +12,12 @@ struct MemoryLogActor: CommandActor {
         case read(from: Int?)
         /// Replaces entries by `erased`.
         case erase(generation: String, indexes: [Int])
+        /// Erases the entries whose member has this text, here and in the segments. Answers the segments' paths.
+        case forget(member: String, value: String, fromSegment: Int? = nil)
+        /// Makes this the log of the end user with this key. `external` notes memories in an external store.
+        case assign(user: String, external: Bool)
+        /// Like `clear`, but the log stays its user's.
+        case empty
         case clear
     }
 
@@ -20,6 +26,10 @@ struct MemoryLogActor: CommandActor {
         /// Differs after the log has been cleared.
         var generation = ""
         var log = SegmentedLog()
+        var user: String?
+        var hasExternal: Bool?
+
+        private enum CodingKeys: String, CodingKey { case generation, log, user, hasExternal }
     }
 
     static let erased = Array("null".utf8)
@@ -46,7 +56,30 @@ struct MemoryLogActor: CommandActor {
                     turn.state[SegmentedLog.key(index)] = Self.erased
                 }
             }
+        case .forget(let member, let value, let first):
+            if first == nil { SegmentedLog.forget(member, value, in: &turn) }
+            let rest = record.log.segmentPaths.dropFirst(max(0, first ?? 0))
+            for segment in rest.prefix(Self.erasuresMax) {
+                turn.tell(segment, SegmentActor.Command.forget(member: member, value: value))
+            }
+            if rest.count > Self.erasuresMax {
+                turn.tell(
+                    turn.path,
+                    Command.forget(member: member, value: value, fromSegment: rest.startIndex + Self.erasuresMax))
+            }
+            turn.reply(rest.map(\.description))
+        case .assign(let user, let external):
+            if record.user == nil { turn.trace(user: user) }
+            (record.user, record.hasExternal) = (user, external ? true : record.hasExternal)
+            turn.store(record, as: Self.key)
+        case .empty:
+            record.log.removeSegments(in: &turn)
+            turn.removeState()
+            if record.user != nil {
+                turn.store(Record(user: record.user, hasExternal: record.hasExternal), as: Self.key)
+            }
         case .clear:
+            if let user = record.user { turn.removeTrace(user: user) }
             record.log.removeSegments(in: &turn)
             turn.removeState()
         }

@@ -32,14 +32,29 @@ public struct MemoryService: Sendable {
 
     /// The passages of an agent's semantic memory that are nearest to `query`, whatever their score.
     public func search(_ query: String, ofAgent agent: String, session: String?, limit: Int) async throws -> [Passage] {
+        try await self.search(query, ofAgent: agent, session: session, user: nil, limit: limit)
+    }
+
+    /// The same among the passages of an end user. With a session, only among those that it has stored.
+    public func search(_ query: String, ofAgent agent: String, session: String?, user: String?, limit: Int)
+        async throws -> [Passage]
+    {
         let semantic = try self.semantic(of: agent)
-        return try await self.collection(semantic, of: agent).search(
-            query, scope: semantic.scope(agent: agent, session: session, owner: self.owner), limit: limit)
+        var filters = MemoryScope(
+            agent, isPerSession: semantic.isPerSession == true, session: session, owner: self.owner,
+            user: user.map { EndUser($0, owner: self.owner) }
+        ).recalled
+        filters[0].metadata["session"] = session
+        return try await self.collection(semantic, of: agent).search(query, among: filters, limit: limit)
     }
 
     /// Deletes what one run has added to an agent's semantic memory, or all of it, whatever the owner.
     public func forget(run: String?, ofAgent agent: String) async throws {
         try await self.collection(self.semantic(of: agent), of: agent).remove(source: run)
+    }
+
+    func log(ofSemantic agent: String) -> MemoryLog {
+        MemoryLog(actors: self.actors, path: SystemPath.memory("semantic", agent))
     }
 
     func collection(_ semantic: MemorySpec.Semantic, of agent: String) -> VectorCollection {

@@ -32,10 +32,10 @@ struct MemorySpec: Sendable {
             self.isPerSession = try fields.choice("scope", among: ["agent", "session"]).map { $0 == "session" }
         }
 
-        /// A run recalls only what runs with the same scope have stored.
-        func scope(agent: String, session: String?, owner: String?) -> String {
-            // No agent's name has a colon.
-            (owner.map { digest($0) + ":" } ?? "") + (self.isPerSession == true ? "\(agent)/\(session ?? "")" : agent)
+        func scope(of run: RunContext) -> MemoryScope {
+            MemoryScope(
+                run.agent, isPerSession: self.isPerSession == true, session: run.session, owner: run.owner,
+                user: run.endUser)
         }
     }
 
@@ -59,6 +59,15 @@ struct MemorySpec: Sendable {
                 try fields.integer("recall", in: 0...20) ?? 5,
                 try fields.choice("scope", among: ["agent", "session"]) != "agent"
             )
+        }
+        let shared =
+            "is shared between all sessions of one caller, unless their runs name a 'user'; "
+            + "set 'scope: session' if they belong to different people"
+        if let semantic = self.semantic, try !(semantic.isPerSession ?? spec.has("channels")) {
+            memory?.warn("semantic", shared)
+        }
+        if let episodic = self.episodic, !episodic.isPerSession, episodic.recalled > 0 {
+            memory?.warn("episodic", shared)
         }
         if let fields = try spec.section("knowledge") {
             try fields.ignoreUnsupported("bundle")

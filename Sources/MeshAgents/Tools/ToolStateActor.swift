@@ -8,12 +8,13 @@ struct ToolStateActor: CommandActor {
         /// Answers 0 if the call may go ahead, and otherwise the milliseconds until one may. A repeat counts once.
         case admit(call: String, limit: RateLimit)
         case read
-        case write(JSONValue, milliseconds: UInt64)
+        /// `user` is the key of the end user that the value belongs to.
+        case write(JSONValue, milliseconds: UInt64, user: String? = nil)
         case remove
         case expire
     }
 
-    private static let (valueKey, endKey) = ("value", "end")
+    private static let (valueKey, endKey, userKey) = ("value", "end", "user")
 
     func handle(_ command: Command, in turn: inout ActorTurn) throws(MeshError) {
         turn.reply(true)
@@ -27,17 +28,26 @@ struct ToolStateActor: CommandActor {
             self.keep(calls, for: limit.milliseconds, in: &turn)
             turn.reply(0)
         case .read: turn.reply(try turn.load(Self.valueKey, as: JSONValue.self))
-        case .write(let value, let milliseconds): self.keep(value, for: milliseconds, in: &turn)
+        case .write(let value, let milliseconds, let user):
+            self.keep(value, for: milliseconds, in: &turn)
+            guard let user else { return }
+            turn.store(user, as: Self.userKey)
+            turn.trace(user: user)
         case .remove:
-            turn.removeState()
+            try self.remove(in: &turn)
             turn.cancelTimer(Self.endKey)
         case .expire:
             // A write may have overtaken the timer's message.
             guard let end = try turn.load(Self.endKey, as: UInt64.self), end > turn.now else {
-                return turn.removeState()
+                return try self.remove(in: &turn)
             }
             turn.setTimer(Self.endKey, after: end - turn.now, Command.expire)
         }
+    }
+
+    private func remove(in turn: inout ActorTurn) throws(MeshError) {
+        if let user = try turn.load(Self.userKey, as: String.self) { turn.removeTrace(user: user) }
+        turn.removeState()
     }
 
     private func keep(_ value: some Encodable, for milliseconds: UInt64, in turn: inout ActorTurn) {

@@ -1,7 +1,7 @@
 internal import MeshAPI
 internal import MeshCore
 
-/// Counts the tokens that each caller with a budget has used today, in the whole mesh.
+/// Counts the tokens that each caller or end user with a budget has used today, in the whole mesh.
 struct TokenBudgets: Sendable {
     static let day: UInt64 = 86_400_000
 
@@ -26,7 +26,45 @@ struct TokenBudgets: Sendable {
     }
 }
 
-/// One caller's count. Both commands answer today's total.
+/// One daily limit.
+private struct TokenAccount {
+    /// What `TokenBudgets` counts it under.
+    var id: String
+    var name: String
+    var limit: Int
+
+    /// The owner's, and its end user's, as far as they have a limit.
+    static func all(owner: String?, _ ownerLimit: Int?, user: String?, _ userLimit: Int?) -> [TokenAccount] {
+        guard let owner else { return [] }
+        var accounts = ownerLimit.map { [TokenAccount(id: owner, name: owner, limit: $0)] } ?? []
+        if let user, let userLimit {
+            // No owner's id has a line feed.
+            let id = "user\n" + EndUser(user, owner: owner).key
+            accounts.append(TokenAccount(id: id, name: "the user '\(user.prefix(64))'", limit: userLimit))
+        }
+        return accounts
+    }
+}
+
+extension AgentService {
+    private func accounts(of user: String?) -> [TokenAccount] {
+        TokenAccount.all(owner: self.caller.id, self.caller.tokensPerDay, user: user, self.caller.userTokensPerDay)
+    }
+
+    /// Throws if the caller or its end user has used up today's tokens.
+    public func checkBudget(of user: String?) async throws {
+        for account in self.accounts(of: user) where try await self.budgets.used(by: account.id) >= account.limit {
+            throw TokenBudgets.error(account.name, account.limit)
+        }
+    }
+
+    /// Counts tokens that were used outside a run against the budgets of the caller and its end user.
+    public func charge(tokens: Int, for user: String?) async {
+        for account in self.accounts(of: user) { _ = await self.budgets.charge(tokens, to: account.id) }
+    }
+}
+
+/// One account's count. Both commands answer today's total.
 struct BudgetActor: CommandActor {
     enum Command: Codable, Sendable {
         case read
@@ -67,21 +105,26 @@ struct BudgetActor: CommandActor {
 }
 
 extension Attempt {
-    /// Counts a step against its owner's budget, and stops the run if that is exceeded.
+    /// Counts a step against the budgets of its owner and its end user, and stops the run if one is exceeded.
     func charge(_ command: RunActor.Command) async throws {
         let step: StepEnd
         switch command {
         case .end(_, let end), .record(_, _, _, let end, _): step = end
         default: return
         }
-        guard case let record = self.record, let owner = record.owner, let limit = record.tokensPerDay else { return }
+        let record = self.record
+        let accounts = TokenAccount.all(
+            owner: record.owner, record.tokensPerDay, user: record.tags?.user, record.tags?.userTokensPerDay)
+        guard !accounts.isEmpty else { return }
         // A model call that was canceled reports no usage.
         let estimate = step.error == .canceled ? (step.text?.utf8.count ?? 0) / 4 : 0
         let tokens = max(estimate, step.usage.map { $0.tokensIn &+ $0.tokensOut } ?? 0)
-        guard tokens > 0, let total = await self.service.budgets.charge(tokens, to: owner), total > limit else {
-            return
+        var exceeded: TokenAccount?
+        for account in accounts where tokens > 0 {
+            if await self.service.budgets.charge(tokens, to: account.id) ?? 0 > account.limit { exceeded = account }
         }
-        let error = TokenBudgets.error(owner, limit)
+        guard let exceeded else { return }
+        let error = TokenBudgets.error(exceeded.name, exceeded.limit)
         let stop = RunActor.Command.fail(AgentError(error.code.rawValue, error.message, hint: error.hint))
         _ = try await self.actors.call(SystemPath.run(self.id), stop, as: Ignored.self)
     }

@@ -21,7 +21,7 @@ extension AgentService {
         }
         let takesOver = step == nil || history.record.open?.stall != nil
         if takesOver { try self.checkCanHandOver(history) }
-        try await self.engine.service(forOwnerOf: history.record).checkBudget()
+        try await self.engine.service(forOwnerOf: history.record).checkBudget(of: history.record.tags?.user)
         let retry = self.id(ofRetryOf: history.id)
         let parent = takesOver && history.record.open != nil ? history.record.parent : nil
         var lineage = Lineage(forkedFrom: history.id)

@@ -3,9 +3,15 @@ internal import MeshCore
 
 // A new message to a session that has an open run.
 extension AgentService {
-    /// A session takes no new message while its run needs input, or while its queue is full.
-    func checkSessionTakesMessages(at path: ActorPath, from id: String, onBusy: RunStart.OnBusy) async throws {
-        let gate = try await self.gate(at: path)
+    /// A session takes no message of another user, and none while its run needs input or its queue is full.
+    func checkSessionTakes(_ start: RunStart, as id: String, at path: ActorPath) async throws {
+        let (gate, onBusy) = (try await self.gate(at: path), start.onBusy)
+        if let user = gate.user?.name {
+            guard start.user ?? user == user else { throw MeshError.sessionOfAnotherUser }
+            if start.user == nil, self.caller.userTokensPerDay != nil, try await self.record(of: id) == nil {
+                try await self.checkBudget(of: user)
+            }
+        }
         if gate.waitingCount >= GateActor.sessionWaitingMax, try await self.record(of: id) == nil {
             throw MeshError(
                 .overloaded, "\(gate.waitingCount) runs already wait for this session",
@@ -27,10 +33,11 @@ extension AgentService {
     }
 
     /// Returns once the run has its place in the session.
-    func enter(_ session: ActorPath, as id: String, onBusy: RunStart.OnBusy) async throws {
-        guard onBusy != .reject else { return try await self.awaitAdmission(of: id) }
-        _ = try await self.actors.call(session, GateActor.Command.enter(run: id, capacity: 1), as: Ignored.self)
-        guard onBusy == .interrupt else { return }
+    func enter(_ session: ActorPath, with start: RunStart, as id: String) async throws {
+        guard start.onBusy != .reject else { return try await self.awaitAdmission(of: id) }
+        let command = GateActor.Command.enter(run: id, capacity: 1, user: self.endUser(start.user))
+        _ = try await self.actors.call(session, command, as: Ignored.self)
+        guard start.onBusy == .interrupt else { return }
         let running = try await self.gate(at: session).running
         let queue = try await running + self.actors.call(session, GateActor.Command.readQueue, as: [String].self).answer
         // Newest first, so that none of them begins. If this run is in neither reading, it has just been admitted.
@@ -50,7 +57,7 @@ extension AgentService {
         throw MeshError(.conflict, error.message, hint: error.hint)
     }
 
-    private func gate(at path: ActorPath) async throws -> GateActor.Record {
+    func gate(at path: ActorPath) async throws -> GateActor.Record {
         try await self.actors.call(path, GateActor.Command.read(from: nil), as: GateActor.Record.self).answer
     }
 }

@@ -6,6 +6,8 @@ public import MeshModels
 public struct SessionView: Codable, Sendable {
     public var agent: String
     public var session: String
+    /// The end user that it belongs to.
+    public var user: String?
     public var messages: [ChatMessage]
     /// The run that holds the session, and those that wait for it.
     @Nullable public var running: String?
@@ -37,18 +39,34 @@ extension AgentService {
             gate.pages == nil ? gate.waiting : try await self.actors.call(path, GateActor.Command.readQueue).answer
         // Reasoning is kept for its model only. It has not passed the guardrails.
         return SessionView(
-            agent: agent, session: name, messages: page.messages.withoutReasoning, running: gate.running.first,
+            agent: agent, session: name, user: gate.user?.name, messages: page.messages.withoutReasoning,
+            running: gate.running.first,
             waiting: waiting,
             next: page.end < count ? String(page.end) : nil)
     }
 
-    /// Forgets the conversation and the files. Its runs stay until they expire.
+    /// Forgets the conversation, the files and the episodes. Its runs stay until they expire.
     public func deleteSession(_ name: String, of agent: String) async throws {
         try self.caller.checkMayChange()
-        let path = try self.path(ofSession: name, agent: agent)
+        guard try await self.clearSession(at: self.path(ofSession: name, agent: agent)) else {
+            throw Self.noSession(name, agent)
+        }
+    }
+
+    /// Returns false if there was no such session.
+    func clearSession(at path: ActorPath) async throws -> Bool {
         let gate = try await self.settledSession(at: path)
-        guard gate.conversation.count > 0 || !gate.running.isEmpty else { throw Self.noSession(name, agent) }
+        // The session would remove its episodes too, but only after this call has returned.
+        if gate.running.isEmpty, self.engine.mesh.usesPartitionKeys, let session = SessionPath(path) {
+            for log in session.sharedEpisodes(of: gate.user) + [SystemPath.episodes(ofSession: path)] {
+                try await self.actors.forget("session", session.name, inLog: log)
+            }
+        }
+        if gate.conversation.count == 0, gate.running.isEmpty, gate.hasEpisodes != true {
+            guard try await self.hasFiles(at: path) || gate.user != nil else { return false }
+        }
         _ = try await self.actors.call(path, GateActor.Command.clear, as: Ignored.self)
+        return true
     }
 
     /// A run ends a moment before its session hears of it. A caller that has seen the end must find the exchange.

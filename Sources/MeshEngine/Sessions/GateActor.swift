@@ -8,8 +8,10 @@ internal import MeshCore
 struct GateActor: CommandActor {
     enum Command: Codable, Sendable {
         /// A run that `returns` has had a place before, and goes ahead of new ones. One that `rejects` fails instead of
-        /// waiting.
-        case enter(run: String, capacity: Int, returns: Bool? = nil, rank: GateLanes.Rank? = nil, rejects: Bool? = nil)
+        /// waiting. A session belongs to the first `user` that enters it.
+        case enter(
+            run: String, capacity: Int, returns: Bool? = nil, rank: GateLanes.Rank? = nil, rejects: Bool? = nil,
+            user: EndUser? = nil)
         /// The run's exchange follows as an entry, if it adds one to the conversation. `attached` has its files.
         case leave(run: String, files: [FileChange]? = nil, usage: Usage? = nil, attached: Blob? = nil)
         /// Answers the `Record` and the conversation from an index.
@@ -22,6 +24,8 @@ struct GateActor: CommandActor {
         case listFiles
         /// Answers its `StoredBytes`, or null.
         case readFile(String)
+        /// Answers the id of the shared files, which is the given one unless they have one.
+        case openVolume(String)
         /// What the run's agent keeps. The session is deleted if no run enters for `milliseconds` after this one.
         case keep(run: String, milliseconds: UInt64?, episodes: Bool)
         case expire
@@ -43,11 +47,12 @@ struct GateActor: CommandActor {
         var conversation = SegmentedLog()
         /// Of the runs that have left.
         var usage: Usage?
+        var user: EndUser?
 
         var waitingCount: Int { self.waiting.count + (self.pages?.count ?? 0) + (self.lanes?.count ?? 0) }
 
         private enum CodingKeys: String, CodingKey {
-            case capacity, running, waiting, returning, pages, lanes, timeToLive, hasEpisodes, conversation, usage
+            case capacity, running, waiting, returning, pages, lanes, timeToLive, hasEpisodes, conversation, usage, user
         }
     }
 
@@ -81,7 +86,11 @@ struct GateActor: CommandActor {
         case .read(let index): return turn.reply(gate, entries: SegmentedLog.page(from: index, in: turn.state))
         case .readQueue:
             return turn.reply(gate.waiting + (gate.pages?.all(in: turn) ?? []) + (gate.lanes?.all(in: turn) ?? []))
-        case .enter(let run, let capacity, let returns, let rank, let rejects):
+        case .enter(let run, let capacity, let returns, let rank, let rejects, let user):
+            if let user, gate.user ?? user != user, SystemPath.isSegment(run) {
+                let error = AgentError(wrapping: MeshError.sessionOfAnotherUser)
+                return turn.tell(SystemPath.run(run), RunActor.Command.refused(error))
+            }
             // A repeat that is not noticed here is admitted after its run has ended, and leaves at once.
             guard SystemPath.isSegment(run), !gate.running.contains(run), !gate.waiting.contains(run),
                 gate.pages?.endsWith(run, in: turn) != true
@@ -99,6 +108,10 @@ struct GateActor: CommandActor {
                     .overloaded, "\(limit) runs already wait at \(turn.path)", hint: "try again when some have ended")
                 return turn.tell(SystemPath.run(run), RunActor.Command.refused(error))
             }
+            if let user, gate.user == nil {
+                gate.user = user
+                turn.trace(user: user.key)
+            }
             // A run that returns has the limit of an older definition.
             if returns != true || gate.running.isEmpty { gate.capacity = max(1, capacity) }
             if returns == true, case let count = gate.returning ?? 0, count < Self.returningMax {
@@ -113,7 +126,12 @@ struct GateActor: CommandActor {
             }
         case .listFiles: return turn.reply(try FileTable.load(turn))
         case .readFile(let path): return turn.reply(try FileTable.load(turn).content(of: path, in: turn))
-        case .writeFiles(let changes): return try FileTable.apply(changes, in: &turn)
+        case .writeFiles(let changes):
+            if let user = Self.user(ofFiles: turn.path) { turn.trace(user: user) }
+            return try FileTable.apply(changes, in: &turn)
+        case .openVolume(let id):
+            if let user = Self.user(ofFiles: turn.path) { turn.trace(user: user) }
+            return try FileTable.openVolume(id, in: &turn)
         case .leave(let run, let files, let usage, let attached):
             if gate.running.contains(run), let usage { gate.usage = (gate.usage ?? Usage()) + usage }
             if gate.running.contains(run), let files { try FileTable.apply(files, in: &turn) }
@@ -141,22 +159,39 @@ struct GateActor: CommandActor {
                     hint: "wait for it, or cancel it: 'meshnode runs cancel \(run)'")
             }
             gate.conversation.removeSegments(in: &turn)
-            for file in try FileTable.load(turn).files.values { turn.release(file.blob) }
-            if gate.hasEpisodes == true {
-                // The log of episodes has the same command.
-                turn.tell(SystemPath.episodes(ofSession: turn.path), Command.clear)
-            }
+            try FileTable.load(turn).release(in: &turn)
+            if gate.hasEpisodes == true { self.removeEpisodes(of: gate, in: &turn) }
             turn.reply(gate.conversation.count > 0)
-            return turn.removeState()
+            return Self.remove(gate, in: &turn)
         }
         self.admit(&gate, in: &turn)
         if gate.running.isEmpty, let milliseconds = gate.timeToLive {
             turn.setTimer("expire", after: milliseconds, Command.expire)
         }
-        if gate.running.isEmpty, gate.conversation.count == 0, !FileTable.exists(in: turn) {
-            turn.removeState()
+        if gate.running.isEmpty, gate.conversation.count == 0, gate.hasEpisodes != true, !FileTable.exists(in: turn) {
+            Self.remove(gate, in: &turn)
         } else {
             turn.store(gate, as: Self.key)
+        }
+    }
+
+    /// The key in a `RunRecord.userFilesPath`.
+    private static func user(ofFiles path: ActorPath) -> String? {
+        let parts = path.segments
+        return parts.count == 4 && parts[1] == SystemPath.files.rawValue ? String(parts[3]) : nil
+    }
+
+    private static func remove(_ gate: Record, in turn: inout ActorTurn) {
+        if let user = gate.user?.key ?? Self.user(ofFiles: turn.path) { turn.removeTrace(user: user) }
+        turn.removeState()
+    }
+
+    /// Logs of episodes have the same commands.
+    private func removeEpisodes(of gate: Record, in turn: inout ActorTurn) {
+        turn.tell(SystemPath.episodes(ofSession: turn.path), Command.clear)
+        guard self.mayUsePages(), let session = SessionPath(turn.path) else { return }
+        for log in session.sharedEpisodes(of: gate.user) {
+            turn.tell(log, SegmentActor.Command.forget(member: "session", value: session.name))
         }
     }
 
@@ -170,7 +205,8 @@ struct GateActor: CommandActor {
 
     /// At most 256 in a turn, which is within the number of messages that a turn may send.
     private func admit(_ gate: inout Record, in turn: inout ActorTurn) {
-        let command = RunActor.Command.admitted(gate: turn.path.description, history: gate.conversation.count)
+        let command = RunActor.Command.admitted(
+            gate: turn.path.description, history: gate.conversation.count, user: gate.user?.name)
         for _ in 0..<min(256, max(0, gate.capacity - gate.running.count)) {
             guard let run = self.next(of: &gate, in: &turn) else { return }
             turn.tell(SystemPath.run(run), command)

@@ -4,7 +4,7 @@ internal import MeshAPI
 public import MeshAgents
 internal import MeshCore
 
-/// Astromesh's WebSocket: each `{"query": …}` starts a run, whose tool calls and answer come back as messages.
+/// Astromesh's WebSocket: each `{"query": …}` starts a run, whose text, tool calls and answer come back as messages.
 public struct AgentSocketRoutes: RouteGroup {
     let engine: Engine
 
@@ -12,10 +12,12 @@ public struct AgentSocketRoutes: RouteGroup {
 
     public func register(in routes: inout Routes) {
         routes.add(
-            .get, "/v1/ws/agent/{name}", label: "agent_socket", access: .invoke, query: ["session_id"], on: self.engine
+            .get, "/v1/ws/agent/{name}", label: "agent_socket", access: .invoke, query: ["session_id", "user"],
+            on: self.engine
         ) {
             request in
-            let session = String(request.query["session_id"] ?? "default")
+            let named = try RoutedRequest.session(among: request.repeated["session_id"] ?? [])
+            let session = try request.session(in: .null, besides: named)
             return try await .webSocket(for: request) {
                 await AgentSocket(
                     socket: $0, service: request.agents(self.engine), agent: request["name"], session: session,
@@ -33,7 +35,8 @@ private struct AgentSocket: Sendable {
     let socket: WebSocket
     let service: AgentService
     let agent: String
-    let session: String
+    /// For the messages that name none.
+    let session: String?
     let request: RoutedRequest
 
     /// Keeps reading during a run, since that is how a disconnect shows.
@@ -60,9 +63,7 @@ private struct AgentSocket: Sendable {
             let query = message["query"]
         else { throw MeshError(.invalidArgument, #"invalid JSON: send {"query": "Hello"}, with at most 1 MiB"#) }
         try self.request.rates?.admit(self.request.credential)
-        let start = RunStart(
-            agent: self.agent, input: query, variables: message["context"]?.object?.dictionary ?? [:],
-            session: self.session)
+        let start = try self.start(query, message)
         // These tasks are not canceled by a disconnect, which must not leave a run behind.
         let id = try await Task { try await self.service.start(start) }.value
         do { try await self.follow(id) } catch {
@@ -71,15 +72,37 @@ private struct AgentSocket: Sendable {
         }
     }
 
+    private func start(_ query: JSONValue, _ message: JSONValue) throws -> RunStart {
+        let (named, own) = (message["user"] ?? .null, self.request.value("user"))
+        guard named == .null || named.string != nil else {
+            throw MeshError(.invalidArgument, "'user' must be a string")
+        }
+        guard own == nil || named.string ?? own == own else {
+            throw MeshError(
+                .invalidArgument, "the message names another user than the connection",
+                hint: "open a connection for that user")
+        }
+        let user = named.string ?? own
+        let session = try RoutedRequest.session(among: RoutedRequest.sessionNames(in: message))
+        var start = RunStart(
+            agent: self.agent, input: query, variables: message["context"]?.object?.dictionary ?? [:],
+            session: session ?? self.session ?? RunStart.defaultSession(of: user))
+        start.user = user
+        return start
+    }
+
     private func follow(_ id: String) async throws {
         try await self.send("status", ["status": "processing", "agent": .string(self.agent), "run": .string(id)])
         var announced: Set<String> = []
         try await self.service.events(of: id).read { events in
             for event in events {
                 if event.kind == .inputRequired { try await self.send("input_required", ["question": event.body.data]) }
-                guard event.kind == .step, event.body.run == id, let key = event.body.step,
-                    ["tool", "agent"].contains(event.body.data["kind"])
-                else { continue }
+                guard event.body.run == id, let key = event.body.step else { continue }
+                if event.kind == .chunk {
+                    try await self.send("token", ["content": .string(event.body.data.text), "step": .string(key)])
+                }
+                if event.kind == .reset { try await self.send("reset", ["step": .string(key)]) }
+                guard event.kind == .step, ["tool", "agent"].contains(event.body.data["kind"]) else { continue }
                 let step = event.body.data
                 if announced.insert(key).inserted {
                     let arguments = try await self.arguments(of: step, key: key, in: id)
@@ -96,7 +119,7 @@ private struct AgentSocket: Sendable {
         try await self.send(
             "done",
             [
-                "answer": .string(run.output?.text ?? ""), "session_id": .string(self.session),
+                "answer": .string(run.output?.text ?? ""), "session_id": .string(run.session ?? ""),
                 "usage": usage(of: history),
             ])
     }

@@ -47,6 +47,11 @@ public struct ChannelRoutes: RouteGroup {
     }
 
     private func receive(_ request: RoutedRequest, in inbox: ChannelInbox) async throws -> Response {
+        guard request.headers[.sessionName] == nil else {
+            throw MeshError(
+                .invalidArgument, "a channel takes no Meshnode-Session, which the signature does not cover",
+                hint: "put 'session' into the message")
+        }
         let signature = HTTPField.Name("X-Hub-Signature-256").flatMap { request.headers[$0] }
         let runs = try await inbox.receive(request.body, signature: signature ?? "")
         guard inbox.answersInline, let id = runs.first else {

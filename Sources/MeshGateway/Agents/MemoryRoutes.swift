@@ -22,7 +22,7 @@ public struct MemoryRoutes: RouteGroup {
             let label = String(path.dropFirst(4).prefix { $0 != "/" })
             routes.add(
                 method, path, label: label, access: access, query: query,
-                options: method == .post ? .body : method == .put ? .upload : [],
+                options: method == .post ? .body : method == .put ? .upload : label == "users" ? .uninterrupted : [],
                 on: self.engine
             ) {
                 let service = try $0.sessions(self.engine)
@@ -39,17 +39,22 @@ public struct MemoryRoutes: RouteGroup {
         )
         add(.get, history, .read, query: ["limit", "owner"]) { request, _ in try await self.history(request) }
         add(.delete, history, .invoke, query: ["owner"]) { request, _ in try await self.clearHistory(request) }
-        add(.get, semantic, .read, query: ["query", "top_k", "session", "owner"], Self.search)
+        add(.get, semantic, .read, query: ["query", "top_k", "session", "user", "owner"]) {
+            try await self.search($0, $1)
+        }
         add(.delete, semantic, .admin, query: ["run"]) {
             try await $1.forget(run: $0.value("run"), ofAgent: $0["name"])
             return Response(status: .noContent)
         }
         add(
-            .get, episodic, .read, query: ["session", "owner", "type", "since", "text", "before", "limit"],
+            .get, episodic, .read, query: ["session", "user", "owner", "type", "since", "text", "before", "limit"],
             Self.episodes)
         add(.delete, episodic, .invoke, query: ["session", "owner"]) {
             try await $1.clearEpisodes(of: $0["name"], session: $0.value("session"))
             return Response(status: .noContent)
+        }
+        add(.delete, "/v1/users/{user}", .invoke, query: ["owner"]) {
+            .json(try await $1.erase(user: $0["user"], for: $0.sessions(self.engine)))
         }
         add(.post, "/v1/rag/ingest", .admin, Self.ingest)
         add(.post, "/v1/rag/query", .work, Self.query)
@@ -107,10 +112,15 @@ public struct MemoryRoutes: RouteGroup {
         return .json(["status": "cleared", "agent": agent, "session_id": session])
     }
 
-    @Sendable private static func search(_ request: RoutedRequest, _ memory: MemoryService) async throws -> Response {
+    private func search(_ request: RoutedRequest, _ memory: MemoryService) async throws -> Response {
         let (query, limit) = (request.value("query") ?? "", try request.number("top_k", in: 1...100) ?? 10)
+        var (session, user) = (request.value("session"), request.value("user"))
+        if session == "" { session = nil }
+        if let session, user == nil {
+            user = try await request.sessions(self.engine).user(ofSession: session, of: request["name"])
+        }
         let results = try await memory.search(
-            query, ofAgent: request["name"], session: request.value("session"), limit: limit)
+            query, ofAgent: request["name"], session: session, user: user, limit: limit)
         return .json(Found(agent: request["name"], query: query, results: results, topK: limit))
     }
 
@@ -119,6 +129,7 @@ public struct MemoryRoutes: RouteGroup {
         (query.session, query.type, query.text) = (
             request.value("session"), request.value("type"), request.value("text")
         )
+        query.user = request.value("user")
         (query.since, query.before) = (request.value("since"), try request.number("before", in: 0...Int.max))
         guard query.since?.allSatisfy({ "0123456789-T:.Z".contains($0) }) ?? true else {
             throw MeshError(.invalidArgument, "since is a time in UTC, such as 2026-03-01 or 2026-03-01T12:00:00")

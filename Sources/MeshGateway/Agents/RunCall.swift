@@ -42,10 +42,10 @@ struct RunCall: Sendable {
         guard let input = body[inputField] else {
             throw MeshError(.invalidArgument, "the body lacks 'input'", hint: Self.example)
         }
-        let (session, context) = (body[sessionField] ?? .null, body["context"] ?? .null)
-        guard session == .null || session.string != nil else {
-            throw MeshError(.invalidArgument, "'\(sessionField)' must be a string")
-        }
+        let (session, context, user) = (
+            try request.session(in: .object(body)), body["context"] ?? .null, body["user"] ?? .null
+        )
+        guard user == .null || user.string != nil else { throw MeshError(.invalidArgument, "'user' must be a string") }
         guard context == .null || context.object != nil else {
             throw MeshError(.invalidArgument, "'context' must be an object")
         }
@@ -61,8 +61,10 @@ struct RunCall: Sendable {
             } else if request.headers[.accept]?.contains(EventStream.contentType) == true { .events } else { .whole }
         self.start = RunStart(
             agent: request["name"], input: input, variables: context.object?.dictionary ?? [:],
-            session: session.string ?? (self.isAstromesh && !self.isEphemeral ? "default" : nil),
+            session: session
+                ?? (self.isAstromesh && !self.isEphemeral ? RunStart.defaultSession(of: user.string) : nil),
             idempotencyKey: try request.idempotencyKey())
+        self.start.user = user.string
         self.start.providerKey = try request.providerKey()
         self.start.budget = try Self.budget(body["budget"] ?? .null)
         self.start.files = try Self.files(body["files"] ?? .null)
@@ -79,15 +81,14 @@ struct RunCall: Sendable {
     }
 
     private mutating func readOptions(_ body: JSONObject) throws(MeshError) {
-        let (priority, user, onBusy) = (body["priority"] ?? .null, body["user"] ?? .null, body["on_busy"] ?? .null)
+        let (priority, onBusy) = (body["priority"] ?? .null, body["on_busy"] ?? .null)
         guard priority == .null || priority.integer != nil else {
             throw MeshError(.invalidArgument, "'priority' is a whole number from -1000 to 1000")
         }
-        guard user == .null || user.string != nil else { throw MeshError(.invalidArgument, "'user' must be a string") }
         guard let choice = onBusy == .null ? .queue : onBusy.string.flatMap(RunStart.OnBusy.init) else {
             throw MeshError(.invalidArgument, "'on_busy' is queue, interrupt or reject")
         }
-        (self.start.priority, self.start.user, self.start.onBusy) = (priority.integer ?? 0, user.string, choice)
+        (self.start.priority, self.start.onBusy) = (priority.integer ?? 0, choice)
         self.start.labels = try Self.labels(body["labels"] ?? .null)
     }
 

@@ -48,10 +48,20 @@ package struct SegmentedLog: Codable, Hashable {
         self.segments.last { $0 <= index }.map { SystemPath.segment(self.name, String($0)) }
     }
 
+    package var segmentPaths: [ActorPath] { self.segments.map { SystemPath.segment(self.name, String($0)) } }
+
     /// The owner removes its own entries with the rest of its state.
     package func removeSegments(in turn: inout ActorTurn) {
-        for first in self.segments {
-            turn.tell(SystemPath.segment(self.name, String(first)), SegmentActor.Command.remove)
+        for segment in self.segmentPaths { turn.tell(segment, SegmentActor.Command.remove) }
+    }
+
+    /// Replaces by null the entries of this actor that are JSON objects whose member has this text.
+    package static func forget(_ member: String, _ value: String, in turn: inout ActorTurn) {
+        for key in turn.state.keys(prefix: "e") {
+            guard let entry = turn.state[key], entry.first == UInt8(ascii: "{"),
+                (try? JSON.decode(JSONValue.self, from: entry))?[member]?.string == value
+            else { continue }
+            turn.state[key] = Array("null".utf8)
         }
     }
 
@@ -75,6 +85,7 @@ package struct SegmentActor: CommandActor {
     package enum Command: Codable {
         case put(index: Int, blob: Blob?, attached: Blob? = nil)
         case read(from: Int?)
+        case forget(member: String, value: String)
         case remove
     }
 
@@ -87,7 +98,20 @@ package struct SegmentActor: CommandActor {
             turn.own(blob)
             turn.own(attached)
         case .read(let index): turn.reply(true, entries: SegmentedLog.page(from: index, in: turn.state))
+        case .forget(let member, let value):
+            SegmentedLog.forget(member, value, in: &turn)
+            turn.reply(true)
         case .remove: turn.removeState()
+        }
+    }
+}
+
+extension ActorClient {
+    /// Returns when a log and its segments have forgotten the entries. Its owner answers `forget` with the segments.
+    package func forget(_ member: String, _ value: String, inLog owner: ActorPath) async throws {
+        let command = SegmentActor.Command.forget(member: member, value: value)
+        for segment in try await self.call(owner, command, as: [String].self).answer {
+            _ = try await self.call(ActorPath(segment), command, as: Ignored.self)
         }
     }
 }

@@ -72,6 +72,22 @@ struct VectorCollection: Sendable {
         try await self.removeReplaced(source: source, keeping: nil)
     }
 
+    /// Removes the documents that match one of the filters from a collection in the mesh.
+    static func remove(_ filters: [PassageFilter], fromLog log: MemoryLog, in service: MemoryService) async throws {
+        for head in try await service.indexes.current(of: log).heads where filters.contains(where: { $0.matches(head) })
+        {
+            try await log.append(VectorBatch(source: head.source))
+        }
+        try await service.indexes.collectGarbage(in: log)
+    }
+
+    func removeFromExternalStore(_ filters: [PassageFilter]) async throws {
+        for filter in filters {
+            let fields = filter.fields.merging([VectorPoint.ownerKey: self.owner]) { $1 }
+            try await self.external?.remove(matching: fields, keeping: nil, using: self.service.models.http)
+        }
+    }
+
     func documents() async throws -> [RAGDocument] {
         guard let external = self.external else {
             return try await self.service.indexes.current(of: self.log).heads.map {
@@ -85,21 +101,31 @@ struct VectorCollection: Sendable {
     }
 
     func search(_ query: String, scope: String?, limit: Int) async throws -> [Passage] {
+        try await self.search(query, among: [PassageFilter(scope: scope)], limit: limit)
+    }
+
+    /// Among the passages that match one of the filters.
+    func search(_ query: String, among filters: [PassageFilter], limit: Int) async throws -> [Passage] {
         guard !query.allSatisfy(\.isWhitespace) else { return [] }
         let vector = try await self.service.models.embed([query], with: self.embeddings)[0]
+        var found: [Passage] = []
         if let external = self.external {
-            let filter = scope.map { [VectorPoint.scopeKey: $0] } ?? [:]
-            var found = try await external.search(
-                vector, matching: filter, limit: limit, using: self.service.models.http)
+            for filter in filters {
+                found += try await external.search(
+                    vector, matching: filter.fields, limit: limit, using: self.service.models.http)
+            }
+            found = Array(found.sorted { $0.score > $1.score }.prefix(limit))
             for index in found.indices {
                 try self.check(madeBy: found[index].metadata.removeValue(forKey: VectorPoint.modelKey)?.string)
             }
-            return found
+        } else {
+            let index = try await self.service.indexes.current(of: self.log)
+            try self.check(vector, fits: index.dimension)
+            try self.check(madeBy: index.model(otherThan: self.model))
+            found = index.nearest(to: vector, among: filters, limit: limit)
         }
-        let index = try await self.service.indexes.current(of: self.log)
-        try self.check(vector, fits: index.dimension)
-        try self.check(madeBy: index.model(otherThan: self.model))
-        return index.nearest(to: vector, scope: scope, limit: limit)
+        for index in found.indices { found[index].metadata[PassageFilter.userKey] = nil }
+        return found
     }
 
     private func has(_ source: String) async throws -> Bool {

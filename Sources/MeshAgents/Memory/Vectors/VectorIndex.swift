@@ -122,11 +122,16 @@ struct VectorIndex: Sendable {
 
     /// The best first. A nil scope matches all.
     func nearest(to vector: [Float], scope: String?, limit: Int) -> [Passage] {
+        self.nearest(to: vector, among: [PassageFilter(scope: scope)], limit: limit)
+    }
+
+    func nearest(to vector: [Float], among filters: [PassageFilter], limit: Int) -> [Passage] {
         var query = [Lanes](repeating: .zero, count: (vector.count + 15) / 16)
         for (index, value) in vector.enumerated() { query[index / 16][index % 16] = value }
         var (best, floor) = ([Passage](), -Float.infinity)
         for blocks in self.documents.values {
-            for block in blocks where block.dimension == vector.count && (scope == nil || block.batch.scope == scope) {
+            for block in blocks
+            where block.dimension == vector.count && filters.contains(where: { $0.matches(block.batch) }) {
                 let (rows, width) = (block.rows, query.count)
                 for row in 0..<block.batch.texts.count {
                     var sum = Lanes.zero

@@ -37,12 +37,16 @@ final class VectorIndexCache: Sendable {
         let generation = try await self.current(of: log).generation
         let garbage = self.indexes.withLock { indexes -> [Int] in
             guard indexes[log.path]?.index.generation == generation else { return [] }
-            defer { indexes[log.path]?.index.garbage = [] }
             return indexes[log.path]?.index.garbage ?? []
         }
         for start in stride(from: 0, to: garbage.count, by: MemoryLogActor.erasuresMax) {
             let indexes = Array(garbage[start...].prefix(MemoryLogActor.erasuresMax))
             try await log.send(.erase(generation: generation, indexes: indexes))
+        }
+        // Only now, so that the next call repeats what has failed.
+        self.indexes.withLock { [erased = Set(garbage)] indexes in
+            guard indexes[log.path]?.index.generation == generation else { return }
+            indexes[log.path]?.index.garbage.removeAll(where: erased.contains)
         }
     }
 

@@ -1,0 +1,60 @@
+internal import MeshAPI
+package import MeshCore
+
+extension MemoryService {
+    /// Each erasure changes its value. Nodes watch it, and then purge their disks.
+    private static let erasurePath = SystemPath.tool("erasure", "last")
+    private static let erasureMemory: UInt64 = 365 * 86_400_000
+
+    /// Erases the runs, sessions, files and memory of one of the caller's end users.
+    public func erase(user: String, for service: AgentService) async throws -> Erasure {
+        var result: Result<Erasure, any Error>
+        do {
+            result = .success(try await service.erase(user: user, from: self.owned(by: service.caller.id)))
+        } catch let error as AccessError { throw error } catch { result = .failure(error) }
+        // Also after a failure, for what it has removed.
+        let command = ToolStateActor.Command.write(.string(randomID()), milliseconds: Self.erasureMemory)
+        do { _ = try await self.actors.call(Self.erasurePath, command, as: Ignored.self) } catch {
+            if case .success = result { result = .failure(error) }
+        }
+        return try result.get()
+    }
+
+    /// Differs after each erasure in the mesh. Nil if there was none for a year.
+    public func lastErasure() async throws -> String? {
+        try await self.actors.call(Self.erasurePath, ToolStateActor.Command.read, as: String?.self).answer
+    }
+}
+
+extension MemoryService: UserMemory {
+    package func presumedSessions(of user: EndUser) -> [(agent: String, name: String)] {
+        guard self.owner == nil else { return [] }
+        return self.actors.mesh.definitions(ofKind: AgentDefinitions.kind).compactMap { AgentSpec($0) }.flatMap {
+            spec in spec.channels.flatMap(\.kind.sessionPrefixes).map { (agent: spec.name, name: $0 + user.name) }
+        }
+    }
+
+    package func erase(_ user: EndUser, at agent: String, sessions: [String]) async throws -> String? {
+        let (log, semantic) = (self.log(of: user, at: agent), try self.spec(of: agent)?.memory.semantic)
+        let filters =
+            [PassageFilter(metadata: [PassageFilter.userKey: user.key])]
+            + sessions.flatMap { session in
+                [true, false].map { MemoryScope(agent, isPerSession: $0, session: session, owner: self.owner).unnamed }
+            }
+        // The definition may have been deleted, or may have named another store before.
+        try await VectorCollection.remove(filters, fromLog: self.log(ofSemantic: agent), in: self)
+        if let semantic, semantic.store != nil {
+            try await self.collection(semantic, of: agent).removeFromExternalStore(filters)
+        }
+        let isOutOfReach = try await log.record().hasExternal == true && semantic?.store == nil
+        try await self.actors.forget("user", user.name, inLog: self.episodeLog(of: agent, session: nil).path)
+        try await log.send(.clear)
+        guard isOutOfReach else { return nil }
+        return "'\(agent)' no longer names the external store that has memories of this user; "
+            + "delete the points whose \(PassageFilter.userKey) is \(user.key) there"
+    }
+
+    package func removeCachedValue(at path: ActorPath) async throws {
+        _ = try await self.actors.call(path, ToolStateActor.Command.remove, as: Ignored.self)
+    }
+}

@@ -1,0 +1,97 @@
+internal import MeshAPI
+internal import MeshCore
+
+/// A person that a caller acts for. The same name behind two keys is two people. A stored format, like `JournalEntry`.
+package struct EndUser: Codable, Equatable, Sendable {
+    private static let nameBytesMax = 256
+
+    package let name: String
+    /// A digest of the owner and the name.
+    package let key: String
+
+    private enum CodingKeys: String, CodingKey { case name, key }
+
+    package init(_ name: String, owner: String?) {
+        self.name = Self.shortened(name)
+        self.key = digest("user", owner ?? "", self.name)
+    }
+
+    /// A name that is too long for a run is replaced by its digest.
+    static func shortened(_ name: String) -> String { name.utf8.count > self.nameBytesMax ? digest(name) : name }
+}
+
+/// Finds the actors that hold data of one end user, in the keys `eu/USER/PATH` of their partitions.
+struct UserTraces: PartitionQuery {
+    static let serviceName = "user-traces"
+    /// An answer must fit into one message between nodes.
+    private static let countMax = 1_024
+
+    /// An `EndUser.key`.
+    var user: String
+    var after = ""
+
+    static func prefix(of user: String) -> String { "eu/" + user }
+
+    func read(_ partition: Partition, of mesh: any PartitionedMesh) async throws -> [String] {
+        let prefix = Self.prefix(of: self.user)
+        return try await mesh.entries(
+            prefix: prefix, from: prefix + self.after + "\0", limit: Self.countMax, in: partition
+        ).map { String(decoding: $0.key.dropFirst(prefix.utf8.count), as: UTF8.self) }
+    }
+
+    func merge(_ results: [[String]]) -> [String] { Array(results.joined().sorted().prefix(Self.countMax)) }
+
+    func all(in engine: Engine) async throws -> [ActorPath] {
+        var (query, paths) = (self, [ActorPath]())
+        while true {
+            let page = try await engine.gather(query)
+            paths += try page.map { try ActorPath($0) }
+            guard page.count == Self.countMax, let last = page.last else { return paths }
+            query.after = last
+        }
+    }
+}
+
+extension ActorTurn {
+    /// Lets an erasure of the user with this key find the actor.
+    package mutating func trace(user: String) {
+        self.write([0x31], toPartition: UserTraces.prefix(of: user) + self.path.description)
+    }
+
+    package mutating func removeTrace(user: String) {
+        self.write(nil, toPartition: UserTraces.prefix(of: user) + self.path.description)
+    }
+}
+
+extension RunRecord {
+    var endUser: EndUser? { self.tags?.user.map { EndUser($0, owner: self.owner) } }
+
+    /// The `GateActor` with the files of this user's runs without a session.
+    var userFilesPath: ActorPath? { self.endUser.map { SystemPath.files(self.agent, $0.key) } }
+}
+
+extension RunContext {
+    package var endUser: EndUser? { (self.host as? Attempt)?.record.endUser }
+}
+
+extension AgentService {
+    /// `RunStart.user` for a protocol that has always accepted any text there, and must not begin to refuse some.
+    ///
+    /// Nil during an upgrade, because older members would drop it.
+    public func user(_ text: String?) -> String? {
+        guard let text, !text.isEmpty, self.engine.mesh.usesPartitionKeys else { return nil }
+        return EndUser.shortened(text)
+    }
+
+    /// The end user that one of the caller's sessions belongs to.
+    public func user(ofSession name: String, of agent: String) async throws -> String? {
+        try await self.gate(at: self.path(ofSession: name, agent: agent)).user?.name
+    }
+
+    func endUser(_ name: String?) -> EndUser? { name.map { EndUser($0, owner: self.caller.id) } }
+}
+
+extension MeshError {
+    static let sessionOfAnotherUser = MeshError(
+        .conflict, "the session belongs to another user", hint: "give each user sessions of their own")
+}

@@ -1,0 +1,41 @@
+internal import ArgumentParser
+internal import MeshAPI
+internal import MeshAgents
+internal import MeshSupport
+
+struct UsersCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "users", abstract: "Erase the data of end users.", subcommands: [UsersEraseCommand.self])
+}
+
+struct UsersEraseCommand: FolderCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "erase", abstract: "Erase an end user's runs, sessions, files and memory.",
+        discussion: "Open runs are canceled. If the command fails or is interrupted, repeat it.")
+
+    @OptionGroup var client: ClientOptions
+    @OptionGroup var folder: FolderOptions
+    @Argument(help: "The 'user' of the runs, or a channel's sender.") var user: String
+    @Option(help: ArgumentHelp("The API key that acts for the user; by default the caller.", valueName: "NAME"))
+    var owner: String?
+
+    func validate() throws { if self.user.isEmpty { throw ValidationError("the user's name is empty") } }
+
+    func run() async throws {
+        try await self.withNode { node in
+            let path = "/v1/users/" + percentEncoded(self.user) + query(["owner": self.owner])
+            let (erasure, bytes) = try await node.decoded(Erasure.self, path, method: "DELETE", timeout: .seconds(600))
+            try self.output.show(bytes) { for line in Self.lines(of: erasure) { printLine(printable(line)) } }
+        }
+    }
+
+    private static func lines(of erasure: Erasure) -> [String] {
+        let memory = erasure.memories.isEmpty ? "" : ", and the memory at " + erasure.memories.joined(separator: ", ")
+        let (runs, sessions) = (counted(erasure.runs, "run", "runs"), counted(erasure.sessions, "session", "sessions"))
+        return ["Erased \(runs) and \(sessions) of '\(erasure.user)'\(memory)."]
+            + erasure.warnings.map { "warning: " + $0 }
+            + erasure.otherOwners.map {
+                "Another owner has a user of this name; to erase that one, add --owner '\($0)'."
+            }
+    }
+}
