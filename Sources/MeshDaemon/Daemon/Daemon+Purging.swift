@@ -12,7 +12,8 @@ extension Daemon {
 
     /// Removes erased end users from this node's disk. The file `purged` names the last erasure that has left it, so a
     /// node that was down catches up.
-    func purgeErasures(_ memory: MemoryService) async {
+    func purgeErasures(_ tools: ToolEnvironment) async {
+        guard let memory = try? tools.memory() else { return }
         let file = self.folder.path + "/purged"
         var purged = (try? FileIO.read(file, limit: 64)).map { String(decoding: $0, as: UTF8.self) }
         while (try? await Task.sleep(for: Self.erasurePollPeriod)) != nil {

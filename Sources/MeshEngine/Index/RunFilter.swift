@@ -9,6 +9,8 @@ public struct RunFilter: Codable, Equatable, Sendable {
     public var labels: [String: String]?
     public var version: String?
     public var user: String?
+    /// The caller's.
+    var namespace: String?
     /// Of its creation, in milliseconds since 1970. `until` is the first time that does not match.
     public var since: UInt64?
     public var until: UInt64?
@@ -23,7 +25,7 @@ public struct RunFilter: Codable, Equatable, Sendable {
         self.status = status
     }
 
-    var terms: [String] { IndexEntry.terms(labels: self.labels, user: self.user) }
+    var terms: [String] { IndexEntry.terms(labels: self.labels, user: self.user, namespace: self.namespace) }
 
     /// For the old index. An open entry may have any status, since that index lags behind its runs.
     func mayMatch(_ entry: IndexEntry) -> Bool {

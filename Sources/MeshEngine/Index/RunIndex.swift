@@ -15,17 +15,17 @@ struct IndexEntry: Codable, Equatable, Sendable {
     var status: RunStatus?
     var version: String?
     var isStalled: Bool?
-    /// See `terms(labels:user:)`.
+    /// See `terms(labels:user:namespace:)`.
     var terms: [String]?
 
     private enum CodingKeys: String, CodingKey {
         case run, agent, session, end, owner, status, version, isStalled, terms
     }
 
-    /// A digest for each label, and one for the user.
-    static func terms(labels: [String: String]?, user: String?) -> [String] {
+    /// A digest for each label, one for the user, and one for the namespace, whose list is the longest.
+    static func terms(labels: [String: String]?, user: String?, namespace: String?) -> [String] {
         let digests = (labels ?? [:]).map { digest($0, $1) } + [user.map { digest($0) }].compactMap(\.self)
-        return digests.map { String($0.prefix(16)) }.sorted()
+        return (digests.sorted() + (namespace.map { [digest("", $0)] } ?? [])).map { String($0.prefix(16)) }
     }
 }
 
@@ -132,7 +132,7 @@ extension RunRecord {
         var entry = self.oldIndexEntry(of: run)
         entry.status = self.open.map { self.attempts == 0 ? .pending : $0.questions == nil ? .running : .inputRequired }
         (entry.version, entry.isStalled) = (self.code?.name, self.open?.stall.map { _ in true })
-        entry.terms = self.tags.map { IndexEntry.terms(labels: $0.labels, user: $0.user) }
+        entry.terms = self.tags.map { IndexEntry.terms(labels: $0.labels, user: $0.user, namespace: $0.namespace) }
         return entry
     }
 

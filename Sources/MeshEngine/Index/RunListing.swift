@@ -15,10 +15,17 @@ extension AgentService {
     static let candidatesMax = 1_024
     private static let roundsMax = 64
 
-    /// Newest first.
-    public func runs(_ filter: RunFilter, after cursor: String?, limit: Int) async throws -> RunList {
+    /// Lets the index leave out most runs that the caller may not see.
+    func narrowed(_ filter: RunFilter) -> RunFilter {
         var filter = filter
         if !self.caller.seesOthers { filter.owner = filter.owner ?? self.caller.id }
+        filter.namespace = self.caller.namespace
+        return filter
+    }
+
+    /// Newest first.
+    public func runs(_ filter: RunFilter, after cursor: String?, limit: Int) async throws -> RunList {
+        let filter = self.narrowed(filter)
         if let slot = cursor.flatMap({ Int($0) }), slot >= 0 {
             return try await self.oldRuns(filter, before: slot, limit: limit)
         }
@@ -50,8 +57,7 @@ extension AgentService {
 
     /// All that match, newest first, and those that have not begun before the others.
     func ids(matching filter: RunFilter) async throws -> [String] {
-        var filter = filter
-        if !self.caller.seesOthers { filter.owner = filter.owner ?? self.caller.id }
+        let filter = self.narrowed(filter)
         var (matches, position) = ([RunIndex.Match](), String?.none)
         repeat {
             let page = try await self.engine.gather(
@@ -60,7 +66,7 @@ extension AgentService {
         } while position != nil
         var ids = (matches.filter { $0.isPending == true } + matches.filter { $0.isPending != true }).map(\.run)
         // The index knows neither the words nor what the caller may see.
-        if filter.words != nil || self.caller.agents != nil || self.caller.role != .admin {
+        if filter.words != nil || self.caller.agents != nil || !self.caller.isMeshAdmin {
             let candidates = exchange(&ids, with: [])
             for first in stride(from: 0, to: candidates.count, by: 64) {
                 ids += try await self.views(of: Array(candidates[first...].prefix(64)), matching: filter).map(\.id)

@@ -62,9 +62,8 @@ extension AgentService {
         -> BulkCommand.Outcome
     {
         if !command.isDryRun { try self.caller.checkMayChange() }
-        var filter = command.filter
+        var filter = self.narrowed(command.filter)
         if command.action != .retry { filter.isOpen = command.action == .cancel }
-        if !self.caller.seesOthers { filter.owner = filter.owner ?? self.caller.id }
         // A caller holds back only runs that it may cancel.
         let mayHold =
             self.caller.seesOthers

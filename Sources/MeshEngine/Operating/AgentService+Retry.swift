@@ -27,6 +27,7 @@ extension AgentService {
         var lineage = Lineage(forkedFrom: history.id)
         if takesOver { lineage.origin = history.record.lineage?.origin ?? history.id }
         let plan = try RetryPlan(history, from: step, acceptsChanges: acceptsChanges)
+        if step != nil { try self.checkMayReuseAnswers(of: plan.kept, in: history) }
         if step == nil { lineage.keepKeys(of: history, plan) }
         let copy = Copy(
             id: retry, parent: parent, lineage: lineage, takesOver: takesOver, acceptsChanges: acceptsChanges)
