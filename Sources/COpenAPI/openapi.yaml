@@ -386,6 +386,39 @@ paths:
                   {since: {type: string, format: date-time}, until: {type: string, format: date-time},
                    rows: {type: array, items: {$ref: '#/components/schemas/UsageRow'}}, total: {$ref: '#/components/schemas/UsageRow'}}
         default: *error
+  /v1/audit:
+    get:
+      operationId: listAudit
+      tags: [Runs]
+      summary: List answers to questions, and changes of definitions, keys and members, newest first.
+      parameters:
+        - {name: action, in: query, schema: {type: string}, description: 'Such as apikey.created, or apikey.'}
+        - {name: subject, in: query, schema: {type: string}}
+        - {name: credential, in: query, schema: {type: string}}
+        - {name: since, in: query, schema: {type: string}}
+        - {name: until, in: query, schema: {type: string}}
+        - {name: after, in: query, schema: {type: string}}
+        - {name: limit, in: query, schema: {type: integer, minimum: 1, maximum: 1000}}
+      responses:
+        '200':
+          description: OK
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [entries, next]
+                properties:
+                  next: {type: [string, 'null']}
+                  entries:
+                    type: array
+                    items:
+                      type: object
+                      required: [time, action, subject, credential, node, details]
+                      properties:
+                        {time: {type: string, format: date-time}, action: {type: string}, subject: {type: string},
+                         credential: {type: string}, namespace: {type: string}, node: {type: string}, details: {type: object},
+                         uncertain: {type: boolean}}
+        default: *error
   /v1/workers:
     get:
       operationId: listWorkers
@@ -2185,7 +2218,8 @@ components:
       required: [id, prompt, schema, run, agent, step, deadline]
       properties:
         {id: {type: string}, prompt: {type: string}, schema: {}, run: {type: string}, agent: {type: string}, step: {type: string},
-         deadline: {type: [string, 'null'], format: date-time}}
+         deadline: {type: [string, 'null'], format: date-time}, approvers: {type: array, items: {type: string}},
+         exclude_owner: {type: boolean}}
     Step:
       type: object
       required: [key, kind, name, node, started, ended, usage, child, error]
@@ -2207,7 +2241,7 @@ components:
         answer:
           type: object
           required: [input, by, comment]
-          properties: {input: {}, by: {type: [string, 'null']}, comment: {type: [string, 'null']}}
+          properties: {input: {}, by: {type: [string, 'null']}, comment: {type: [string, 'null']}, credential: {type: string}}
     Run:
       type: object
       required:

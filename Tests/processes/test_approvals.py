@@ -35,7 +35,8 @@ class Approvals(AgentCase):
         self.assertIn("already answered by ann", late["error"]["message"])
         ended = self.wait_run(run["id"])
         self.assertEqual((ended["output"], len(self.hook.requests)), ("re: paid", 1))
-        self.assertEqual(ended["steps"][1]["answer"], {"input": True, "by": "ann", "comment": "checked"})
+        answer = {"input": True, "by": "ann", "comment": "checked", "credential": "node:admin"}
+        self.assertEqual(ended["steps"][1]["answer"], answer)
 
     def test_the_model_hears_who_rejected_a_call_and_why(self):
         result = self.node.command("run", self.paying_agent(7), "pay", "--json")

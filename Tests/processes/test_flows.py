@@ -30,7 +30,7 @@ def generate(chance, depth):
     if depth == 0:
         leaves = [flow.agent("a"), flow.agent("1.0", 2.5), flow.subflow("b"), flow.tool("t"), flow.sleep(0.1)]
         leaves += [flow.pure("{a: 'x: #y'}"), flow.pure("{{ input }}\né"), flow.approval("yes", 60), flow.fail("no")]
-        leaves += [flow.receive("paid"), flow.receive("a.b", 1.5)]
+        leaves += [flow.receive("paid"), flow.receive("a.b", 1.5), flow.approval("?", 5, approvers=["a*"])]
         return chance.choice([*leaves, flow.ask("How many?", {"type": "integer"})])
     a, b = generate(chance, depth - 1), generate(chance, depth - 1)
     flows = [a.flat_map(b), a.map("1"), a.zip(b), flow.zip_all(a, b, a), flow.all_of(a, b), flow.all_of(x=a, y=b)]

@@ -188,7 +188,11 @@ def all_of(*flows: FlowLike, **named: FlowLike) -> Flow:
 
 def each(flow: FlowLike, concurrency: int = 16) -> Flow:
     """Runs the flow for each element of a list."""
-    return _node(each=_data(flow), concurrency=_unless(concurrency, 16))
+    body = _data(flow)
+    # A plain list would read like the `each` of everything-is-an-actor, which is a zip.
+    if isinstance(body, list) and len(body) > 1:
+        body = {"steps": body}
+    return _node(each=body, concurrency=_unless(concurrency, 16))
 
 
 def race(*flows: FlowLike) -> Flow:
@@ -215,14 +219,24 @@ def sleep(seconds: Seconds) -> Flow:
     return _node(sleep=_seconds(seconds))
 
 
-def approval(prompt: str, timeout: Seconds | None = None) -> Flow:
-    """Passes its input on once a person approves. The prompt is a template."""
-    return _node(approval=prompt, timeout=_seconds(timeout))
+def approval(
+    prompt: str, timeout: Seconds | None = None, *, approvers: list[str] | None = None, exclude_owner: bool = False
+) -> Flow:
+    """Passes its input on once a person approves. The prompt is a template, and `approvers` names API keys."""
+    return _node(approval=prompt, timeout=_seconds(timeout), approvers=approvers, exclude_owner=exclude_owner or None)
 
 
-def ask(prompt: str, schema: Mapping[str, Any] | None = None, timeout: Seconds | None = None) -> Flow:
-    """Returns a person's answer, as `input`, `by` and `comment`."""
-    return _node(ask=prompt, schema=dict(schema) if schema else None, timeout=_seconds(timeout))
+def ask(
+    prompt: str,
+    schema: Mapping[str, Any] | None = None,
+    timeout: Seconds | None = None,
+    *,
+    approvers: list[str] | None = None,
+    exclude_owner: bool = False,
+) -> Flow:
+    """Returns a person's answer, as `input`, `by` and `comment`. If it limits who answers, also as `credential`."""
+    who = {"approvers": approvers, "exclude_owner": exclude_owner or None}
+    return _node(ask=prompt, schema=dict(schema) if schema else None, timeout=_seconds(timeout), **who)
 
 
 def receive(name: str, timeout: Seconds | None = None) -> Flow:

@@ -1,0 +1,162 @@
+"""Who may answer a question, and the audit log."""
+
+import json
+
+from access_support import AccessCase
+from agent_support import agent_tool, webhook_tool
+from scripted import Call, echo
+from support import MeshCase
+
+
+def flow(name, body):
+    return {"apiVersion": "meshnode/v1", "kind": "Flow", "metadata": {"name": name}, "spec": {"flow": body}}
+
+
+class Approvers(AccessCase):
+    def payer(self, **fields):
+        self.hook = self.webhook(["paid"])
+        model = self.model([Call("pay", {"order": 7})], echo)
+        return self.agent(model, tools=[webhook_tool(self.hook, "pay", **fields)])
+
+    def answer(self, key, run, status=200, **body):
+        return self.fetch(key, "POST", f"/v1/runs/{run}/resume", {"input": True, **body}, status).json
+
+    def audit(self, query, count=1):
+        def entries():
+            found = self.get(f"/v1/audit?{query}")["entries"]
+            return found if len(found) >= count else None
+
+        self.mesh.wait(entries, f"{count} entries for {query}")
+        return entries()
+
+    def test_the_record_names_the_key_whatever_by_says(self):
+        intern = self.key()
+        run = self.run_as(intern, self.payer(requires_approval=True))["id"]
+        self.answer(intern, run, 400, credential="cfo")
+        self.answer(intern, run, by="cfo-alice", comment="fine")
+        answer = self.wait_run(run)["steps"][1]["answer"]
+        self.assertEqual((answer["by"], answer["credential"]), ("cfo-alice", self.name_of(intern)))
+        self.assertIn(f"credential {self.name_of(intern)}", self.node.command("runs", "show", run).stdout)
+        [entry] = self.audit(f"subject={run}")
+        self.assertEqual((entry["action"], entry["credential"]), ("question.answered", self.name_of(intern)))
+        self.assertEqual(entry["details"]["prompt"], 'Approve the call of pay with {"order":7}?')
+        self.request("DELETE", f"/v1/runs/{run}", status=204)
+        self.assertEqual(self.audit(f"subject={run}"), [entry])
+
+    def test_only_the_named_keys_answer_and_never_the_owner(self):
+        owner, cfo, clerk = self.key(name="fin-owner"), self.key(name="fin-cfo"), self.key("approver")
+        child = self.payer(approvers=["fin-*"], exclude_owner=True)
+        parent = self.agent(self.model([Call("delegate", {"query": "pay"})], echo), tools=[agent_tool(child)])
+        run = self.run_as(owner, parent, "my salary")
+        self.assertEqual((run["question"]["approvers"], run["question"]["exclude_owner"]), (["fin-*"], True))
+        for target in run["id"], run["question"]["run"]:
+            self.assertIn("has started the run", self.answer(owner, target, 403, by="fin-cfo")["error"]["message"])
+            self.answer(clerk, target, 404)
+            self.answer(self.key(), target, 404)
+            self.request("POST", f"/v1/runs/{target}/resume", {"input": True}, status=403)
+        self.assertEqual(self.hook.requests, [])
+
+        seen = self.fetch(cfo, "GET", f"/v1/runs/{run['id'][:12]}")
+        self.assertEqual(seen.json["question"], run["question"])
+        self.assertNotIn(b"salary", seen.body)
+        self.fetch(cfo, "POST", f"/v1/runs/{run['id']}/cancel", status=404)
+        self.assertNotIn("salary", json.dumps(self.answer(cfo, run["id"])))
+        self.answer(cfo, run["id"], 409)
+        self.wait_run(run["id"])
+        self.assertEqual(len(self.hook.requests), 1)
+
+    def test_a_fork_does_not_reuse_an_approval_that_its_caller_may_not_give(self):
+        owner = self.key()
+        run = self.run_as(owner, self.payer(exclude_owner=True))["id"]
+        self.answer(self.key("approver"), run)
+        approval, tool = (step["key"] for step in self.wait_run(run)["steps"][1:3])
+        self.fetch(owner, "POST", f"/v1/runs/{run}/retry", {"from": tool}, 403)
+        fork = self.fetch(owner, "POST", f"/v1/runs/{run}/retry", {"from": approval}, 202).json["id"]
+        self.wait_run(fork, "input_required")
+        self.assertEqual(len(self.hook.requests), 1)
+
+    def test_an_approver_sees_only_the_questions_that_it_may_answer(self):
+        clerk = self.key("approver", agents=["sign"])
+        questions = [{"approval": "open?"}, {"ask": "secret?", "approvers": ["cfo"]}]
+        self.request("POST", "/v1/definitions", flow("sign", {"all": questions}))
+        self.ask(self.payer(requires_approval=True), status="input_required")
+        run = self.start("sign", "my salary", user="ann")
+        self.mesh.wait(lambda: len(self.get(f"/v1/runs/{run}")["questions"]) == 2, "both questions")
+        listed = self.fetch(clerk, "GET", "/v1/runs")
+        self.assertEqual([[each["prompt"] for each in run["questions"]] for run in listed.json["runs"]], [["open?"]])
+        self.assertNotIn(b"salary", listed.body)
+        self.assertNotIn(b"secret", listed.body)
+        self.fetch(clerk, "GET", "/v1/runs?q=salary", status=403)
+        self.fetch(clerk, "GET", f"/v1/runs/{run}/events", status=403)
+        self.run_as(clerk, "sign", status=403)
+        self.answer(clerk, run, comment="ann's words")
+        self.answer(self.key("approver", name="cfo"), run, input="yes")
+        self.assertEqual(self.wait_run(run)["output"][1]["credential"], "cfo")
+        # An erasure of the user could not reach the log.
+        details = [entry["details"] for entry in self.audit(f"subject={run}", 2)]
+        self.assertEqual([each.keys() - {"agent", "question"} for each in details], [set(), {"answer"}])
+
+    def test_mistakes_in_a_rule_are_refused(self):
+        for rule, message in ({"approvers": []}, "must list 1 to 32"), ({"approvers": "cfo"}, "must be a list"):
+            refused = self.request("POST", "/v1/definitions", flow("f", {"approval": "?", **rule}), status=400)
+            self.assertIn(message, refused["error"]["message"])
+        tool = webhook_tool(self.webhook([]), approvers=["cfo"], requires_approval=False)
+        definition = json.loads(self.definition("a", self.model([]), tools=[tool]))
+        refused = self.request("POST", "/v1/definitions", definition, status=400)
+        self.assertIn("nobody is asked", refused["error"]["message"])
+
+    def test_changes_of_definitions_and_keys_name_their_caller(self):
+        admin = self.key("admin", name="operator")
+        for body in "a", "a", "b":
+            self.fetch(admin, "POST", "/v1/definitions", flow("audited", body))
+        self.fetch(admin, "POST", "/v1/definitions?dry_run=true", flow("audited", "c"))
+        self.fetch(admin, "DELETE", "/v1/definitions/audited?kind=Flow", status=204)
+        for status, more in (201, {}), (409, {}), (201, {"replace": True}):
+            self.fetch(admin, "POST", "/v1/apikeys", {"name": "shop", "role": "invoker", **more}, status)
+        self.fetch(admin, "DELETE", "/v1/apikeys/shop")
+        installed = self.fetch(admin, "POST", "/v1/keys").json["key"]
+        expected = [(f"definition.{verb}", "agent/audited") for verb in ("created", "updated", "deleted")]
+        expected += [(f"apikey.{verb}", "shop") for verb in ("created", "replaced", "revoked")]
+        expected += [("key.installed", installed)]
+        entries = self.audit("credential=operator", len(expected))
+        self.assertEqual([(each["action"], each["subject"]) for each in reversed(entries)], expected)
+        self.assertEqual(entries[1]["details"], {"role": "invoker"})
+
+        first = self.get("/v1/audit?credential=operator&limit=4")
+        rest = self.get(f"/v1/audit?credential=operator&after={first['next']}")
+        self.assertEqual((first["entries"] + rest["entries"], rest["next"]), (entries, None))
+        self.assertEqual(self.get("/v1/audit?until=2020-01-01")["entries"], [])
+        table = self.succeed(self.node.command("audit", "--action", "apikey", "--subject", "shop", "--since", "1h"))
+        self.assertRegex(table.stdout.splitlines()[1], r"^20\S+Z +operator +apikey.revoked +shop ")
+        self.refuse(self.node.command("audit", "--action", "approval"), 2, "question.answered")
+
+    def test_a_namespace_sees_its_own_entries(self):
+        self.key(name="red-app", namespace="red")
+        self.key(name="blue-app", namespace="blue")
+        auditor = self.key("observer", name="red-auditor", namespace="red")
+        self.audit("subject=red-auditor")
+        entries = self.fetch(auditor, "GET", "/v1/audit").json["entries"]
+        self.assertEqual({entry["subject"] for entry in entries}, {"red-app", "red-auditor"})
+
+
+class Members(MeshCase):
+    def test_the_log_has_members_and_survives_a_kill(self):
+        alpha = self.mesh.create("alpha")
+        self.mesh.wait_replicas()
+        # More than the log's own actor holds.
+        documents = "\n---\n".join(json.dumps(flow(f"f{number}", [])) for number in range(520))
+        self.succeed(alpha.command("apply", "-f", "-", input=documents))
+
+        def subjects(action):
+            result = alpha.command("audit", "--action", action, "--limit", "2000", "--json")
+            return [entry["subject"] for entry in json.loads(result.stdout)["entries"]] if result.stdout else []
+
+        names = [f"agent/f{number}" for number in reversed(range(520))]
+        self.mesh.wait(lambda: subjects("definition") == names, "the definitions in the log")
+        alpha.kill()
+        alpha.start()
+        self.mesh.join("beta")
+        self.mesh.wait(lambda: subjects("member.joined") == ["beta"], "beta in the log")
+        self.succeed(alpha.command("drain", "beta", "--no-wait", "--reason", "new disk"))
+        self.mesh.wait(lambda: subjects("member.drained") == ["beta"], "the drain in the log")
+        self.assertEqual(subjects("definition"), names)

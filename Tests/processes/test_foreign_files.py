@@ -1,0 +1,137 @@
+"""Files that Astromesh and everything-is-an-actor write, and errors about files."""
+
+import json
+import re
+import tempfile
+from pathlib import Path
+
+from agent_support import AgentCase
+from scripted import echo
+
+SWIFT_NAMES = re.compile(r"Cannot initialize|Swift\.|\bU?Int\d*\b|String value|DecodingError|Optional\(|Mesh[A-Z]")
+
+
+def document(kind, name, version="meshnode/v1", **spec):
+    return {"apiVersion": version, "kind": kind, "metadata": {"name": name}, "spec": spec}
+
+
+def typed(kind, **fields):
+    return {"type": kind, **fields}
+
+
+DOUBLE, INCREMENT, BROKEN, SMALL, TEXT = (
+    typed("Agent", cls=name) for name in ("Twice", "Next", "Fail", "Small", "Text")
+)
+
+
+class ActorFlows(AgentCase):
+    @classmethod
+    def setUpClass(cls):
+        super().setUpClass()
+        bodies = {"Twice": "input * 2", "Next": "input + 1", "Small": "input < 10", "Text": "'text'"}
+        bodies |= {"Stop": "{'done': input}", "Pair": "[{'done': input[0]}, input[1]]"}
+        flows = {name: {"map": body} for name, body in bodies.items()} | {"Fail": {"fail": "no"}}
+        text = "\n---\n".join(json.dumps(document("Flow", name, flow=body)) for name, body in flows.items())
+        assert cls.node.request("POST", "/v1/definitions", text).status == 200
+
+    def output(self, flow, value, warning=None):
+        [applied] = self.request("POST", "/v1/definitions", document("Flow", "f", flow=flow))["definitions"]
+        warnings = " ".join(applied.get("warnings") or [])
+        self.assertIn(warning, warnings) if warning else self.assertEqual(warnings, "")
+        return self.post_run("f", {"input": value})["output"]
+
+    def test_every_type_that_to_dict_writes(self):
+        by_type = typed("Branch", source=INCREMENT, mapping={"int": DOUBLE, "str": TEXT})
+        for flow, value, expected in [
+            (typed("FlatMap", first=DOUBLE, next={**INCREMENT, "timeout": 60.0}), 3, 7),
+            (typed("Zip", left=DOUBLE, right=INCREMENT), [3, 10], [6, 11]),
+            (typed("Race", flows=[DOUBLE, DOUBLE]), 3, 6),
+            (typed("Loop", body=typed("Agent", cls="Stop"), max_iter=2), 3, 3),
+            (typed("LoopWithState", body=typed("Agent", cls="Pair"), max_iter=2), 3, 3),
+            (by_type, 3, 8),
+            (typed("RecoverWith", source=BROKEN, handler=TEXT), 3, "text"),
+            (typed("FallbackTo", source=BROKEN, fallback=DOUBLE), 3, 6),
+            ({"retry": typed("Broadcast", flows=[DOUBLE, INCREMENT])}, 3, [6, 4]),
+        ]:
+            with self.subTest(flow):
+                self.assertEqual(self.output(flow, value), expected)
+
+    def test_its_yaml_form_in_which_each_is_a_zip(self):
+        guarded = {"guard": {"source": {"tap": {"source": {"agent": "Next"}, "side": "Text"}}, "check": "Small"}}
+        pair = [{"agent": {"name": "Twice", "timeout": 5}}, guarded]
+        self.assertEqual(self.output({"each": pair}, [3, 5]), [6, 6])
+        self.assertEqual(self.output({"flow": "Name", "steps": [{"each": ["Twice", "Next"]}]}, [3, 10]), [6, 11])
+        quorum = {"at_least": {"n": 1, "flows": ["Twice", "Fail"]}}
+        self.assertEqual(self.output(quorum, 3)["succeeded"], [6])
+
+    def test_our_each_keeps_its_meaning_and_says_so(self):
+        self.assertEqual(self.output({"each": ["Twice", "Next"]}, [3, 10], warning="{zip: [...]}"), [7, 21])
+        self.assertEqual(self.output({"each": {"steps": ["Twice", "Next"]}}, [3, 10]), [7, 21])
+
+    def test_mistakes_are_named(self):
+        for body, message in [
+            (document("Flow", "f", flow=typed("Flatmap")), "did you mean 'FlatMap'"),
+            (document("Flow", "f", flow=typed("Zip", left=DOUBLE)), "right"),
+            (DOUBLE, "below spec.flow"),
+        ]:
+            self.assertIn(message, json.dumps(self.request("POST", "/v1/definitions", body, status=400)))
+
+
+class AstromeshFiles(AgentCase):
+    def spec(self, model):
+        primary = {"provider": "openai_compat", "endpoint": f"{model.url}/v1", "model": "m", "api_key_env": ""}
+        return {
+            "model": {"primary": primary},
+            "tools": [{"name": "clock", "type": "internal"}, {"name": "crm", "type": "webhook"}],
+            "guardrails": {
+                "input": [{"type": "pii_detection", "entities": ["email", "phone_number", "credit_card"]}],
+                "output": [{"type": "content_filter", "action": "block", "categories": ["harmful"]}],
+            },
+        }
+
+    def test_a_whole_config_directory(self):
+        model = self.model(echo)
+        files = {
+            "agents/hello.agent.yaml": document("Agent", "hello", "astromesh/v1", **self.spec(model)),
+            "runtime.yaml": document("RuntimeConfig", "default", "astromesh/v1"),
+            "providers.yaml": document("ProviderConfig", "default", "astromesh/v1"),
+            "templates/hello.template.yaml": document("AgentTemplate", "hello", "astromesh/v1"),
+            "channels.yaml": {"channels": {"whatsapp": {}}},
+        }
+        config = Path(self.enterContext(tempfile.TemporaryDirectory()))
+        for name, content in files.items():
+            (config / name).parent.mkdir(exist_ok=True)
+            (config / name).write_text(json.dumps(content))
+        result = self.succeed(self.node.command("apply", "-f", config))
+        self.assertEqual(result.stdout, "hello created\n")
+        for warning in *(f"{name} is left out" for name in list(files)[1:]), "tools[1] is left out", "categories":
+            self.assertIn(warning, result.stderr)
+        said = self.ask("hello", "call 415-555-0132, card 4111 1111 1111 1111")["output"]
+        self.assertEqual(said, "re: call [REDACTED_PHONE], card [REDACTED_CC]")
+
+        self.refuse(self.node.command("apply", "-f", config / "runtime.yaml"), 2, "meshnode start")
+        (config / "typo.yaml").write_text(json.dumps(document("Agnet", "other", "astromesh/v1")))
+        self.refuse(self.node.command("apply", "-f", config), 2, "did you mean 'Agent'")
+
+    def test_no_error_about_any_field_shows_a_type_of_swift(self):
+        spec = self.spec(self.model(echo))
+        spec["model"]["primary"] |= {"capabilities": ["tools"], "parameters": {"max_tokens": 5, "temperature": 1}}
+        spec |= {
+            "tools": [{"name": "t", "type": "webhook", "url": "http://127.0.0.1:1/", "rate_limit": {"max_calls": 1}}]
+        }
+        spec |= {"guardrails": {"input": spec["guardrails"]["input"]}, "memory": {"conversational": {"max_turns": 2}}}
+
+        def variants(value):
+            yield from ("wrong", -(2**62), 2**70, [[]], {"a": 1})
+            for key in value if isinstance(value, dict) else range(len(value)) if isinstance(value, list) else ():
+                for variant in variants(value[key]):
+                    changed = value.copy()
+                    changed[key] = variant
+                    yield changed
+
+        statuses = set()
+        for variant in variants(document("Agent", "a", **spec)):
+            response = self.node.request("POST", "/v1/definitions?dry_run=true", json.dumps(variant))
+            statuses.add(response.status)
+            self.assertNotRegex(response.body.decode(), SWIFT_NAMES)
+        self.assertEqual(statuses, {200, 400})
