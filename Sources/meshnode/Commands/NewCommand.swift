@@ -1,16 +1,30 @@
 internal import ArgumentParser
 internal import FoundationEssentials
+internal import Glibc
 internal import MeshAPI
 internal import MeshAgents
 
 struct NewCommand: ParsableCommand {
-    enum Kind: String, CaseIterable, ExpressibleByArgument { case agent, flow, tool }
+    enum Kind: String, CaseIterable, ExpressibleByArgument { case project, agent, flow, tool }
 
     static let configuration = CommandConfiguration(
-        commandName: "new", abstract: "Write a working file to start an agent, a flow or a tool from.")
+        commandName: "new", abstract: "Write a working project, agent, flow or tool to start from.",
+        discussion: """
+            A project is a Python agent, its test and a .env, in the directory NAME. Without a name it is written to \
+            the current directory.
+            """)
 
     @Argument(help: "What to start.") var kind: Kind
-    @Argument(help: "Its name, and that of the file.") var name: String
+    @Argument(help: ArgumentHelp("Its name, and that of the file or directory.", valueName: "name"))
+    var given: String?
+
+    /// Whether a project goes into the current directory.
+    private var isHere: Bool { self.kind == .project && (self.given ?? ".") == "." }
+    private var name: String { self.isHere ? "assistant" : self.given ?? "" }
+
+    func validate() throws {
+        guard self.given != nil || self.isHere else { throw ValidationError("Missing expected argument '<name>'") }
+    }
 
     func run() throws {
         guard AgentSpec.isName(self.name) else {
@@ -19,19 +33,45 @@ struct NewCommand: ParsableCommand {
                 hint: "use up to 63 letters, digits, '_', '.' and '-', beginning with a letter or digit", status: .usage
             )
         }
-        let (path, text, next) =
-            switch self.kind {
-            case .agent: ("\(self.name).yaml", self.agent, "meshnode apply -f \(self.name).yaml")
-            case .flow: ("\(self.name).yaml", self.flow, "meshnode apply -f \(self.name).yaml")
-            case .tool: ("\(self.name)_tool.py", self.tool, "python3 \(self.name)_tool.py")
+        switch self.kind {
+        case .project: try self.writeProject()
+        case .agent: try self.write([("\(self.name).yaml", self.agent)], next: "meshnode apply -f \(self.name).yaml")
+        case .flow: try self.write([("\(self.name).yaml", self.flow)], next: "meshnode apply -f \(self.name).yaml")
+        case .tool: try self.write([("\(self.name)_tool.py", self.tool)], next: "python3 \(self.name)_tool.py")
+        }
+    }
+
+    /// A `.env` or `.gitignore` that is already there stays as it is.
+    private func writeProject() throws {
+        let prefix = self.isHere ? "" : self.name + "/"
+        if !self.isHere { _ = unsafe mkdir(self.name, 0o777) }
+        let own = [ProjectTemplate.environmentFile, ProjectTemplate.ignoreFile]
+        let kept = own.filter { FileManager.default.fileExists(atPath: prefix + $0) }
+        let files =
+            ProjectTemplate(name: self.name).files + [(ProjectTemplate.ignoreFile, ".env\n.venv/\n__pycache__/")]
+        try self.write(
+            files.filter { !kept.contains($0.name) }.map { (prefix + $0.name, $0.text) },
+            next: """
+                put your OPENAI_API_KEY into \(prefix).env, and run
+                  \(self.isHere ? "" : "cd \(self.name) && ")meshnode dev
+                  meshnode run \(self.name) "Where is order 7?"    # in a second terminal
+                  pytest
+                """)
+        if !kept.isEmpty { printLine("kept \(kept.joined(separator: " and ")); check that git ignores .env") }
+    }
+
+    /// Writes nothing if one of the files exists.
+    private func write(_ files: [(path: String, text: String)], next: String) throws {
+        if let taken = files.first(where: { FileManager.default.fileExists(atPath: $0.path) }) {
+            throw CommandFailure("\(taken.path) exists", hint: "choose another name, or remove the file")
+        }
+        for (path, text) in files {
+            do { try Data((text + "\n").utf8).write(to: URL(filePath: path), options: .withoutOverwriting) } catch {
+                throw CommandFailure("cannot write \(path)", hint: "check that this directory is writable")
             }
-        guard !FileManager.default.fileExists(atPath: path) else {
-            throw CommandFailure("\(path) exists", hint: "choose another name, or remove the file")
+            if path.hasSuffix(ProjectTemplate.environmentFile) { _ = unsafe chmod(path, 0o600) }
         }
-        do { try Data((text + "\n").utf8).write(to: URL(filePath: path), options: .withoutOverwriting) } catch {
-            throw CommandFailure("cannot write \(path)", hint: "check that this directory is writable")
-        }
-        printLine("wrote \(path); next: \(next)")
+        printLine("wrote \(files.map(\.path).joined(separator: ", ")); next: \(next)")
     }
 
     private var agent: String {

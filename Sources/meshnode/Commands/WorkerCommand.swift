@@ -50,8 +50,8 @@ enum PythonWorker {
 
         """
 
-    static func interpreter(in directory: String) -> String {
-        let environment = ProcessInfo.processInfo.environment
+    static func interpreter(in directory: String, adding variables: [String: String] = [:]) -> String {
+        let environment = ProcessInfo.processInfo.environment.merging(variables) { $1 }
         let candidates = [environment["VIRTUAL_ENV"], directory + "/.venv"].compactMap { $0.map { $0 + "/bin/python" } }
         return environment["MESHNODE_PYTHON"] ?? candidates.first(where: FileManager.default.isExecutableFile)
             ?? "python3"

@@ -12,9 +12,10 @@ struct DevCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "dev", abstract: "Run a local mesh, and apply a directory's definitions as you save them.",
         discussion: """
-            Programs named by the definitions run in the directory. Its Python files that declare agents or actors run as \
-            workers, and restart when you save. Commands in other terminals find the mesh without \
-            flags. Each directory has its own mesh, whose data is kept between starts. Ctrl-C stops it.
+            Programs named by the definitions run in the directory. Its Python files and packages that declare agents or \
+            actors run as workers, and restart when you save. Nodes and workers get the variables of its .env. Commands in \
+            other terminals find the mesh without flags. Each directory has its own mesh, whose data is kept between \
+            starts. Ctrl-C stops it.
             """)
 
     /// How long the nodes of a killed `dev` may need to stop.
@@ -57,6 +58,7 @@ struct DevCommand: AsyncParsableCommand {
         try registry.register(data, for: project)
         defer { registry.unregister(project) }
         printLine("Starting \(counted(mesh.nodes.count, "node")); data and logs are in \(printable(data))")
+        mesh.environment.load()
         try await self.serve(mesh)
         withExtendedLifetime(lock) {}
     }
@@ -112,11 +114,15 @@ struct DevCommand: AsyncParsableCommand {
                 try await withThrowingTaskGroup(of: Void.self) { work in
                     work.addTask {
                         try await mesh.waitUntilReady()
-                        let workers = DevWorkers(project: absolute(self.directory), node: mesh.nodes[0])
+                        let workers = DevWorkers(
+                            project: absolute(self.directory), node: mesh.nodes[0], environment: mesh.environment)
+                        let readiness = DevReadiness(mesh: mesh, workers: workers)
                         async let running: Void = workers.run()
                         async let alerting: Void = DevAlerts(mesh: mesh).run()
-                        await self.watch(mesh, workers)
-                        _ = await (running, alerting)
+                        async let following: Void = mesh.followEnvironment()
+                        async let reporting: Void = readiness.run()
+                        await self.watch(mesh, workers, readiness)
+                        _ = await (running, alerting, following, reporting)
                     }
                     work.addTask { for await _ in stopped {} }
                     try await work.next()
@@ -152,7 +158,7 @@ struct DevCommand: AsyncParsableCommand {
         }
     }
 
-    private func watch(_ mesh: DevMesh, _ workers: DevWorkers) async {
+    private func watch(_ mesh: DevMesh, _ workers: DevWorkers, _ readiness: DevReadiness) async {
         var known: [DevNode: String] = [:]
         self.announce(mesh, &known)
         let restarts = Task { [known] in
@@ -171,15 +177,10 @@ struct DevCommand: AsyncParsableCommand {
                 throw MeshError(failure.code ?? .unavailable, failure.message, hint: failure.hint)
             }
         } report: { result in
-            let hasWorkers = !workers.files.isEmpty
-            if !hasWorkers || (try? result.get())?.isEmpty != true {
+            if (try? result.get())?.isEmpty != true || workers.isEmpty {
                 DevText.changes(result, in: self.directory, listsUnchanged: isFirst).forEach(printLine)
             }
-            if isFirst {
-                let definitions = (try? result.get()) ?? []
-                DevText.nextSteps(for: mesh.nodes[0], definitions: definitions, hasWorkers: hasWorkers).forEach(
-                    printLine)
-            }
+            readiness.note(result)
             isFirst = false
         }
     }

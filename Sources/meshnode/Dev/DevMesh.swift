@@ -14,6 +14,7 @@ internal import SystemPackage
 /// process is killed.
 final class DevMesh: Sendable {
     private static let startTimeout = Duration.seconds(120)
+    private static let restartTimeout = Duration.seconds(30)
     /// Long enough to watch the other nodes take over.
     private static let restartDelay = Duration.seconds(5)
     /// Settings that would make a node part of another mesh.
@@ -21,12 +22,15 @@ final class DevMesh: Sendable {
 
     let nodes: [DevNode]
     private let project: String
+    let environment: DevEnvironment
     private let http: HostPort
     private let input: FileDescriptor
     /// The other end of `input`; nil once the mesh is stopping.
     private let lifeline: Mutex<FileDescriptor?>
     /// The nodes that have been ready since this process started.
     private let started = Mutex<Set<DevNode>>([])
+    /// The nodes that were stopped in order to start again.
+    private let restarting = Mutex<Set<DevNode>>([])
 
     /// - Parameters:
     ///   - project: the working directory of the nodes, and so of the programs that they run.
@@ -35,6 +39,7 @@ final class DevMesh: Sendable {
         self.nodes = nodes
         self.project = project
         self.http = http
+        self.environment = DevEnvironment(project: project)
         let pipe = try FileDescriptor.pipe()
         _ = fcntl(pipe.writeEnd.rawValue, F_SETFD, FD_CLOEXEC)
         self.input = pipe.readEnd
@@ -65,19 +70,39 @@ final class DevMesh: Sendable {
     }
 
     /// Returns when every node has been ready.
-    func waitUntilReady() async throws {
-        let deadline = ContinuousClock.now + Self.startTimeout
+    func waitUntilReady(within timeout: Duration = DevMesh.startTimeout) async throws {
+        let deadline = ContinuousClock.now + timeout
         for node in self.nodes {
             while (try? await self.withClient(of: node) { try await $0.request("GET", "/readyz") }) == nil {
                 guard ContinuousClock.now < deadline else {
                     throw CommandFailure(
-                        "\(node.name) is not ready after \(Self.startTimeout); \(node.log) ends with:",
+                        "\(node.name) is not ready after \(timeout); \(node.log) ends with:",
                         hint: node.logTail,
                         status: .timedOut)
                 }
                 try await Task.sleep(for: .milliseconds(50))
             }
             self.started.withLock { _ = $0.insert(node) }
+        }
+    }
+
+    /// Restarts the nodes, one at a time, whenever `.env` has changed. Until the task is cancelled.
+    func followEnvironment() async {
+        while (try? await Task.sleep(for: .milliseconds(500))) != nil {
+            guard self.environment.load() else { continue }
+            printLine("restarting the nodes with the new variables")
+            for node in self.nodes where !Task.isCancelled {
+                guard node.isListening, let pid = node.addresses?.pid else { continue }
+                self.restarting.withLock { _ = $0.insert(node) }
+                _ = kill(pid, SIGTERM)
+                let deadline = ContinuousClock.now + Self.restartTimeout
+                while node.addresses?.pid == pid || !node.isListening, ContinuousClock.now < deadline,
+                    (try? await Task.sleep(for: .milliseconds(50))) != nil
+                {}
+            }
+            if (try? await self.waitUntilReady(within: Self.restartTimeout)) != nil {
+                printLine("the nodes have the new variables")
+            }
         }
     }
 
@@ -103,6 +128,7 @@ final class DevMesh: Sendable {
             guard self.started.withLock({ $0.contains(node) }) else {
                 throw CommandFailure("\(node.name) did not start; \(node.log) ends with:", hint: node.logTail)
             }
+            if self.restarting.withLock({ $0.remove(node) }) != nil { continue }
             switch status {
             case .exited(0): return printLine("\(node.name) stopped")
             case .exited(let code): printLine("\(node.name) exited with \(code), see \(node.log); restarting it")
@@ -124,9 +150,9 @@ final class DevMesh: Sendable {
             arguments += ["--join", seed, "--token-file", first.directory + "/mesh.token"]
         }
         // Programs that call `meshnode` reach the node that runs them.
-        var environment: [Environment.Key: String?] = ["MESHNODE_DATA": node.directory, "PWD": self.project]
+        var own: [String: String?] = ["MESHNODE_DATA": node.directory, "PWD": self.project]
         for name in Self.foreignVariables {
-            environment.updateValue(nil, forKey: Environment.Key(stringLiteral: "MESHNODE_" + name))
+            own.updateValue(nil, forKey: "MESHNODE_" + name)
         }
         var options = PlatformOptions()
         // Ctrl-C is for this process only.
@@ -134,7 +160,7 @@ final class DevMesh: Sendable {
         return Subprocess.Configuration(
             executable: .path("/proc/self/exe"),
             arguments: Arguments(executablePathOverride: "meshnode", remainingValues: arguments),
-            environment: .inherit.updating(environment), workingDirectory: FilePath(self.project),
+            environment: self.environment.environment(with: own), workingDirectory: FilePath(self.project),
             platformOptions: options)
     }
 

@@ -51,7 +51,7 @@ enum DevText {
     }
 
     /// A link that signs in. Browsers do not send the fragment, so the token appears in no request line or log.
-    private static func dashboard(of node: DevNode) -> [String] {
+    static func dashboard(of node: DevNode) -> [String] {
         guard let http = node.addresses?.http,
             let bytes = try? FileIO.read(node.directory + "/admin.token", limit: 4_096)
         else { return [] }

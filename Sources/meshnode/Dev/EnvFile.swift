@@ -1,0 +1,116 @@
+/// The variables of a `.env` file, in the dialect that python-dotenv, Compose and shells have in common.
+struct EnvFile: Equatable, Sendable {
+    private(set) var variables: [String: String] = [:]
+    /// The lines that were skipped. They name no value, since it may be a secret.
+    private(set) var problems: [String] = []
+
+    init() {}
+
+    /// - Parameter inherited: what `${NAME}` means before the file's own variables do.
+    init(bytes: [UInt8], inherited: [String: String]) {
+        let text = Self.decode(bytes).replacing("\r\n", with: "\n").replacing("\r", with: "\n")
+        let lines = text.unicodeScalars.split(separator: "\n", omittingEmptySubsequences: false).map(Array.init)
+        var index = 0
+        while index < lines.count {
+            let number = index + 1
+            if let problem = self.read(lines, at: &index, inherited: inherited) {
+                self.problems.append("line \(number) is skipped: \(problem)")
+            }
+        }
+    }
+
+    private typealias Text = ArraySlice<Unicode.Scalar>
+
+    /// Reads one assignment and moves past it, or returns what is wrong with its first line.
+    private mutating func read(_ lines: [[Unicode.Scalar]], at index: inout Int, inherited: [String: String]) -> String?
+    {
+        var rest = lines[index].drop(while: Self.isBlank)
+        index += 1
+        guard let first = rest.first, first != "#" else { return nil }
+        if rest.starts(with: "export".unicodeScalars), rest.dropFirst(6).first.map(Self.isBlank) == true {
+            rest = rest.dropFirst(6).drop(while: Self.isBlank)
+        }
+        let name = rest.prefix { $0 != "=" && $0 != "#" && !Self.isBlank($0) }
+        rest = rest.dropFirst(name.count).drop(while: Self.isBlank)
+        guard let initial = name.first, !("0"..."9" ~= initial), name.allSatisfy(Self.isInName), rest.first == "="
+        else {
+            return "write NAME=VALUE"
+        }
+        rest = rest.dropFirst()
+        let known = self.variables.merging(inherited) { $1.isEmpty ? $0 : $1 }
+        let value: String
+        if let quote = rest.first(where: { !Self.isBlank($0) }), quote == "\"" || quote == "'" {
+            var (body, last) = (Array(rest.drop(while: Self.isBlank).dropFirst()), index)
+            var end = Self.position(of: quote, in: body[...])
+            while end == nil, last < lines.count {
+                let start = body.count
+                body += ["\n"] + lines[last]
+                last += 1
+                end = Self.position(of: quote, in: body[start...])
+            }
+            guard let end, (body[(end + 1)...].first { !Self.isBlank($0) } ?? "#") == "#" else {
+                return "its value must end with the quote that it begins with"
+            }
+            index = last
+            value = Self.expand(body[..<end], quote: quote, known)
+        } else {
+            let comment = rest.indices.dropFirst().first { rest[$0] == "#" && Self.isBlank(rest[$0 - 1]) }
+            rest = rest[..<(comment ?? rest.endIndex)].drop(while: Self.isBlank)
+            while rest.last.map(Self.isBlank) == true { rest = rest.dropLast() }
+            value = Self.expand(rest, quote: nil, known)
+        }
+        // Linux starts no program with a longer variable.
+        guard !value.utf8.contains(0), value.utf8.count < 120_000 else { return "its value has a NUL or is too long" }
+        self.variables[Self.string(name)] = value
+        return nil
+    }
+
+    private static func position(of quote: Unicode.Scalar, in text: Text) -> Int? {
+        var index = text.startIndex
+        while index < text.endIndex {
+            if text[index] == quote { return index }
+            index += text[index] == "\\" && quote == "\"" ? 2 : 1
+        }
+        return nil
+    }
+
+    /// Single quotes keep their text. A `$` without braces is text too, since passwords have it.
+    private static func expand(_ text: Text, quote: Unicode.Scalar?, _ known: [String: String]) -> String {
+        guard quote != "'" else { return self.string(text) }
+        let escapes: [Unicode.Scalar: String] = ["n": "\n", "r": "\r", "t": "\t", "\"": "\"", "\\": "\\", "$": "$"]
+        var (rest, result) = (text, "")
+        while let scalar = rest.popFirst() {
+            if scalar == "\\", quote != nil, let escaped = rest.first.flatMap({ escapes[$0] }) {
+                result += escaped
+                rest = rest.dropFirst()
+            } else if scalar == "$", rest.first == "{", let end = rest.prefix(1024).firstIndex(of: "}") {
+                let parts = self.string(rest[..<end].dropFirst())
+                    .split(separator: ":-", maxSplits: 1, omittingEmptySubsequences: false).map(String.init)
+                let value = known[parts.first ?? ""] ?? ""
+                result += value.isEmpty && parts.count == 2 ? parts[1] : value
+                rest = rest[(end + 1)...]
+            } else {
+                result.unicodeScalars.append(scalar)
+            }
+        }
+        return result
+    }
+
+    /// Windows editors begin a file with a byte order mark, and PowerShell writes UTF-16.
+    private static func decode(_ bytes: [UInt8]) -> String {
+        guard bytes.starts(with: [0xFF, 0xFE]) else {
+            return String(decoding: bytes.dropFirst(bytes.starts(with: [0xEF, 0xBB, 0xBF]) ? 3 : 0), as: UTF8.self)
+        }
+        let units = stride(from: 2, to: bytes.count - 1, by: 2).map { UInt16(bytes[$0]) | UInt16(bytes[$0 + 1]) << 8 }
+        return String(decoding: units, as: UTF16.self)
+    }
+
+    private static func string(_ text: Text) -> String { String(String.UnicodeScalarView(text)) }
+
+    private static func isBlank(_ scalar: Unicode.Scalar) -> Bool { scalar == " " || scalar == "\t" }
+
+    private static func isInName(_ scalar: Unicode.Scalar) -> Bool {
+        scalar.isASCII
+            && (scalar.properties.isAlphabetic || "0"..."9" ~= scalar || "_.-".unicodeScalars.contains(scalar))
+    }
+}
