@@ -1,3 +1,4 @@
+internal import MeshAPI
 public import MeshCore
 
 /// Documents to definitions: what `meshnode apply` sends.
@@ -67,6 +68,7 @@ public enum DefinitionReader {
     private static func definition(
         _ part: DocumentParser.Part, kinds: [String: KindReader]
     ) throws(DocumentError) -> ActorDefinition {
+        try self.refuseForeign(part.document)
         let top = try part.document.fields(
             of: "a definition", known: ["apiVersion", "kind", "metadata", "spec"])
         if case .scalar(let kind)? = top.optional("kind")?.content, let read = kinds[kind] { return try read(part) }
@@ -82,6 +84,20 @@ public enum DefinitionReader {
             mailboxLimit: try self.mailboxLimit(spec.optional("mailbox")),
             retry: try spec.optional("retry").map(self.retry), placement: try self.placement(spec),
             source: part.text)
+    }
+
+    /// Files of other systems, for which the error about an unknown field or kind would not say what to do.
+    private static func refuseForeign(_ document: Document) throws(DocumentError) {
+        func text(_ key: String) -> String? { document.descendant([key]).typedScalar?.string }
+        if text("apiVersion") == nil, text("kind") == nil, text("type") ?? text("flow") != nil {
+            throw DocumentError(
+                "this is a flow without a definition around it", at: document.place,
+                hint: "put it below spec.flow of a document with apiVersion: meshnode/v1, kind: Flow and metadata.name")
+        }
+        guard text("apiVersion") == AstromeshFiles.apiVersion, let kind = text("kind"),
+            let instead = AstromeshFiles.kindsLeftOut[kind]
+        else { return }
+        throw DocumentError("Astromesh's kind \(kind) cannot be applied", at: document.place, hint: instead)
     }
 
     private static func check(

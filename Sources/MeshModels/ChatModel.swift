@@ -19,12 +19,16 @@ public enum ChatEvent: Hashable, Sendable {
 public struct ChatRequest: Hashable, Sendable {
     public var messages: [ChatMessage]
     public var tools: [ToolDescription]
+    /// Asks the server to make the model call one of `tools`. Not every server can.
+    public var requiresTool = false
     /// Constrains the answer, in requests without tools: on many servers a constrained model cannot call any.
     public var responseSchema: JSONValue?
     /// Selects the models of `spec.model.roles`. A role without models gets the default ones.
     public var role: String?
     /// Restricts the request to the models of one provider, and replaces their keys.
     public var providerKey: ProviderKey?
+    /// Replace those of each model's definition.
+    public var parameters: [String: JSONValue] = [:]
 
     public init(messages: [ChatMessage], tools: [ToolDescription] = [], responseSchema: JSONValue? = nil) {
         self.messages = messages

@@ -82,7 +82,7 @@ struct ModelCandidate: Sendable, Decodable {
     /// The URL that chat requests are sent to. Nil for a model that the mesh serves.
     let endpoint: Endpoint?
     var keySource: APIKey.Source?
-    let parameters: [String: JSONValue]
+    var parameters: [String: JSONValue]
     /// The longest wait for the start of the answer, and for each further part.
     let timeout: Duration
     var retriesMax: Int

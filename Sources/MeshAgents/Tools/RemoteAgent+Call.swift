@@ -43,7 +43,7 @@ extension RemoteAgent {
                 guard reply.state == "input_required", round < Self.questionsMax else { break }
                 let answer = try await run.ask(
                     "\(tool.name): \(reply.text)", schema: reply.schema ?? ["type": "string"],
-                    timeout: tool.approvalTimeout, key: "\(key)/question/\(round)")
+                    timeout: tool.approvalTimeout, approvers: tool.approvers, key: "\(key)/question/\(round)")
                 answered = reply.status
                 reply = try await step("/answer/\(round)") { [reply] in
                     try await self.send(answer.input, id: $0, to: reply.interface, answering: reply, using: http)

@@ -113,7 +113,9 @@ final class DocumentDecoder: Decoder {
         }
         guard let integer = type as? any FixedWidthInteger.Type else { return nil }
         guard let whole = scalar?.integer else { throw self.mismatch("a whole number") }
-        guard let value = integer.init(exactly: whole) else { throw self.mismatch("within the range of \(type)") }
+        guard let value = integer.init(exactly: whole) else {
+            throw self.mismatch("from \(integer.min) to \(integer.max)")
+        }
         return value
     }
 }
@@ -133,13 +135,26 @@ extension DocumentDecoder: SingleValueDecodingContainer {
         } catch let error as AgentError {
             throw DocumentError("\(self.name): \(error.message)", at: self.document.knownPlace, hint: error.hint)
         } catch DecodingError.dataCorrupted(let context) {
+            if let choices = type as? any (CaseIterable & RawRepresentable).Type,
+                case .scalar(let word) = self.document.content
+            {
+                throw DocumentError(
+                    "\(self.name) has the unknown value '\(word.prefix(64))'", at: self.document.knownPlace,
+                    hint: suggestion(for: word, among: Self.words(of: choices)))
+            }
             let path = context.codingPath.map(\.stringValue)
+            let reason = plainText(
+                of: DecodingError.dataCorrupted(.init(codingPath: [], debugDescription: context.debugDescription)))
             throw DocumentError(
-                "\(Self.name(of: path)): \(context.debugDescription)",
+                "\(Self.name(of: path)): \(reason)",
                 at: self.document.descendant(path.dropFirst(self.path.count)).knownPlace)
         } catch {
-            throw DocumentError("\(self.name): \(error)", at: self.document.knownPlace)
+            throw DocumentError("\(self.name): \(plainText(of: error))", at: self.document.knownPlace)
         }
+    }
+
+    private static func words<Choice: CaseIterable & RawRepresentable>(of type: Choice.Type) -> [String] {
+        type.allCases.map { "\($0.rawValue)" }
     }
 }
 

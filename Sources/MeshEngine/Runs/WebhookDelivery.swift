@@ -13,6 +13,8 @@ internal import NIOHTTP1
 /// message again with a delay, and the mesh repeats a turn whose node has died.
 public struct WebhookDelivery: Sendable {
     public typealias Body = @Sendable (RunView, _ format: String) -> JSONValue
+    /// A body that needs more than the run's view.
+    public typealias LoadedBody = @Sendable (AgentService, RunView, _ format: String) async throws -> JSONValue
 
     struct Message: Codable {
         var run: String
@@ -25,9 +27,11 @@ public struct WebhookDelivery: Sendable {
     private static let timeout = Duration.seconds(15)
 
     private let service: AgentService
-    private let body: Body
+    private let body: LoadedBody
 
-    public init(_ engine: Engine, body: @escaping Body) {
+    public init(_ engine: Engine, body: @escaping Body) { self.init(engine, loading: { body($1, $2) }) }
+
+    public init(_ engine: Engine, loading body: @escaping LoadedBody) {
         self.service = engine.service(for: .admin)
         self.body = body
     }
@@ -47,7 +51,7 @@ public struct WebhookDelivery: Sendable {
                 let webhook = try await self.service.webhooks(of: message.run).first(where: { $0.id == message.webhook }
                 )
             else { return nil }
-            let body = self.body(try await self.service.run(message.run).view, webhook.format)
+            let body = try await self.body(self.service, self.service.run(message.run).view, webhook.format)
             var request = HTTPClientRequest(url: webhook.url)
             request.method = .POST
             for (name, value) in webhook.headers { request.headers.add(name: name, value: value) }

@@ -62,6 +62,13 @@ struct ModelCall: Sendable {
         let origin = String(sipHash24(place.utf8, key: (0, 0)), radix: 16)
         var chat = self.chat
         chat.messages = try self.messages(for: provider, origin: origin, warnings: &warnings)
+        if chat.requiresTool, !self.dialect.omitted.contains("tool_choice"), !(provider is OllamaProvider) {
+            // Anthropic refuses a forced call together with thinking.
+            let isAnthropic = provider is AnthropicProvider
+            if !isAnthropic || parameters["thinking"] ?? .null == .null {
+                parameters["tool_choice"] = isAnthropic ? ["type": "any"] : "required"
+            }
+        }
         let body = provider.body(of: chat, model: self.candidate.model, parameters: parameters, quirks: quirks)
         return Request(
             provider: provider, endpoint: endpoint, body: body, origin: origin, messages: chat.messages,
@@ -76,7 +83,9 @@ struct ModelCall: Sendable {
             (parameters["max_tokens"], parameters["max_completion_tokens"]) =
                 old == nil ? (new, nil) : (nil, new ?? old)
         }
-        if let limit = self.tokensLeft ?? self.dialect.tokensMax { parameters["max_tokens"] = .integer(limit) }
+        if let limit = self.tokensLeft ?? self.dialect.tokensMax {
+            parameters["max_tokens"] = .integer(min(limit, parameters["max_tokens"]?.integer ?? limit))
+        }
         for name in self.dialect.omitted.sorted() + (self.dialect.quirks.contains(.withoutThinking) ? ["thinking"] : [])
         {
             guard parameters.updateValue(.null, forKey: name) != nil else { continue }
@@ -172,7 +181,8 @@ struct ModelCall: Sendable {
         for sign in Quirk.signs where error.mentions(anyOf: sign.phrases) {
             changes.append(changed { $0.dialect.quirks.insert(sign.quirk) })
         }
-        let optional = sent.provider.optionalFields.filter { configured[$0] == nil && error.mentions($0) }
+        let fields = sent.provider.optionalFields + (self.chat.requiresTool ? ["tool_choice"] : [])
+        let optional = fields.filter { configured[$0] == nil && error.mentions($0) }
         let tuning = error.unsupported(among: Wording.tuningParameters.filter { configured[$0] != nil })
         return changes + (optional + tuning).map { name in changed { $0.dialect.omitted.insert(name) } }
     }

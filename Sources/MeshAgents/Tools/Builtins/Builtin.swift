@@ -11,6 +11,7 @@ public struct Builtin: Sendable {
         var agent = ""
         var session: String?
         var owner: String?
+        var user: EndUser?
         var idempotencyKey = randomID()
         /// The agent's `knowledge.pipeline`.
         var pipeline: String?

@@ -38,10 +38,12 @@ extension Builtin.Kind {
         let ttl = try config?.duration("ttl", in: .milliseconds(1) ... .seconds(365 * 86_400)) ?? .seconds(86_400)
         return { arguments, context in
             let name = scoped(
-                digest(context.agent, context.session ?? "", arguments.string(at: "key")), to: context.owner)
+                digest(context.agent, context.session ?? "", arguments.string(at: "key")),
+                to: context.user.map { "user\n" + $0.key } ?? context.owner)
             let command: ToolStateActor.Command =
                 switch arguments.string(at: "action") {
-                case "set": .write(arguments["value"] ?? .null, milliseconds: ttl.wholeMilliseconds)
+                case "set":
+                    .write(arguments["value"] ?? .null, milliseconds: ttl.wholeMilliseconds, user: context.user?.key)
                 case "delete": .remove
                 default: .read
                 }
