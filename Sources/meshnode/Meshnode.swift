@@ -18,7 +18,7 @@ struct Meshnode: AsyncParsableCommand {
                     RAGCommand.self, MCPCommand.self,
                     ApplyCommand.self, GetCommand.self, DeleteCommand.self, StatusCommand.self,
                     LogsCommand.self, ModelsCommand.self, WorkerCommand.self, WorkersCommand.self,
-                    NewCommand.self, FlowCommand.self, CostCommand.self,
+                    NewCommand.self, FlowCommand.self, CostCommand.self, UsersCommand.self,
                 ]),
             CommandGroup(
                 name: "Actor",

@@ -5,7 +5,7 @@ import json
 from access_support import AccessCase
 from agent_support import agent_tool, webhook_tool
 from scripted import Call, echo
-from support import MeshCase
+from support import MeshCase, wait_for
 
 
 def flow(name, body):
@@ -26,7 +26,7 @@ class Approvers(AccessCase):
             found = self.get(f"/v1/audit?{query}")["entries"]
             return found if len(found) >= count else None
 
-        self.mesh.wait(entries, f"{count} entries for {query}")
+        wait_for(entries, f"{count} entries for {query}")
         return entries()
 
     def test_the_record_names_the_key_whatever_by_says(self):
@@ -81,7 +81,7 @@ class Approvers(AccessCase):
         self.request("POST", "/v1/definitions", flow("sign", {"all": questions}))
         self.ask(self.payer(requires_approval=True), status="input_required")
         run = self.start("sign", "my salary", user="ann")
-        self.mesh.wait(lambda: len(self.get(f"/v1/runs/{run}")["questions"]) == 2, "both questions")
+        wait_for(lambda: len(self.get(f"/v1/runs/{run}")["questions"]) == 2, "both questions")
         listed = self.fetch(clerk, "GET", "/v1/runs")
         self.assertEqual([[each["prompt"] for each in run["questions"]] for run in listed.json["runs"]], [["open?"]])
         self.assertNotIn(b"salary", listed.body)
@@ -152,11 +152,11 @@ class Members(MeshCase):
             return [entry["subject"] for entry in json.loads(result.stdout)["entries"]] if result.stdout else []
 
         names = [f"agent/f{number}" for number in reversed(range(520))]
-        self.mesh.wait(lambda: subjects("definition") == names, "the definitions in the log")
+        wait_for(lambda: subjects("definition") == names, "the definitions in the log")
         alpha.kill()
         alpha.start()
         self.mesh.join("beta")
-        self.mesh.wait(lambda: subjects("member.joined") == ["beta"], "beta in the log")
+        wait_for(lambda: subjects("member.joined") == ["beta"], "beta in the log")
         self.succeed(alpha.command("drain", "beta", "--no-wait", "--reason", "new disk"))
-        self.mesh.wait(lambda: subjects("member.drained") == ["beta"], "the drain in the log")
+        wait_for(lambda: subjects("member.drained") == ["beta"], "the drain in the log")
         self.assertEqual(subjects("definition"), names)

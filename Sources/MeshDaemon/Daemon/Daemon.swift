@@ -187,6 +187,7 @@ package struct Daemon: Sendable {
             self.part("workers") { await workers.hub.run() },
             self.part("free space") { await self.watchRoom() },
             self.part("compaction") { await self.reclaimSpace() },
+            self.part("purging") { await self.purgeErasures(tools) },
             self.part("reloads") { await self.followReloads(reloads) },
         ]
         let definitions = self.definitions(agents)

@@ -11,7 +11,8 @@ extension RunMachine {
         if let gate = open.awaitedGate, let path = gate.actor {
             let rank = GateLanes.Rank(priority: self.record.tags?.priority, owner: self.record.owner)
             let command = GateActor.Command.enter(
-                run: self.turn.runID, capacity: gate.capacity, rank: gate.isSession ? nil : rank, rejects: gate.rejects)
+                run: self.turn.runID, capacity: gate.capacity, rank: gate.isSession ? nil : rank, rejects: gate.rejects,
+                user: gate.isSession ? self.record.endUser : nil)
             return self.turn.tell(path, command)
         }
         if self.record.parent == nil { self.startTimeout() }

@@ -56,7 +56,9 @@ public struct WorkflowRoutes: RouteGroup {
             let body = try Self.body(of: $0)
             let trigger = body["trigger"]?.object ?? [:]
             let input: JSONValue = trigger.isEmpty ? ["query": body["query"] ?? ""] : .object(trigger)
-            return .json(Self.view(try await service.call(RunStart(agent: $0["name"], input: input))))
+            var start = RunStart(agent: $0["name"], input: input, session: try $0.session(in: body))
+            start.user = service.user(body["user"].flatMap { $0 == .null ? nil : $0.text })
+            return .json(Self.view(try await service.call(start)))
         }
     }
 
