@@ -5,7 +5,7 @@ import json
 from access_support import AccessCase
 from agent_support import agent_tool, webhook_tool
 from scripted import Call, echo
-from support import MeshCase, wait_for
+from support import MeshCase, wait_until
 
 
 def flow(name, body):
@@ -26,7 +26,7 @@ class Approvers(AccessCase):
             found = self.get(f"/v1/audit?{query}")["entries"]
             return found if len(found) >= count else None
 
-        wait_for(entries, f"{count} entries for {query}")
+        wait_until(f"{count} entries for {query}", entries)
         return entries()
 
     def test_the_record_names_the_key_whatever_by_says(self):
@@ -81,7 +81,7 @@ class Approvers(AccessCase):
         self.request("POST", "/v1/definitions", flow("sign", {"all": questions}))
         self.ask(self.payer(requires_approval=True), status="input_required")
         run = self.start("sign", "my salary", user="ann")
-        wait_for(lambda: len(self.get(f"/v1/runs/{run}")["questions"]) == 2, "both questions")
+        wait_until("both questions", lambda: len(self.get(f"/v1/runs/{run}")["questions"]) == 2)
         listed = self.fetch(clerk, "GET", "/v1/runs")
         self.assertEqual([[each["prompt"] for each in run["questions"]] for run in listed.json["runs"]], [["open?"]])
         self.assertNotIn(b"salary", listed.body)
@@ -152,11 +152,11 @@ class Members(MeshCase):
             return [entry["subject"] for entry in json.loads(result.stdout)["entries"]] if result.stdout else []
 
         names = [f"agent/f{number}" for number in reversed(range(520))]
-        wait_for(lambda: subjects("definition") == names, "the definitions in the log")
+        wait_until("the definitions in the log", lambda: subjects("definition") == names)
         alpha.kill()
         alpha.start()
         self.mesh.join("beta")
-        wait_for(lambda: subjects("member.joined") == ["beta"], "beta in the log")
+        wait_until("beta in the log", lambda: subjects("member.joined") == ["beta"])
         self.succeed(alpha.command("drain", "beta", "--no-wait", "--reason", "new disk"))
-        wait_for(lambda: subjects("member.drained") == ["beta"], "the drain in the log")
+        wait_until("the drain in the log", lambda: subjects("member.drained") == ["beta"])
         self.assertEqual(subjects("definition"), names)
