@@ -25,7 +25,7 @@ tags:
   - {name: Administration, description: Changes to the mesh itself.}
   - {name: Access, description: 'API keys, the caller itself, and where to get a JWT.'}
   - {name: Dashboard, description: The files of the web interface.}
-  - {name: A2A, description: 'The Agent2Agent protocol. A task is a run, and its context a session.'}
+  - {name: A2A, description: 'The Agent2Agent protocol. A task is a run, and its context a session. HTTP+JSON answers as application/a2a+json if the request names that type.'}
   - {name: MCP, description: 'The agents as tools of an MCP server, over streamable HTTP.'}
 
 paths:
@@ -1956,10 +1956,10 @@ paths:
     get:
       operationId: getExtendedAgentCard
       tags: [A2A]
-      summary: 'Fails, since there is no extended card.'
+      summary: Read the card with credentials.
       parameters: [{$ref: '#/components/parameters/A2AVersion'}]
       responses:
-        '200': {description: OK, content: {application/a2a+json: {schema: {$ref: '#/components/schemas/A2ACard'}}}}
+        '200': {description: OK, content: {application/json: {schema: {$ref: '#/components/schemas/A2ACard'}}}}
         default: *a2a
   /a2a/{name}/message:send:
     parameters: [{$ref: '#/components/parameters/Name'}]
@@ -1973,7 +1973,8 @@ paths:
         '200':
           description: OK
           content:
-            application/a2a+json: {schema: {type: object, required: [task], properties: {task: {$ref: '#/components/schemas/A2ATask'}}}}
+            application/json:
+              schema: {type: object, properties: {task: {$ref: '#/components/schemas/A2ATask'}, message: {$ref: '#/components/schemas/A2AMessage'}}}
         default: *a2a
   /a2a/{name}/message:stream:
     parameters: [{$ref: '#/components/parameters/Name'}]
@@ -2003,7 +2004,7 @@ paths:
         '200':
           description: OK
           content:
-            application/a2a+json:
+            application/json:
               schema:
                 type: object
                 required: [tasks, nextPageToken, pageSize, totalSize]
@@ -2019,7 +2020,7 @@ paths:
       summary: Read a task.
       parameters: [{name: historyLength, in: query, schema: {type: integer, minimum: 0}}, {$ref: '#/components/parameters/A2AVersion'}]
       responses:
-        '200': {description: OK, content: {application/a2a+json: {schema: {$ref: '#/components/schemas/A2ATask'}}}}
+        '200': {description: OK, content: {application/json: {schema: {$ref: '#/components/schemas/A2ATask'}}}}
         default: *a2a
   /a2a/{name}/tasks/{id}:cancel:
     parameters: [{$ref: '#/components/parameters/Name'}, {$ref: '#/components/parameters/Id'}]
@@ -2029,7 +2030,7 @@ paths:
       summary: Cancel a task.
       parameters: [{$ref: '#/components/parameters/A2AVersion'}]
       responses:
-        '200': {description: OK, content: {application/a2a+json: {schema: {$ref: '#/components/schemas/A2ATask'}}}}
+        '200': {description: OK, content: {application/json: {schema: {$ref: '#/components/schemas/A2ATask'}}}}
         default: *a2a
   /a2a/{name}/tasks/{id}:subscribe:
     parameters: [{$ref: '#/components/parameters/Name'}, {$ref: '#/components/parameters/Id'}]
@@ -2054,7 +2055,7 @@ paths:
       parameters: [{$ref: '#/components/parameters/A2AVersion'}]
       requestBody: {required: true, content: {application/json: {schema: {$ref: '#/components/schemas/A2APush'}}}}
       responses:
-        '200': {description: OK, content: {application/a2a+json: {schema: {$ref: '#/components/schemas/A2APush'}}}}
+        '200': {description: OK, content: {application/json: {schema: {$ref: '#/components/schemas/A2APush'}}}}
         default: *a2a
     get:
       operationId: listPushConfigs
@@ -2067,7 +2068,7 @@ paths:
         '200':
           description: OK
           content:
-            application/a2a+json:
+            application/json:
               schema:
                 type: object
                 required: [configs]
@@ -2081,14 +2082,99 @@ paths:
       summary: Read one.
       parameters: [{$ref: '#/components/parameters/A2AVersion'}]
       responses:
-        '200': {description: OK, content: {application/a2a+json: {schema: {$ref: '#/components/schemas/A2APush'}}}}
+        '200': {description: OK, content: {application/json: {schema: {$ref: '#/components/schemas/A2APush'}}}}
         default: *a2a
     delete:
       operationId: deletePushConfig
       tags: [A2A]
       summary: Delete one.
       parameters: [{$ref: '#/components/parameters/A2AVersion'}]
-      responses: {'200': {description: OK, content: {application/a2a+json: {schema: {type: object}}}}, default: *a2a}
+      responses: {'200': {description: OK, content: {application/json: {schema: {type: object}}}}, default: *a2a}
+  /a2a/{name}/v1/card:
+    parameters: [{$ref: '#/components/parameters/Name'}]
+    get:
+      operationId: getCard03
+      tags: [A2A]
+      summary: Read the card with credentials in A2A 0.3.
+      parameters: [{$ref: '#/components/parameters/A2AVersion'}]
+      responses: {'200': {description: OK, content: {application/json: {schema: {type: object}}}}, default: *a2a}
+  /a2a/{name}/v1/message:send:
+    parameters: [{$ref: '#/components/parameters/Name'}]
+    post:
+      operationId: sendA2AMessage03
+      tags: [A2A]
+      summary: Start or continue a task in A2A 0.3.
+      parameters: [{$ref: '#/components/parameters/A2AVersion'}]
+      requestBody: {required: true, content: {application/json: {schema: {type: object}}}}
+      responses: {'200': {description: OK, content: {application/json: {schema: {type: object}}}}, default: *a2a}
+  /a2a/{name}/v1/message:stream:
+    parameters: [{$ref: '#/components/parameters/Name'}]
+    post:
+      operationId: streamA2AMessage03
+      tags: [A2A]
+      summary: Send a message and stream its task in A2A 0.3.
+      parameters: [{$ref: '#/components/parameters/A2AVersion'}]
+      requestBody: {required: true, content: {application/json: {schema: {type: object}}}}
+      responses: {'200': {description: OK, content: {text/event-stream: {}}}, default: *a2a}
+  /a2a/{name}/v1/tasks/{id}:
+    parameters: [{$ref: '#/components/parameters/Name'}, {$ref: '#/components/parameters/Id'}]
+    get:
+      operationId: getTask03
+      tags: [A2A]
+      summary: Read a task in A2A 0.3.
+      parameters: [{name: historyLength, in: query, schema: {type: integer}}, {$ref: '#/components/parameters/A2AVersion'}]
+      responses: {'200': {description: OK, content: {application/json: {schema: {type: object}}}}, default: *a2a}
+  /a2a/{name}/v1/tasks/{id}:cancel:
+    parameters: [{$ref: '#/components/parameters/Name'}, {$ref: '#/components/parameters/Id'}]
+    post:
+      operationId: cancelTask03
+      tags: [A2A]
+      summary: Cancel a task in A2A 0.3.
+      parameters: [{$ref: '#/components/parameters/A2AVersion'}]
+      responses: {'200': {description: OK, content: {application/json: {schema: {type: object}}}}, default: *a2a}
+  /a2a/{name}/v1/tasks/{id}:subscribe:
+    parameters: [{$ref: '#/components/parameters/Name'}, {$ref: '#/components/parameters/Id'}]
+    get:
+      operationId: subscribeToTask03
+      tags: [A2A]
+      summary: Stream a task in A2A 0.3.
+      parameters: [{$ref: '#/components/parameters/A2AVersion'}]
+      responses: {'200': {description: OK, content: {text/event-stream: {}}}, default: *a2a}
+    post:
+      operationId: resubscribeToTask03
+      tags: [A2A]
+      summary: The same as GET in A2A 0.3.
+      parameters: [{$ref: '#/components/parameters/A2AVersion'}]
+      responses: {'200': {description: OK, content: {text/event-stream: {}}}, default: *a2a}
+  /a2a/{name}/v1/tasks/{id}/pushNotificationConfigs:
+    parameters: [{$ref: '#/components/parameters/Name'}, {$ref: '#/components/parameters/Id'}]
+    post:
+      operationId: createPushConfig03
+      tags: [A2A]
+      summary: Add a push notification config in A2A 0.3.
+      parameters: [{name: configId, in: query, schema: {type: string}}, {$ref: '#/components/parameters/A2AVersion'}]
+      requestBody: {required: true, content: {application/json: {schema: {type: object}}}}
+      responses: {'200': {description: OK, content: {application/json: {schema: {type: object}}}}, default: *a2a}
+    get:
+      operationId: listPushConfigs03
+      tags: [A2A]
+      summary: List push notification configs in A2A 0.3.
+      parameters: [{name: pageSize, in: query, schema: {type: integer}}, {name: pageToken, in: query, schema: {type: string}}, {$ref: '#/components/parameters/A2AVersion'}]
+      responses: {'200': {description: OK, content: {application/json: {schema: {type: object}}}}, default: *a2a}
+  /a2a/{name}/v1/tasks/{id}/pushNotificationConfigs/{config}:
+    parameters: [{$ref: '#/components/parameters/Name'}, {$ref: '#/components/parameters/Id'}, {$ref: '#/components/parameters/Config'}]
+    get:
+      operationId: getPushConfig03
+      tags: [A2A]
+      summary: Read one in A2A 0.3.
+      parameters: [{$ref: '#/components/parameters/A2AVersion'}]
+      responses: {'200': {description: OK, content: {application/json: {schema: {type: object}}}}, default: *a2a}
+    delete:
+      operationId: deletePushConfig03
+      tags: [A2A]
+      summary: Delete one in A2A 0.3.
+      parameters: [{$ref: '#/components/parameters/A2AVersion'}]
+      responses: {'200': {description: OK, content: {application/json: {schema: {type: object}}}}, default: *a2a}
   /mcp:
     post:
       operationId: callMCP
@@ -2124,7 +2210,7 @@ components:
       content: {application/json: {schema: {$ref: '#/components/schemas/OpenAIError'}}}
     A2AError:
       description: 'A failure, as A2A reports it.'
-      content: {application/a2a+json: {schema: {$ref: '#/components/schemas/A2AError'}}}
+      content: {application/json: {schema: {$ref: '#/components/schemas/A2AError'}}}
     RPCError: {description: A JSON-RPC error., content: {application/json: {schema: {$ref: '#/components/schemas/RPCResponse'}}}}
   parameters:
     Owner:
@@ -2684,7 +2770,9 @@ components:
           required: [code, status, message, details]
           properties:
             {code: {type: integer}, status: {type: string}, message: {type: string}, details: {type: array, items: {type: object}}}
-    A2APart: {type: object, properties: {text: {type: string}, data: {}}}
+    A2APart:
+      type: object
+      properties: {text: {type: string}, data: {}, raw: {type: string}, url: {type: string}, filename: {type: string}, mediaType: {type: string}}
     A2AMessage:
       type: object
       required: [messageId, role, parts]
