@@ -17,6 +17,11 @@ extension AgentService {
         try await self.find(id, detail: isWhole ? .shown : .none)
     }
 
+    /// Whether the question's approvers admit the caller, which can see the run.
+    package func mayAnswer(_ question: Question, of run: RunView) -> Bool {
+        self.refusal(toAnswer: question, owner: run.owner, isOutsider: false) == nil
+    }
+
     /// Gives this node's readers of the run's events a batch now, and not only at their next poll.
     package func wakeReaders(of id: String) { self.live.receive(notice: Topic.journal(id).bytes) }
 

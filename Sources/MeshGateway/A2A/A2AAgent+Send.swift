@@ -75,7 +75,9 @@ extension A2AAgent {
 
     private func start(of message: A2AMessage) throws -> RunStart {
         let input = message.input(for: try self.service.agent(self.name))
-        return RunStart(agent: self.name, input: input, variables: message.variables(beside: input))
+        var start = RunStart(agent: self.name, input: input, variables: message.variables(beside: input))
+        start.user = self.service.user(try message.metadata.optionalString("meshnode/user"))
+        return start
     }
 
     private func begin(_ start: RunStart, with message: A2AMessage) async throws -> String {
@@ -122,7 +124,7 @@ extension A2AAgent {
             throw RPCError(.contentTypeNotSupported, "the task waits for an answer, which is text or data and no file")
         }
         let answer = Answer(
-            message.answer(to: question), by: self.service.caller.id, comment: message.metadata["comment"]?.string)
+            message.answer(to: question), by: self.service.caller.name, comment: message.metadata["comment"]?.string)
         _ = try await self.service.resume(run.id, with: answer, to: question.id)
     }
 

@@ -21,10 +21,10 @@ struct A2ALegacyREST: Sendable {
                 options?["pushNotificationConfig"] = given["pushNotification"] ?? given["pushNotificationConfig"]
                 if given["historyLength"] == 0 { options?["historyLength"] = nil }
             }
-            return JSONValue(present: [
-                "message": message.map(JSONValue.object), "metadata": params["metadata"],
-                "configuration": options.map(JSONValue.object) ?? params["configuration"],
+            let changed = JSONValue(present: [
+                "message": message.map(JSONValue.object), "configuration": options.map(JSONValue.object),
             ])
+            return .object((params.object ?? [:]).merging(changed.object ?? [:]) { $1 })
         case .createPush:
             var config = (params.member("config") ?? params)["pushNotificationConfig"]?.object ?? [:]
             config["id"] = config["id"] ?? params["configId"]

@@ -137,7 +137,15 @@ public struct A2ARoutes: RouteGroup {
         _ operation: A2AOperation, _ params: JSONValue, _ version: A2AVersion, _ request: RoutedRequest
     ) async throws -> A2AReply {
         try await self.engine.checkAvailable()
-        return try await self.agent(of: request, version).perform(operation, params)
+        var fields = params.object ?? [:]
+        if operation == .send || operation == .stream, var message = params["message"]?.object {
+            // Older clients name the context beside the message.
+            let names = try [JSONValue.object(message), params].compactMap { try $0.optionalString("contextId") }
+            let context = try request.session(in: params, besides: RoutedRequest.session(among: names))
+            message["contextId"] = context.map(JSONValue.string)
+            fields["message"] = .object(message)
+        }
+        return try await self.agent(of: request, version).perform(operation, .object(fields))
     }
 
     private static func version(of request: RoutedRequest) throws -> A2AVersion? {

@@ -70,6 +70,7 @@ struct MCPCall: Sendable {
         self.start = RunStart(
             agent: self.tool.agent.name, input: input, session: try meta.optionalString("meshnode/session"))
         self.start.id = runID
+        self.start.user = service.user(try meta.optionalString("meshnode/user"))
     }
 
     /// Not interrupted by a disconnect, which would leave a run whose id is unknown.
@@ -85,7 +86,9 @@ struct MCPCall: Sendable {
 
     /// Tells a client that cannot ask a person how the run can go on.
     static func waiting(_ run: RunView) -> String {
-        "run \(run.id) needs input: \(run.question?.prompt ?? ""); "
+        let approvers = run.question?.approvers.map { " from \($0.joined(separator: ", "))" }
+        let who = approvers ?? (run.question?.excludesOwner == true ? " from another caller" : "")
+        return "run \(run.id) needs input\(who): \(run.question?.prompt ?? ""); "
             + "answer with 'meshnode runs resume \(run.id) ANSWER', or cancel it"
     }
 }
@@ -99,7 +102,7 @@ extension AgentService {
         case .refusal: _ = try await self.cancel(run)
         case .answer(let input):
             do {
-                _ = try await self.resume(run, with: Answer(input, by: self.caller.id), to: form.question.id)
+                _ = try await self.resume(run, with: Answer(input, by: self.caller.name), to: form.question.id)
             } catch let error as MeshError where [.invalidArgument, .tooLarge, .conflict].contains(error.code) {
                 // After a conflict, someone else has answered first.
                 return error.code == .conflict ? nil : error.message

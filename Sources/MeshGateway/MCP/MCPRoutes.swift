@@ -53,7 +53,8 @@ public struct MCPRoutes: RouteGroup {
         do { return try await body() } catch { return RPCError(reporting: error).response(id: id ?? .null) }
     }
 
-    private func respond(to message: RPCMessage, _ request: RoutedRequest) async throws -> Response {
+    private func respond(to original: RPCMessage, _ request: RoutedRequest) async throws -> Response {
+        let message = try Self.namingSession(original, of: request)
         let service = request.agents(self.engine)
         let header = request.headers[.mcpVersion]
         let declared = message.params["_meta"]?[Self.metaPrefix + "protocolVersion"]
@@ -73,6 +74,18 @@ public struct MCPRoutes: RouteGroup {
                     to: message.id ?? .null, isStateless ? self.stateless(refusal.result) : refusal.result)
             )
         }
+    }
+
+    /// Puts the agent's session into `meshnode/session`, wherever the call has named it.
+    private static func namingSession(_ original: RPCMessage, of request: RoutedRequest) throws -> RPCMessage {
+        guard original.method == "tools/call" else { return original }
+        let given = try original.params.optionalObject("_meta") ?? [:]
+        let session = try request.session(in: given, besides: given.optionalString("meshnode/session"))
+        var (message, params, meta) = (original, original.params.object ?? [:], given.object ?? [:])
+        meta["meshnode/session"] = session.map(JSONValue.string)
+        params["_meta"] = .object(meta)
+        message.params = .object(params)
+        return message
     }
 
     private static func unsupported(_ version: String) -> RPCError {

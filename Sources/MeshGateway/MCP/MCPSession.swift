@@ -143,7 +143,8 @@ struct MCPSession: Sendable {
         -> (RunView, problem: String?)
     {
         let run = snapshot.view
-        guard !run.status.isFinal, self.canElicit || run.question == nil else { return (run, nil) }
+        func canAsk(_ question: Question) -> Bool { self.canElicit && self.service.mayAnswer(question, of: run) }
+        guard !run.status.isFinal, run.questions.allSatisfy(canAsk) else { return (run, nil) }
         var (position, lastProblem) = (start, String?.none)
         let sent = run.questions.firstIndex { $0.id == start.question }.map { $0 + 1 } ?? 0
         // The questions that were sent, and how often each was sent again.
@@ -180,8 +181,9 @@ struct MCPSession: Sendable {
             try await self.service.follow(run.id, after: snapshot.eventCursor, idle: askAgain) { event in
                 if let message = position.progress.notification(of: event, in: run.id) { try await send(message) }
                 guard event.kind == .inputRequired, event.body.run == run.id else { return true }
-                if self.canElicit { try await ask(JSON.decode(Question.self, from: JSON.encode(event.body.data))) }
-                return self.canElicit
+                let question = try JSON.decode(Question.self, from: JSON.encode(event.body.data))
+                if canAsk(question) { try await ask(question) }
+                return canAsk(question)
             }
         }
         return (try await self.service.endOrQuestion(of: run.id).view, lastProblem)

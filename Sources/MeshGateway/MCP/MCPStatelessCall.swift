@@ -111,20 +111,22 @@ struct MCPStatelessCall: Sendable {
         guard !run.status.isFinal else {
             return try await self.call.tool.result(of: run, from: self.service, version: Self.version)
         }
+        let questions = run.questions.filter { self.service.mayAnswer($0, of: run) }
+        guard !questions.isEmpty else { return MCPTool.failure(MCPCall.waiting(run), run: id) }
         guard self.canElicit else {
             throw RPCError(
                 .missingClientCapability, MCPCall.waiting(run),
                 data: ["requiredCapabilities": ["elicitation": ["form": [:]]], "run": .string(id)])
         }
         var requests: [String: JSONValue] = [:]
-        for question in run.questions {
+        for question in questions {
             let params = Elicitation(question: question).params(problem: problems[question.id])
             requests[question.id] = ["method": "elicitation/create", "params": params]
         }
         return [
             "resultType": "input_required", "inputRequests": .object(requests),
             "requestState": .string(
-                self.state(of: id, round: ".\(digest(run.questions.map(\.id).joined()).prefix(8))")),
+                self.state(of: id, round: ".\(digest(questions.map(\.id).joined()).prefix(8))")),
         ]
     }
 }

@@ -14,7 +14,7 @@ struct RPCMessage: Sendable {
     /// Nil for a response.
     let method: String?
     /// Always an object.
-    let params: JSONValue
+    var params: JSONValue
     /// Of a response that is no error.
     let result: JSONValue?
 
