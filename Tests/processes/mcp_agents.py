@@ -1,6 +1,10 @@
 """A worker for the tests of the MCP server."""
 
-from pydantic import BaseModel
+import datetime
+import enum
+from typing import Literal
+
+from pydantic import BaseModel, Field
 
 from meshnode import AgentMesh, Context
 
@@ -10,6 +14,25 @@ mesh = AgentMesh()
 class Address(BaseModel):
     city: str
     floor: int | None = None
+
+
+class Size(enum.StrEnum):
+    SMALL = "s"
+    MEDIUM = "m"
+
+
+class Order(BaseModel):
+    sizes: list[Size] = Field(min_length=1)
+    color: Literal["red", "blue"] | None = None
+    day: datetime.date
+
+
+@mesh.agent
+async def order(ctx: Context) -> str:
+    chosen = await ctx.ask_human("What?", Order)
+    options = [{"const": "a", "title": "Alpha"}, {"const": "b", "title": "Beta"}]
+    letters = await ctx.ask_human("Which?", {"type": "array", "items": {"oneOf": options}})
+    return f"{'+'.join(chosen.sizes)} {chosen.color} {chosen.day.day} {''.join(letters)}"
 
 
 @mesh.agent

@@ -12,6 +12,8 @@ from support import PATIENCE, Mesh
 # isort: split
 from scripted import Call, echo
 
+INTERFACES = [("JSONRPC", "1.0"), ("HTTP+JSON", "1.0"), ("JSONRPC", "0.3"), ("HTTP+JSON", "0.3")]
+
 
 def asynchronous(test):
     @functools.wraps(test)
@@ -53,6 +55,38 @@ async def a2a_client(node, agent, binding="JSONRPC", version="1.0", **config):
         )
 
 
+def each_interface(test):
+    """Runs a test once for each interface, with a function that connects to an agent."""
+
+    @functools.wraps(test)
+    def run(self):
+        for binding, version in INTERFACES:
+            connect = functools.partial(a2a_client, self.node, binding=binding, version=version)
+            with self.subTest(binding=binding, version=version):
+                asynchronous(functools.partial(test, connect=connect))(self)
+
+    return run
+
+
+async def a2a_send(client, request):
+    return [event async for event in client.send_message(request)]
+
+
+def artifact_text(events):
+    """As a client has it that obeys `append`."""
+    text = ""
+    for update in (event.artifact_update for event in events if event.HasField("artifact_update")):
+        text = (text if update.append else "") + "".join(part.text for part in update.artifact.parts)
+    return text
+
+
+async def read_until_text(stream, text):
+    events = []
+    while artifact_text(events) != text:
+        events.append(await anext(stream))
+    return events
+
+
 @contextlib.asynccontextmanager
 async def mcp_client(node, mode, **options):
     import httpx2
@@ -66,14 +100,14 @@ async def mcp_client(node, mode, **options):
 
 
 class ProtocolCase(AgentCase):
-    """Push notifications may go to `localhost` by this name only."""
+    """Push notifications and requests for files may go to `localhost` by this name only."""
 
     @classmethod
     def setUpClass(cls):
         cls.mesh = Mesh()
         cls.addClassCleanup(cls.mesh.close)
         first, *others = cls.node_names
-        flags = ["--http", f"{cls.mesh.address}:0", "--push-host", "localhost"]
+        flags = ["--http", f"{cls.mesh.address}:0", "--push-host", "localhost", "--file-host", "localhost"]
         cls.node = cls.mesh.create(first, *flags)
         cls.nodes = [cls.node, *(cls.mesh.join(name, *flags) for name in others)]
         cls.mesh.wait_members(len(cls.nodes))
@@ -98,22 +132,23 @@ class ProtocolCase(AgentCase):
     def post_without_token(self, path):
         import httpx
 
-        return httpx.post(self.node.addresses["http"] + path, json={}, trust_env=False, verify=False)
+        return httpx.post(self.node.addresses["http"] + path, json=rpc("ping", id=7), trust_env=False, verify=False)
 
 
 def rpc(method, params=None, id=1):
     return {"jsonrpc": "2.0", "id": id, "method": method, "params": params or {}}
 
 
-# A body, and the JSON-RPC code of its error.
+# A body, and the code and the id of its error.
 MALFORMED = [
-    (b"{", -32700),
-    (b'"\xff"', -32700),
-    (b"[]", -32600),
-    (b"[" * 100_000, -32600),
-    (b" " * (2 << 20), -32600),
-    (b'{"jsonrpc": "1.0", "id": 1, "method": "x"}', -32600),
-    (b'{"jsonrpc": "2.0", "id": {}, "method": "x"}', -32600),
-    (b'{"jsonrpc": "2.0", "id": 1, "method": 5}', -32600),
-    (b'{"jsonrpc": "2.0", "id": 1, "method": "x", "params": []}', -32600),
+    (b"{", -32700, None),
+    (b'"\xff"', -32700, None),
+    (b"[]", -32600, None),
+    (b"[" * 100_000, -32600, None),
+    (b" " * (2 << 20), -32600, None),
+    (b'{"jsonrpc": "1.0", "id": 1, "method": "x"}', -32600, 1),
+    (b'{"jsonrpc": "2.0", "id": {}, "method": "x"}', -32600, None),
+    (b'{"jsonrpc": "2.0", "id": "a", "method": 5}', -32600, "a"),
+    (b'{"jsonrpc": "2.0", "id": 0}', -32600, 0),
+    (b'{"jsonrpc": "2.0", "id": 1, "method": "x", "params": []}', -32602, 1),
 ]

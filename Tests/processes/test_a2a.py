@@ -1,6 +1,5 @@
-"""A2A with the official client: both bindings of 1.0, and JSON-RPC of 0.3."""
+"""A2A with the official client: both bindings of 1.0 and of 0.3."""
 
-import functools
 import json
 import unittest
 
@@ -10,60 +9,41 @@ from a2a.types import TaskState
 from a2a.utils import errors
 from google.protobuf.json_format import ParseDict
 
-from protocol_support import MALFORMED, ProtocolCase, a2a_client, a2a_message, asynchronous, rpc
+from protocol_support import (
+    MALFORMED,
+    ProtocolCase,
+    a2a_client,
+    a2a_message,
+    a2a_send,
+    artifact_text,
+    asynchronous,
+    each_interface,
+    read_until_text,
+    rpc,
+)
 
 # isort: split
 from scripted import CUT, Call, Status, echo
 
-INTERFACES = [("JSONRPC", "1.0"), ("HTTP+JSON", "1.0"), ("JSONRPC", "0.3")]
 TEXT = {"messageId": "m", "role": "ROLE_USER", "parts": [{"text": "hello"}]}
-
-
-def each_interface(test):
-    """Runs a test once for each interface, with a function that connects to an agent."""
-
-    @functools.wraps(test)
-    def run(self):
-        for binding, version in INTERFACES:
-            connect = functools.partial(a2a_client, self.node, binding=binding, version=version)
-            with self.subTest(binding=binding, version=version):
-                asynchronous(functools.partial(test, connect=connect))(self)
-
-    return run
-
-
-async def send(client, request):
-    return [event async for event in client.send_message(request)]
 
 
 def output_of(task):
     return "".join(get_text_parts(task.artifacts[0].parts))
 
 
-def artifact_text(events):
-    """As a client has it that obeys `append`."""
-    text = ""
-    for update in (event.artifact_update for event in events if event.HasField("artifact_update")):
-        text = (text if update.append else "") + "".join(get_text_parts(update.artifact.parts))
-    return text
-
-
-async def read_until_text(stream, text):
-    events = []
-    while artifact_text(events) != text:
-        events.append(await anext(stream))
-    return events
-
-
 class OfficialClient(ProtocolCase):
     def test_the_card_has_only_the_fields_of_its_version(self):
         agent = self.agent(self.model(echo), identity={"description": "Helps."})
         path = f"/a2a/{agent}/.well-known/agent-card.json"
-        response = self.node.request("GET", path, headers={"Host": "mesh.test", "X-Forwarded-Proto": "https"})
+        headers = {"Host": "mesh.test", "X-Forwarded-Proto": "https", "A2A-Version": "1.0"}
+        response = self.node.request("GET", path, headers=headers)
         card = ParseDict(response.json, types.AgentCard())
         self.assertEqual((card.name, card.skills[0].description), (agent, "Helps."))
         self.assertEqual({each.url for each in card.supported_interfaces}, {f"https://mesh.test/a2a/{agent}"})
         self.assertEqual(card.security_schemes["bearer"].http_auth_security_scheme.scheme, "Bearer")
+        both, legacy = (self.get(path + query).keys() for query in ("", "?A2A-Version=0.3"))
+        self.assertEqual((both, "supportedInterfaces" in legacy), (legacy | response.json.keys(), False))
         tag = self.node.request("GET", path).headers["ETag"]
         self.assertEqual(self.node.request("GET", path, headers={"If-None-Match": tag}).status, 304)
 
@@ -72,11 +52,11 @@ class OfficialClient(ProtocolCase):
         model = self.model(echo)
         async with connect(self.agent(model, identity={"description": "Helps."}), streaming=False) as client:
             request = a2a_message("hello")
-            task = (await send(client, request))[0].task
+            task = (await a2a_send(client, request))[0].task
             self.assertEqual((task.status.state, output_of(task)), (TaskState.TASK_STATE_COMPLETED, "re: hello"))
             self.assertEqual(self.get(f"/v1/runs/{task.id}")["session"], task.context_id)
-            self.assertEqual((await send(client, request))[0].task.id, task.id)
-            await send(client, a2a_message("again", context_id=task.context_id))
+            self.assertEqual((await a2a_send(client, request))[0].task.id, task.id)
+            await a2a_send(client, a2a_message("again", context_id=task.context_id))
             self.assertEqual([each.contents("user") for each in model.requests], [["hello"], ["hello", "again"]])
 
             card = await client.get_extended_agent_card(types.GetExtendedAgentCardRequest())
@@ -88,7 +68,7 @@ class OfficialClient(ProtocolCase):
             with self.assertRaises(errors.TaskNotCancelableError):
                 await client.cancel_task(types.CancelTaskRequest(id=task.id))
             with self.assertRaises(errors.UnsupportedOperationError):
-                await send(client, a2a_message("more", task_id=task.id))
+                await a2a_send(client, a2a_message("more", task_id=task.id))
 
     @each_interface
     async def test_a_stream_can_be_left_and_resumed_by_subscribing(self, connect):
@@ -130,24 +110,24 @@ class OfficialClient(ProtocolCase):
     @each_interface
     async def test_the_next_message_answers_a_question(self, connect):
         async with connect(self.approving_agent()) as client:
-            update = (await send(client, a2a_message("hello")))[-1].status_update
+            update = (await a2a_send(client, a2a_message("hello")))[-1].status_update
             self.assertEqual(update.status.state, TaskState.TASK_STATE_INPUT_REQUIRED)
             self.assertIn("Approve the call of lookup", get_message_text(update.status.message))
             with self.assertRaisesRegex(errors.InvalidParamsError, "still open"):
-                await send(client, a2a_message("perhaps", task_id=update.task_id))
+                await a2a_send(client, a2a_message("perhaps", task_id=update.task_id))
             with self.assertRaisesRegex(errors.InvalidParamsError, "another context"):
-                await send(client, a2a_message("yes", task_id=update.task_id, context_id="other"))
-            events = await send(client, a2a_message("yes", task_id=update.task_id))
+                await a2a_send(client, a2a_message("yes", task_id=update.task_id, context_id="other"))
+            events = await a2a_send(client, a2a_message("yes", task_id=update.task_id))
         self.assertEqual((events[0].task.id, artifact_text(events)), (update.task_id, "re: shipped"))
 
     @asynchronous
     async def test_a_subscriber_waits_for_an_answer_that_names_only_the_context(self):
         agent = self.approving_agent(input_schema={"n": {"type": "integer", "required": True}})
         async with a2a_client(self.node, agent) as client:
-            update = (await send(client, a2a_message({"n": 1})))[-1].status_update
+            update = (await a2a_send(client, a2a_message({"n": 1})))[-1].status_update
             stream = client.subscribe(types.SubscribeToTaskRequest(id=update.task_id))
             self.assertEqual((await anext(stream)).task.status.state, TaskState.TASK_STATE_INPUT_REQUIRED)
-            await send(client, a2a_message("yes", context_id=update.context_id))
+            await a2a_send(client, a2a_message("yes", context_id=update.context_id))
             states = [event.status_update.status.state async for event in stream if event.HasField("status_update")]
         self.assertEqual(states, [TaskState.TASK_STATE_WORKING, TaskState.TASK_STATE_COMPLETED])
 
@@ -156,11 +136,11 @@ class OfficialClient(ProtocolCase):
         schema = {"n": {"type": "integer", "required": True}}
         agent = self.agent(self.model(['{"n": 2}'], [Status(400, "broken")]), input_schema=schema, output_schema=schema)
         async with a2a_client(self.node, agent, streaming=False) as client:
-            task = (await send(client, a2a_message({"n": 1})))[0].task
+            task = (await a2a_send(client, a2a_message({"n": 1})))[0].task
             self.assertEqual(get_data_parts(task.artifacts[0].parts), [{"n": 2}])
             with self.assertRaisesRegex(errors.InvalidParamsError, "breaks the contract"):
-                await send(client, a2a_message("text"))
-            status = (await send(client, a2a_message('{"n": 1}')))[0].task.status
+                await a2a_send(client, a2a_message("text"))
+            status = (await a2a_send(client, a2a_message('{"n": 1}')))[0].task.status
         self.assertEqual(status.state, TaskState.TASK_STATE_FAILED)
         self.assertIn("broken", get_message_text(status.message))
 
@@ -188,6 +168,16 @@ class OfficialClient(ProtocolCase):
                     self.assertEqual(len(page.tasks), count, fields)
         self.get(f"/a2a/{self.agent(self.model(echo))}/tasks/{run['id']}", status=404)
 
+    def test_the_task_that_changed_last_is_listed_first(self):
+        agent = self.approving_agent()
+        old, new = (self.ask(agent, status="input_required")["id"] for _ in "ab")
+        self.request("POST", f"/v1/runs/{old}/resume", {"input": True})
+        self.wait_run(old)
+        first = self.get(f"/a2a/{agent}/tasks?pageSize=1")
+        second = self.get(f"/a2a/{agent}/tasks?pageSize=1&pageToken={first['nextPageToken']}")
+        pages = [([task["id"] for task in page["tasks"]], page["totalSize"]) for page in (first, second)]
+        self.assertEqual((pages, second["nextPageToken"]), ([([old], 2), ([new], 2)], ""))
+
     @each_interface
     async def test_push_notifications_tell_of_the_question_and_the_end(self, connect):
         receiver = self.webhook([""])
@@ -202,10 +192,10 @@ class OfficialClient(ProtocolCase):
             tasks = (request.body.get("task", request.body) for request in receiver.requests)
             return next((task for task in tasks if task["status"]["state"].lower().endswith(state)), None)
 
-        async with connect(self.approving_agent(), streaming=False, polling=True) as client:
+        async with connect(agent := self.approving_agent(), streaming=False, polling=True) as client:
             request = a2a_message("hello")
             request.configuration.task_push_notification_config.CopyFrom(config)
-            task = (await send(client, request))[0].task
+            task = (await a2a_send(client, request))[0].task
             self.node.wait_until("the question is pushed", lambda: pushed("required"))
             self.request("POST", f"/v1/runs/{task.id}/resume", {"input": True})
             ended = self.node.wait_until("the end is pushed", lambda: pushed("completed"))
@@ -216,12 +206,18 @@ class OfficialClient(ProtocolCase):
             names = {"task_id": task.id, "id": "first"}
             stored = await client.get_task_push_notification_config(types.GetTaskPushNotificationConfigRequest(**names))
             self.assertEqual((stored.url, stored.authentication.credentials), (config.url, ""))
-            await client.delete_task_push_notification_config(types.DeleteTaskPushNotificationConfigRequest(**names))
             # The same receiver, by an address that the node does not allow.
             with self.assertRaisesRegex(errors.InvalidParamsError, "--push-host"):
                 await client.create_task_push_notification_config(
                     types.TaskPushNotificationConfig(task_id=task.id, url=receiver.url)
                 )
+            # This client has neither of the next two operations for HTTP+JSON of 0.3.
+            if connect.keywords == {"binding": "HTTP+JSON", "version": "0.3"}:
+                path = f"/a2a/{agent}/v1/tasks/{task.id}/pushNotificationConfigs"
+                self.assertEqual(self.get(path)["configs"][0]["name"], path.split("/v1/")[1] + "/first")
+                self.request("DELETE", f"{path}/first")
+                return self.assertEqual(self.get(path), {"configs": []})
+            await client.delete_task_push_notification_config(types.DeleteTaskPushNotificationConfigRequest(**names))
             listing = types.ListTaskPushNotificationConfigsRequest(task_id=task.id)
             self.assertEqual(len((await client.list_task_push_notification_configs(listing)).configs), 0)
 
@@ -252,8 +248,14 @@ class OfficialClient(ProtocolCase):
 
     def test_bad_requests_get_the_errors_of_their_binding(self):
         path = f"/a2a/{self.agent(self.model(echo))}"
+        for body, code, id in MALFORMED:
+            with self.subTest(body[:80]):
+                answer = self.post(path, body).json
+                self.assertEqual((answer["error"]["code"], answer["id"]), (code, id))
         for body, code in [
-            *MALFORMED,
+            (rpc("SendMessage", {"message": TEXT, "configuration": {"returnImmediately": "soon"}}), -32602),
+            (rpc("SendMessage", {"message": {**TEXT, "metadata": []}}), -32602),
+            (rpc("GetTask", {"id": "missing"}, id=None), -32001),
             (rpc("SendMesage"), -32601),
             (rpc("SendMessage"), -32602),
             (rpc("SendMessage", {"message": {**TEXT, "parts": []}}), -32602),
@@ -271,7 +273,11 @@ class OfficialClient(ProtocolCase):
         self.assertEqual((error["code"], error["details"][0]["reason"]), (400, "INVALID_REQUEST"))
 
         refused = self.post_without_token(path)
-        self.assertEqual((refused.status_code, refused.json()["error"]["code"]), (401, -32000))
+        self.assertEqual((refused.status_code, refused.json()["error"]["code"], refused.json()["id"]), (401, -32000, 7))
+        for type in "application/json", "application/a2a+json":
+            self.assertEqual(
+                self.node.request("GET", f"{path}/tasks/x", None, {"Accept": type}).headers["Content-Type"], type
+            )
         self.assertEqual(self.post_without_token(f"{path}/message:send").json()["error"]["status"], "UNAUTHENTICATED")
 
 

@@ -1,21 +1,26 @@
 """The MCP server with the official client, in both versions of the protocol, over HTTP and over stdio."""
 
 import asyncio
+import base64
 import contextlib
 import functools
 import json
 import pathlib
+import sys
 import unittest
 
 import mcp
-from mcp.types import ElicitResult
+from mcp.types import ElicitResult, ErrorData
 
+import document_support
+from agent_support import webhook_tool
+from document_support import PNG
 from protocol_support import MALFORMED, ProtocolCase, asynchronous, mcp_client, rpc
 from sdk_support import start_worker
 from support import UnixConnection
 
 # isort: split
-from scripted import Status, echo
+from scripted import Call, Status, echo
 
 STATELESS, WITH_SESSION = "2026-07-28", "2025-11-25"
 MODES = {STATELESS: "auto", WITH_SESSION: "legacy"}
@@ -56,7 +61,9 @@ class OfficialClient(ProtocolCase):
     @classmethod
     def setUpClass(cls):
         super().setUpClass()
-        start_worker(cls.mesh, cls.nodes, pathlib.Path(__file__).with_name("mcp_agents.py"))
+        start_worker(
+            cls.mesh, cls.nodes, *map(pathlib.Path(__file__).with_name, ["mcp_agents.py", "protocol_agents.py"])
+        )
 
     @contextlib.asynccontextmanager
     async def connect(self, version, transport, **options):
@@ -77,7 +84,7 @@ class OfficialClient(ProtocolCase):
         typed = self.agent(self.model(['{"n": 2}'], [Status(400, "broken")]), input_schema=schema, output_schema=schema)
         hidden = self.agent(self.model(echo), mcp=False)
         async with connect() as client:
-            tools = {tool.name: tool for tool in (await client.list_tools()).tools}
+            tools = {tool.title or tool.name: tool for tool in (await client.list_tools()).tools}
             self.assertEqual(tools.keys() & {hidden, "private"}, set())
             self.assertEqual(tools[typed].input_schema["required"], ["n"])
             self.assertEqual(tools["count"].description, "Counts addresses.")
@@ -136,14 +143,90 @@ class OfficialClient(ProtocolCase):
             for text in ["re: shipped", "rejected the call", "was canceled"]:
                 self.assertIn(text, (await client.call_tool(agent, HELLO)).content[0].text)
 
-    @asynchronous
-    async def test_an_invalid_answer_is_asked_again_or_ends_the_call(self):
-        agent, callback = self.approving_agent(), person({"answer": 5}, {"answer": True}, {"answer": 5})
-        async with self.connect(STATELESS, "http", elicitation_callback=callback) as client:
-            self.assertEqual((await client.call_tool(agent, HELLO)).content[0].text, "re: shipped")
+    @each_version("http", "stdio")
+    async def test_an_invalid_answer_is_asked_again(self, connect):
+        callback = person({"answer": 5}, {}, {"answer": True})
+        async with connect(elicitation_callback=callback) as client:
+            self.assertEqual((await client.call_tool(self.approving_agent(), HELLO)).content[0].text, "re: shipped")
         self.assertIn("the answer is invalid", callback.asked[1].message)
-        async with self.connect(WITH_SESSION, "http", elicitation_callback=callback) as client:
-            self.assertIn("was canceled", (await client.call_tool(agent, HELLO)).content[0].text)
+        self.assertIn("lacks 'answer'", callback.asked[2].message)
+
+    @asynchronous
+    async def test_a_client_that_cannot_answer_leaves_the_run_open(self):
+        async def broken(*_):
+            return ErrorData(code=-32603, message="no window")
+
+        agent = self.approving_agent()
+        for callback in person(*[{"answer": 5}] * 3), broken:
+            async with self.connect(WITH_SESSION, "http", elicitation_callback=callback) as client:
+                self.assertIn("meshnode runs resume", (await client.call_tool(agent, HELLO)).content[0].text)
+        self.runs(f"agent={agent}&status=input_required", 2)
+
+    def test_malformed_input_responses_change_nothing_and_each_question_has_its_own_state(self):
+        def call(**params):
+            meta = {**META, "io.modelcontextprotocol/clientCapabilities": {"elicitation": {}}}
+            headers = {"MCP-Protocol-Version": STATELESS, "Mcp-Method": "tools/call", "Mcp-Name": "interview"}
+            return self.post("/mcp", rpc("tools/call", {"_meta": meta, "name": "interview", **params}), headers).json
+
+        asked = call()["result"]
+        state, (question,) = asked["requestState"], asked["inputRequests"]
+        for response in 12345, None, [], {}, {"action": "shrug"}, {"action": "accept", "content": "Oslo"}:
+            again = call(requestState=state, inputResponses={question: response})["result"]
+            self.assertIn("malformed", again["inputRequests"][question]["params"]["message"])
+        for params in {"requestState": state, "inputResponses": [1]}, {"requestState": state + "0"}:
+            self.assertEqual(call(**params)["error"]["code"], -32602)
+        answer = {question: {"action": "accept", "content": {"city": "Oslo"}}}
+        self.assertNotEqual(call(requestState=state, inputResponses=answer)["result"]["requestState"], state)
+
+    @each_version("http")
+    async def test_a_question_for_another_caller_is_not_elicited(self, connect):
+        tool = webhook_tool(self.webhook(["shipped"]), approvers=["finance"])
+        agent, callback = self.agent(self.model([Call("lookup", {"order": 7})]), tools=[tool]), person()
+        async with connect(elicitation_callback=callback) as client:
+            self.assertIn("needs input from finance", (await client.call_tool(agent, HELLO)).content[0].text)
+        self.runs(f"agent={agent}&status=input_required", 1)
+
+    @each_version("http")
+    async def test_choices_are_selects(self, connect):
+        callback = person({"sizes": ["s", "m"], "color": "red", "day": "2027-01-02"}, {"answer": ["b"]})
+        async with connect(elicitation_callback=callback) as client:
+            self.assertEqual((await client.call_tool("order")).content[0].text, "s+m red 2 b")
+        order, letters = (form.requested_schema["properties"] for form in callback.asked)
+        self.assertEqual(
+            (order["sizes"]["items"], order["sizes"]["minItems"]), ({"type": "string", "enum": ["s", "m"]}, 1)
+        )
+        self.assertEqual((order["color"]["enum"], order["day"]["format"]), (["red", "blue"], "date"))
+        self.assertEqual(
+            letters["answer"]["items"], {"anyOf": [{"const": "a", "title": "Alpha"}, {"const": "b", "title": "Beta"}]}
+        )
+
+    @asynchronous
+    async def test_tools_have_portable_names_that_do_not_collide(self):
+        names = ["shop.orders", "a.b_c", "a_b.c", "a_b_c", "x." + "y" * 59 + "_z", "x_" + "y" * 59 + ".z"]
+        for name in names:
+            self.agent(self.model([name]), name)
+        async with self.connect(STATELESS, "http") as client:
+            listed = {tool.title or tool.name: tool.name for tool in (await client.list_tools()).tools}
+            self.assertEqual((listed["shop.orders"], listed["a_b_c"]), ("shop_orders", "a_b_c"))
+            for name in names:
+                self.assertRegex(listed[name], r"^[a-zA-Z0-9_-]{1,64}$")
+                for spelling in listed[name], name:
+                    self.assertEqual((await client.call_tool(spelling, HELLO)).content[0].text, name)
+
+    @each_version("http")
+    async def test_files_of_the_output_and_images_of_tools_are_content(self, connect):
+        data = base64.b64encode(PNG).decode()
+        files = [{"media_type": type, "data": data} for type in ("image/png", "audio/wav", "application/pdf")]
+        link = {"media_type": "text/plain", "url": "https://files.example/a"}
+        camera = {"name": "camera", "type": "mcp_stdio", "command": [sys.executable, document_support.__file__]}
+        agent = self.agent(self.model([Call("screenshot", {})], ["Seen."]), tools=[camera])
+        async with connect() as client:
+            content = (await client.call_tool("reflect", {"input": ["Here.", *files, link]})).content
+            text, image = (await client.call_tool(agent, HELLO, meta={"session_id": "s", "meshnode/user": "u"})).content
+        self.assertEqual([each.type for each in content], ["text", "image", "audio", "resource", "resource_link"])
+        self.assertEqual({content[1].data, content[2].data, content[3].resource.blob, image.data}, {data})
+        self.assertEqual((text.text, image.mime_type), ("Seen.", "image/png"))
+        self.runs(f"agent={agent}&session=s&user=u", 1)
 
     @asynchronous
     async def test_without_elicitation_the_run_stays_open_and_is_named(self):
@@ -176,9 +259,10 @@ class OfficialClient(ProtocolCase):
         self.assertIn("has used the id", self.post("/mcp", call, session).json["error"]["message"])
 
     def test_bad_requests_get_errors_of_json_rpc(self):
-        for body, code in MALFORMED:
+        for body, code, id in MALFORMED:
             with self.subTest(body[:80]):
-                self.assertEqual(self.post("/mcp", body).json["error"]["code"], code)
+                answer = self.post("/mcp/", body).json
+                self.assertEqual((answer["error"]["code"], answer["id"]), (code, id))
         session, listing = self.session(), rpc("tools/list", {"_meta": META})
         headers = {"MCP-Protocol-Version": STATELESS, "Mcp-Method": "tools/list"}
         future = {**META, "io.modelcontextprotocol/protocolVersion": "2099-01-01"}
@@ -192,6 +276,10 @@ class OfficialClient(ProtocolCase):
             (rpc("tools/list"), headers, (400, -32602)),
             (listing, {**headers, "Mcp-Method": "tools/call"}, (400, -32020)),
             (rpc("tools/list", {"_meta": future}), {**headers, "MCP-Protocol-Version": "2099-01-01"}, (400, -32022)),
+            (rpc("tools/list", {"_meta": future}), headers, (400, -32020)),
+            (listing, {**headers, "MCP-Protocol-Version": "2099-01-01"}, (400, -32020)),
+            (rpc("tools/list", {"_meta": META, "cursor": "x"}), headers, (400, -32602)),
+            ({**listing, "method": "initialize"}, {**headers, "Mcp-Method": "initialize"}, (404, -32601)),
             ({**listing, "method": "ping"}, {**headers, "Mcp-Method": "ping"}, (404, -32601)),
             (forged, {**headers, "Mcp-Method": "tools/call", "Mcp-Name": "interview"}, (400, -32602)),
         ]:
@@ -200,7 +288,7 @@ class OfficialClient(ProtocolCase):
                 self.assertEqual((response.status, response.json["error"]["code"]), expected)
         self.assertEqual([self.node.request(method, "/mcp").status for method in ("GET", "DELETE")], [405, 405])
         refused = self.post_without_token("/mcp")
-        self.assertEqual((refused.status_code, refused.json()["error"]["code"]), (401, -32000))
+        self.assertEqual((refused.status_code, refused.json()["error"]["code"], refused.json()["id"]), (401, -32000, 7))
 
     def test_stdio_answers_bad_lines_and_reports_a_missing_node(self):
         listing = json.dumps(rpc("tools/list", {"_meta": META}))
