@@ -41,7 +41,7 @@ extension Daemon {
         let engine = Engine(
             mesh: self.runtime, catalog: catalog, workers: hub, settings: settings, logger: Logger(label: "agents"))
         self.runtime.install(engine.meshExtension)
-        self.runtime.install(WebhookDelivery(engine, body: A2ARoutes.notification).meshExtension)
+        self.runtime.install(WebhookDelivery(engine, loading: A2ARoutes.notification(from:of:format:)).meshExtension)
         self.runtime.install(hub.meshExtension)
         self.runtime.install(TimeZones.system)
         let starter = ScheduleStarter(service: engine.service(for: .admin), logger: Logger(label: "schedule"))
