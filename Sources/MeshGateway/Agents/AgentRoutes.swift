@@ -20,7 +20,8 @@ public struct AgentRoutes: RouteGroup {
         }
         routes.add(.post, "/v1/agents/{name}/run", label: "run", access: .invoke, options: .largeBody, on: self.engine)
         {
-            try await Self.run(RunCall($0), $0.agents(self.engine))
+            let service = $0.agents(self.engine)
+            return try await Self.run(RunCall($0, for: service), service)
         }
         routes.add(.get, session, label: "sessions", access: .read, query: ["after", "owner"], on: self.engine) {
             .json(

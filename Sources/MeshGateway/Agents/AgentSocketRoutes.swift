@@ -73,16 +73,13 @@ private struct AgentSocket: Sendable {
     }
 
     private func start(_ query: JSONValue, _ message: JSONValue) throws -> RunStart {
-        let (named, own) = (message["user"] ?? .null, self.request.value("user"))
-        guard named == .null || named.string != nil else {
-            throw MeshError(.invalidArgument, "'user' must be a string")
-        }
-        guard own == nil || named.string ?? own == own else {
+        let named = self.service.user(message["user"].flatMap { $0 == .null ? nil : $0.text })
+        let user = self.service.user(self.request.value("user")) ?? named
+        guard named ?? user == user else {
             throw MeshError(
                 .invalidArgument, "the message names another user than the connection",
                 hint: "open a connection for that user")
         }
-        let user = named.string ?? own
         let session = try RoutedRequest.session(among: RoutedRequest.sessionNames(in: message))
         var start = RunStart(
             agent: self.agent, input: query, variables: message["context"]?.object?.dictionary ?? [:],

@@ -18,7 +18,7 @@ struct RunCall: Sendable {
     /// The body had `query`, and gets Astromesh's answer.
     private var isAstromesh: Bool
 
-    init(_ request: RoutedRequest) throws(MeshError) {
+    init(_ request: RoutedRequest, for service: AgentService) throws(MeshError) {
         do { try AgentLimits.checkUnparsed(request.body, as: "the input", except: "files") } catch {
             throw MeshError(.tooLarge, error.message, hint: error.hint)
         }
@@ -45,7 +45,10 @@ struct RunCall: Sendable {
         let (session, context, user) = (
             try request.session(in: .object(body)), body["context"] ?? .null, body["user"] ?? .null
         )
-        guard user == .null || user.string != nil else { throw MeshError(.invalidArgument, "'user' must be a string") }
+        guard user == .null || user.string != nil || self.isAstromesh else {
+            throw MeshError(.invalidArgument, "'user' must be a string")
+        }
+        let userName = self.isAstromesh ? service.user(user == .null ? nil : user.text) : user.string
         guard context == .null || context.object != nil else {
             throw MeshError(.invalidArgument, "'context' must be an object")
         }
@@ -62,9 +65,9 @@ struct RunCall: Sendable {
         self.start = RunStart(
             agent: request["name"], input: input, variables: context.object?.dictionary ?? [:],
             session: session
-                ?? (self.isAstromesh && !self.isEphemeral ? RunStart.defaultSession(of: user.string) : nil),
+                ?? (self.isAstromesh && !self.isEphemeral ? RunStart.defaultSession(of: userName) : nil),
             idempotencyKey: try request.idempotencyKey())
-        self.start.user = user.string
+        self.start.user = userName
         self.start.providerKey = try request.providerKey()
         self.start.budget = try Self.budget(body["budget"] ?? .null)
         self.start.files = try Self.files(body["files"] ?? .null)
