@@ -147,13 +147,14 @@ import Testing
         #expect(sent == ["a1", "a2"] && answer.end?.text == "\n\nb1b2")
     }
 
-    @Test("a question to a person is an error that names its run, which stays open")
+    @Test("for a caller that needs JSON, a question is an error that names its run, which stays open")
     func question() throws {
         var answer = RunAnswer(run: "r", streams: false)
+        answer.asksInProse = false
         let failure = try #require(throws: HTTPFailure.self) {
-            try answer.add(Self.event(.inputRequired, ["prompt": "Publish?"], run: "c"))
+            try answer.add(Self.event(.inputRequired, ["prompt": "Publish?"]))
         }
-        #expect(failure.code == "input_required" && failure.message == "run c needs input: Publish?")
+        #expect(failure.code == "input_required" && failure.message == "run r needs input: Publish?")
         #expect(!answer.needsCancel)
     }
 }

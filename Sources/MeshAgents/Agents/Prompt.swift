@@ -5,19 +5,26 @@ internal import MeshModels
 /// The messages that precede a run's input: the system prompt with what was recalled, and the recent conversation.
 struct Prompt {
     let spec: AgentSpec
+    /// Of the answer.
+    let schema: JSONValue?
+    /// False if the caller's conversation replaces the session's.
+    let usesSession: Bool
 
     func messages(in run: RunContext) async throws -> [ChatMessage] {
         let (recall, supplied) = (Recall.current, SuppliedConversation(of: run))
         // An exchange is two turns: the user's, and the agent's with its tool calls.
         let exchanges = (self.spec.memory.turnsMax + 1) / 2
-        let stored = try await run.conversation(lastExchanges: recall.history == nil ? exchanges : 0)
-        var history = (recall.history ?? stored.filter { $0.role != .system }) + supplied.last(exchanges: exchanges)
+        var history = supplied.last(exchanges: exchanges)
+        if self.usesSession {
+            let stored = try await run.conversation(lastExchanges: recall.history == nil ? exchanges : 0)
+            history = (recall.history ?? stored.filter { $0.role != .system }) + history
+        }
         if case .tokenBudget(let budget) = self.spec.memory.strategy { history = history.last(tokens: budget) }
         var parts = [try self.spec.systemPrompt?.render(Self.variables(of: run, history: history, recall)) ?? ""]
         parts += recall.sections(besides: self.spec.systemPrompt?.source ?? "")
         parts += supplied.instructions
-        if let schema = self.spec.outputSchema {
-            parts.append("Give your final answer as JSON only. It must match this JSON Schema: \(schema.json.json)")
+        if let schema = self.schema {
+            parts.append("Give your final answer as JSON only. It must match this JSON Schema: \(schema.json)")
         }
         let system = parts.filter { !$0.isEmpty }.joined(separator: "\n\n")
         return (system.isEmpty ? [] : [ChatMessage(.system, system)]) + history

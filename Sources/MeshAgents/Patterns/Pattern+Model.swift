@@ -14,20 +14,27 @@ extension Pattern {
         var reasoning: Reasoning?
         /// How often the dialog was shortened before the model took it.
         var shortenings: Int?
+        /// Output guardrails apply, and have not seen `calls`. So protocols show only their names.
+        var isGuarded: Bool?
     }
 
     private static let callsMax = 64
 
+    /// Reasoning and tool calls would show what the rules remove from the answer.
+    private var isGuarded: Bool { self.spec.guardrails.outputRules.contains { $0.action != .warn && $0.cost == nil } }
+
     /// One model step. Text that may become the answer `streams`, as far as the guardrails allow.
     func ask(
-        _ role: String, _ dialog: Dialog, tools: [ToolDescription] = [], schema: JSONValue? = nil, streams: Bool,
-        in run: RunContext
+        _ role: String, _ dialog: Dialog, tools: [ToolDescription] = [], requiresTool: Bool = false,
+        schema: JSONValue? = nil, streams: Bool, in run: RunContext
     ) async throws -> RunContext.Recorded<Reply> {
         try await run.step("model", name: role == "reasoner" ? nil : role) { step in
             try await self.spec.guardrails.checkCost(of: run)
             var request = ChatRequest(messages: dialog.messages, tools: tools, responseSchema: schema)
             request.role = self.spec.roleMap[role] ?? role
+            request.requiresTool = requiresTool
             request.providerKey = try await run.providerKey()
+            let streams = streams && !self.isPreliminary
             let output = streams ? self.spec.guardrails.stream(isStructured: self.spec.outputSchema != nil) : nil
             let (reply, shortenings) = try await self.chat(request, dialog, to: output, in: step)
             step.count(reply.usage)
@@ -57,7 +64,8 @@ extension Pattern {
             return Reply(
                 provider: reply.provider, model: reply.model, calls: calls.isEmpty ? nil : calls,
                 text: streamed == reply.text ? nil : reply.text, reasoning: reply.reasoning,
-                shortenings: shortenings == 0 ? nil : shortenings)
+                shortenings: shortenings == 0 ? nil : shortenings,
+                isGuarded: calls.isEmpty || !self.isGuarded ? nil : true)
         }
     }
 
@@ -66,14 +74,12 @@ extension Pattern {
         async throws -> (reply: ChatReply, shortenings: Int)
     {
         var (request, dialog, shortenings) = (request, dialog, 0)
-        // Reasoning would show what the rules remove from the answer.
-        let showsReasoning = self.spec.guardrails.outputRules.allSatisfy { $0.action == .warn || $0.cost != nil }
         while true {
             do {
                 let reply = try await self.model.chat(request) { event in
                     switch event {
                     case .text(let text): output?.add(text, to: step)
-                    case .reasoning(let text): if showsReasoning { step.reasoning(text) }
+                    case .reasoning(let text): if !self.isGuarded { step.reasoning(text) }
                     case .reset:
                         output?.reset()
                         step.reset()

@@ -41,21 +41,43 @@ struct Pattern: Sendable {
     var spec: AgentSpec
     var model: any ChatModel
     var toolbox: Toolbox
+    var client = ClientRequest()
+    /// The caller's schema for the answer, if it replaces the agent's.
+    var format: JSONValue?
+    /// The result is only material for `converse`, so it does not stream.
+    var isPreliminary = false
 
-    func run(_ run: RunContext) async throws -> JSONValue {
+    /// What the model is told about the answer.
+    var schema: JSONValue? { self.format ?? self.spec.outputSchema?.json }
+
+    func run(_ run: RunContext) async throws -> JSONValue { try await self.serving(run).answer(in: run) }
+
+    private func answer(in run: RunContext) async throws -> JSONValue {
         let task = run.input.text
-        run.remember(ChatMessage(.user, task, files: run.files))
-        let messages = try await Prompt(spec: self.spec).messages(in: run)
+        let question = ChatMessage(.user, task, files: run.files)
+        // A run that ends in calls of the caller's tools leaves its session to the run that gets the results.
+        let converses = !self.client.tools.isEmpty || self.client.turnCount > 0
+        if !converses { run.remember(question) }
+        let messages = try await Prompt(
+            spec: self.spec, schema: self.schema, usesSession: self.client.hasHistory != true
+        ).messages(in: run)
         let prompt = Dialog(messages: messages, earlier: messages.count, files: run.files)
-        var draft =
-            switch self.spec.pattern {
-            case .react: try await self.react("reasoner", prompt.adding(task), isFinal: true, remembers: true, in: run)
-            case .planAndExecute: try await self.planAndExecute(task, prompt, in: run)
-            case .parallelFanOut: try await self.fanOut(task, prompt, in: run)
-            case .pipeline: try await self.pipeline(task, prompt, in: run)
-            case .supervisor: try await self.supervise(task, prompt, in: run)
-            case .swarm: try await self.swarm(task, prompt, in: run)
+        var draft: Draft
+        if converses {
+            var (dialog, turn) = (prompt.adding(task), SuppliedConversation(of: run).turn.paired)
+            if self.spec.pattern != .react, turn.isEmpty {
+                var preliminary = self
+                preliminary.isPreliminary = true
+                let work = try await preliminary.draft(task, prompt, in: run).text
+                dialog = prompt.adding(
+                    "\(task)\n\nThis answer has been drafted:\n\n\(work)\n\nGive it, or call the tools that it needs.")
             }
+            dialog.messages += turn
+            draft = try await self.converse(dialog, turn: &turn, in: run)
+            for message in [question] + turn { run.remember(message) }
+        } else {
+            draft = try await self.draft(task, prompt, in: run)
+        }
         let value = try await self.value(of: &draft, in: run)
         let output = try await self.spec.guardrails.output(value, in: run)
         // The rules have seen only the value, and not the prose that a model may put around its JSON.
@@ -72,6 +94,17 @@ struct Pattern: Sendable {
         return output
     }
 
+    private func draft(_ task: String, _ prompt: Dialog, in run: RunContext) async throws -> Draft {
+        switch self.spec.pattern {
+        case .react: try await self.react("reasoner", prompt.adding(task), isFinal: true, remembers: true, in: run)
+        case .planAndExecute: try await self.planAndExecute(task, prompt, in: run)
+        case .parallelFanOut: try await self.fanOut(task, prompt, in: run)
+        case .pipeline: try await self.pipeline(task, prompt, in: run)
+        case .supervisor: try await self.supervise(task, prompt, in: run)
+        case .swarm: try await self.swarm(task, prompt, in: run)
+        }
+    }
+
     /// The last step of a pattern that has gathered results.
     func synthesize(
         _ task: String, from results: [(task: String, result: String)], _ prompt: Dialog, in run: RunContext
@@ -82,7 +115,7 @@ struct Pattern: Sendable {
             "\(task)\n\nThis work has been done for the request above:\n\n\(Self.report(results))\n\nNow answer the request."
         )
         let reply = try await self.ask(
-            "synthesizer", dialog, schema: self.spec.outputSchema?.json, streams: true, in: run)
+            "synthesizer", dialog, schema: self.schema, streams: true, in: run)
         return Draft(text: reply.modelText, streamed: reply.text, dialog: dialog, role: "synthesizer")
     }
 
@@ -126,14 +159,15 @@ struct Pattern: Sendable {
             let violations = (value.map(schema.violations) ?? ["it is not JSON"]).prefix(8).joined(separator: "; ")
             if let value, violations.isEmpty { return value }
             guard repairs < self.spec.maxRepairs else {
+                let name = self.format == nil ? "output_schema" : "the requested format"
                 throw AgentError(
-                    .invalidOutput, "the model's answer does not match output_schema: \(violations)",
+                    .invalidOutput, "the model's answer does not match \(name): \(violations)",
                     hint: "simplify the schema, use a stronger model, or raise orchestration.max_repairs")
             }
             repairs += 1
             draft.dialog = draft.dialog.adding(draft.text, as: .assistant).adding(
                 "That answer is invalid: \(violations). Answer again, with only JSON that matches the schema.")
-            let reply = try await self.ask(draft.role, draft.dialog, schema: schema.json, streams: true, in: run)
+            let reply = try await self.ask(draft.role, draft.dialog, schema: self.schema, streams: true, in: run)
             (draft.text, draft.streamed, draft.reasoning) = (reply.modelText, reply.text, reply.value.reasoning)
         }
     }

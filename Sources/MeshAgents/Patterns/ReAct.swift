@@ -16,7 +16,7 @@ extension Pattern {
         let given = dialog.messages
         let tools = self.toolbox.offered
         // Servers that enforce a response format do not let the model call tools.
-        let schema = isFinal && tools.isEmpty ? self.spec.outputSchema?.json : nil
+        let schema = isFinal && tools.isEmpty ? self.schema : nil
         for _ in 0..<self.spec.maxIterations {
             let reply = try await self.ask(role, dialog, tools: tools, schema: schema, streams: isFinal, in: run)
             for _ in 0..<(reply.value.shortenings ?? 0) { _ = dialog.shorten() }
@@ -30,15 +30,16 @@ extension Pattern {
             if remembers { run.remember(reply.message(reply.text, calls: calls)) }
             dialog.messages.append(reply.message(reply.modelText, calls: calls))
             dialog.messages += try await run.all(Array(calls.enumerated())) { entry, branch in
-                let (index, call) = entry
-                let key = "\(reply.key)/\(index)"
-                let text = try await self.toolbox.result(of: call, key: key, in: branch)
-                let result = ChatMessage(
-                    .tool, text, toolCallID: call.id, toolName: call.name, files: branch.files(ofStep: key))
+                let result = try await self.result(of: entry.element, key: "\(reply.key)/\(entry.offset)", in: branch)
                 if remembers { branch.remember(result) }
                 return result
             }
         }
         throw self.exhausted
+    }
+
+    func result(of call: ToolCall, key: String, in run: RunContext) async throws -> ChatMessage {
+        let text = try await self.toolbox.result(of: call, key: key, in: run)
+        return ChatMessage(.tool, text, toolCallID: call.id, toolName: call.name, files: run.files(ofStep: key))
     }
 }

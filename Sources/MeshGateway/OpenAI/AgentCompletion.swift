@@ -6,108 +6,114 @@ internal import MeshAgents
 internal import MeshCore
 internal import MeshModels
 
-/// A checked chat completion whose model is an agent. It is one durable run.
+/// A checked chat completion whose model is an agent. It is a part of a durable run.
 struct AgentCompletion: Sendable {
-    private let service: AgentService
+    private let call: ChatCall
     private let model: String
     private let created = Int(Date.now.timeIntervalSince1970)
-    private let start: RunStart
     private let isStreamed: Bool
     private let includesUsage: Bool
-    /// A structured output may be repaired or cut out of the model's text, so it is sent only at the end.
-    private let hasTextOutput: Bool
+    private let headers: HTTPFields
 
-    init(_ request: RoutedRequest, model: String, agent: AgentContract, service: AgentService) throws {
-        let body = (try? JSON.decode(JSONValue.self, from: request.body)) ?? .null
-        let conversation = try CompletionMessages(body["messages"]?.array ?? [])
-        let (messages, question) = (conversation.earlier, conversation.question)
-        guard [nil, .some(.null), .some(.integer(1))].contains(body["n"]) else {
+    init(_ request: RoutedRequest, model: String, agent: AgentContract, service: AgentService) async throws {
+        var parameters = try Parameters(request.body, isLenient: true)
+        var call = try ChatCall(request, agent: agent, service: service)
+        _ = try parameters.take("model")
+        guard try parameters.take("n") ?? 1 == 1 else {
             throw MeshError(.invalidArgument, "an agent gives one answer, so 'n' must be 1")
         }
-        guard let isStreamed = body["stream"].map({ $0 == .null ? false : $0.bool }) ?? .some(false) else {
+        guard let isStreamed = (try parameters.take("stream") ?? false).bool else {
             throw MeshError(.invalidArgument, "'stream' must be true or false")
         }
-        let session = try request.text(.session)
-        let earlier = SuppliedConversation(session == nil ? messages : messages.filter { $0.role == .system })
-        let parsed =
-            Self.isText(agent.inputSchema) ? nil : try? JSON.decode(JSONValue.self, from: question.content.utf8)
-        var start = RunStart(
-            agent: agent.name, input: parsed ?? .string(question.content),
-            variables: earlier.variables, session: session)
-        (start.files, start.earlierFiles) = (question.files ?? [], earlier.files)
-        start.providerKey = try request.providerKey()
-        self.start = start
-        self.service = service
-        self.model = model
-        self.isStreamed = isStreamed
-        self.includesUsage = body["stream_options"]?["include_usage"]?.bool == true
-        self.hasTextOutput = Self.isText(agent.outputSchema)
-    }
-
-    private static func isText(_ schema: JSONValue) -> Bool {
-        schema.object?.isEmpty == true || schema["type"]?.string == "string"
+        self.includesUsage = try parameters.take("include_usage", of: "stream_options") == true
+        try call.readUser(&parameters)
+        try call.readSession(of: request, &parameters)
+        try call.readTools(&parameters)
+        try call.readToolChoice(&parameters)
+        try call.read(format: parameters.take("response_format"), named: "response_format", &parameters)
+        let list = try parameters.take("messages")?.array ?? []
+        try await call.read(
+            list.enumerated().map { try ChatMessage($1, at: "messages[\($0)]", isLast: $0 == list.count - 1) })
+        (self.call, self.model, self.isStreamed, self.headers) = (call, model, isStreamed, parameters.headers)
     }
 
     func response() async throws -> Response {
-        guard self.isStreamed else { return try await self.whole() }
-        try self.service.check(self.start)
-        try await self.service.checkBudget()
+        let answered = try await self.call.answerQuestion()
+        guard self.isStreamed else { return try await self.whole(self.call.begin(unless: answered)) }
+        if answered == nil { try await self.call.check() }
         // The run starts inside the stream, which is never written for a caller that has already gone.
-        return .eventStream { stream in
-            do { try await self.write(to: &stream) } catch { try await stream.send(failure: error) }
+        return .eventStream(headers: self.headers) { stream in
+            do { try await self.write(self.call.begin(unless: answered), to: &stream) } catch {
+                try await stream.send(failure: error)
+            }
         }
     }
 
-    private func whole() async throws -> Response {
-        let id = try await self.begin()
-        let end = try await self.follow(id, streams: false) { _ in }
-        let message: JSONValue = ["role": "assistant", "content": .string(end.text), "refusal": .null]
+    private func whole(_ part: RunPart) async throws -> Response {
+        let (end, usage) = try await self.follow(part, streams: false) { _ in }
+        var message: JSONObject = ["role": "assistant", "content": .string(end.text), "refusal": .null]
+        if !end.calls.isEmpty {
+            message["tool_calls"] = .array(end.calls.map(\.functionCall))
+            if end.text.isEmpty { message["content"] = .null }
+        }
         let choice: JSONValue = [
-            "index": 0, "message": message, "logprobs": .null, "finish_reason": .string(end.finishReason),
+            "index": 0, "message": .object(message), "logprobs": .null, "finish_reason": Self.finishReason(end),
         ]
-        return .json(self.object("chat.completion", run: id, choices: [choice], usage: end.usage))
+        return .json(
+            self.object("chat.completion", run: part.run, choices: [choice], usage: usage), headers: self.headers)
     }
 
-    private func write(to stream: inout EventStream) async throws {
-        let id = try await self.begin()
+    private func write(_ part: RunPart, to stream: inout EventStream) async throws {
         func chunk(_ delta: JSONValue, finish: JSONValue = .null) -> JSONValue {
             self.object(
-                "chat.completion.chunk", run: id, choices: [["index": 0, "delta": delta, "finish_reason": finish]])
+                "chat.completion.chunk", run: part.run,
+                choices: [["index": 0, "delta": delta, "finish_reason": finish]])
         }
         var hasBegun = false
-        let end = try await self.follow(id, streams: self.hasTextOutput) { text in
+        let (end, usage) = try await self.follow(part, streams: self.call.hasTextOutput) { text in
             if !hasBegun { try await stream.send(data: chunk(["role": "assistant", "content": ""])) }
             hasBegun = true
             if !text.isEmpty { try await stream.send(data: chunk(["content": .string(text)])) }
         }
         if !end.text.isEmpty { try await stream.send(data: chunk(["content": .string(end.text)])) }
-        try await stream.send(data: chunk([:], finish: .string(end.finishReason)))
+        for (index, call) in end.calls.enumerated() {
+            var members = call.functionCall.object ?? [:]
+            members["index"] = .integer(index)
+            try await stream.send(data: chunk(["tool_calls": [.object(members)]]))
+        }
+        try await stream.send(data: chunk([:], finish: Self.finishReason(end)))
         if self.includesUsage {
-            try await stream.send(data: self.object("chat.completion.chunk", run: id, choices: [], usage: end.usage))
+            try await stream.send(data: self.object("chat.completion.chunk", run: part.run, choices: [], usage: usage))
         }
         try await stream.write("data: [DONE]\n\n")
     }
 
-    /// Not interrupted by a disconnect, which would leave a run whose id is unknown.
-    private func begin() async throws -> String { try await Task { try await self.service.start(self.start) }.value }
-
-    /// Reads the run to its end. If this call ends first, the run is canceled, unless it waits for a person.
+    /// Reads the part to its end. If this call ends first, the run is canceled, unless it waits for a person.
     private func follow(
-        _ id: String, streams: Bool, send: (String) async throws -> Void
-    ) async throws -> RunAnswer.End {
-        var answer = RunAnswer(run: id, streams: streams)
+        _ part: RunPart, streams: Bool, send: (String) async throws -> Void
+    ) async throws -> (end: RunAnswer.End, usage: JSONValue) {
+        var answer = RunAnswer(run: part.run, streams: streams)
+        (answer.asksInProse, answer.isShaped) = (!self.call.needsStructure, self.call.shapesModelRequest)
         do {
             try await send("")
-            try await self.service.events(of: id).read { batch in
-                for event in batch { if let text = try answer.add(event) { try await send(text) } }
-            }
-            guard let end = answer.end else { throw CancellationError() }
-            return end
+            let end = try await answer.read(part, from: self.call.service, skipsAnswered: true, send: send)
+            let usage = answer.usage
+            return (
+                end,
+                [
+                    "prompt_tokens": .integer(usage.tokensIn), "completion_tokens": .integer(usage.tokensOut),
+                    "total_tokens": .integer(usage.tokensIn &+ usage.tokensOut), "cost": .number(usage.cost),
+                ]
+            )
         } catch {
             // This task may be cancelled already.
-            if answer.needsCancel { Task { _ = try? await self.service.cancel(id) } }
+            if answer.needsCancel, !part.isRepeated { Task { _ = try? await self.call.service.cancel(part.run) } }
             throw error
         }
+    }
+
+    private static func finishReason(_ end: RunAnswer.End) -> JSONValue {
+        end.calls.isEmpty ? end.isTruncated ? "length" : "stop" : "tool_calls"
     }
 
     private func object(_ kind: String, run: String, choices: [JSONValue], usage: JSONValue = .null) -> JSONValue {
@@ -116,8 +122,4 @@ struct AgentCompletion: Sendable {
             "model": .string(self.model), "choices": .array(choices), "usage": usage,
         ]
     }
-}
-
-extension HTTPField.Name {
-    fileprivate static let session = Self("Meshnode-Session") ?? .eTag
 }

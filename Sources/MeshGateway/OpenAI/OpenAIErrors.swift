@@ -5,7 +5,7 @@ internal import MeshAPI
 extension HTTPFailure {
     var openAIResponse: Response { .json(self.openAIBody, status: self.status, headers: self.headers) }
 
-    fileprivate var openAIBody: JSONValue {
+    var openAIBody: JSONValue {
         let type: JSONValue =
             switch self.status.code {
             case 401: "authentication_error"
@@ -19,7 +19,8 @@ extension HTTPFailure {
             ? "insufficient_quota"
             : ["unauthenticated": "invalid_api_key", "overloaded": "rate_limit_exceeded"][self.code] ?? self.code
         let message = self.hint.isEmpty ? self.message : "\(self.message); \(self.hint)"
-        let param: JSONValue = code == "model_not_found" ? "model" : .null
+        let param: JSONValue =
+            ["model_not_found": "model", "previous_response_not_found": "previous_response_id"][code] ?? .null
         return ["error": ["message": .string(message), "type": type, "param": param, "code": .string(code)]]
     }
 }

@@ -7,7 +7,7 @@ public import MeshModels
 
 /// The OpenAI API. `model` names a served model or an agent.
 public struct OpenAIRoutes: RouteGroup {
-    private enum Target {
+    enum Target {
         case served(ServedCall)
         case agent(AgentContract)
     }
@@ -22,7 +22,7 @@ public struct OpenAIRoutes: RouteGroup {
     /// Such a request may travel to another node in one message.
     private static let servedBytesMax = 1 << 20
 
-    private let engine: Engine
+    let engine: Engine
     private let served: (any ServedModels)?
 
     public init(_ engine: Engine, served: (any ServedModels)?) {
@@ -56,13 +56,16 @@ public struct OpenAIRoutes: RouteGroup {
                 guard request.body.count <= Self.servedBytesMax else {
                     throw MeshError(.tooLarge, "a request for a served model has at most \(Self.servedBytesMax) bytes")
                 }
-                return try await call.response(to: request.body, at: "/v1/chat/completions")
+                var response = try await call.response(to: request.body, at: "/v1/chat/completions")
+                if request.headers[.sessionName] != nil { response.headers[.ignoredParameters] = "Meshnode-Session" }
+                return response
             case .agent(let agent):
                 return try await AgentCompletion(
                     request, model: name, agent: agent, service: request.agents(self.engine)
                 ).response()
             }
         }
+        self.registerResponses(in: &routes)
         routes.add(
             .post, "/v1/embeddings", label: "openai_embeddings", access: .invoke, options: .body, on: self.engine
         ) { request in
@@ -76,7 +79,7 @@ public struct OpenAIRoutes: RouteGroup {
     }
 
     private func names(_ service: AgentService) -> [String] {
-        let served = (self.served?.names ?? []).filter(service.caller.mayUse)
+        let served = (self.served?.names ?? []).filter(service.mayUse(model:))
         return served + service.agents().map { served.contains($0.name) ? Self.agentPrefix + $0.name : $0.name }
     }
 
@@ -86,7 +89,7 @@ public struct OpenAIRoutes: RouteGroup {
         return ["id": .string(name), "object": "model", "created": 0, "owned_by": "meshnode", "kind": kind]
     }
 
-    private static func model(of request: RoutedRequest) throws(MeshError) -> String {
+    static func model(of request: RoutedRequest) throws(MeshError) -> String {
         guard let head = try? JSON.decode(Head.self, from: request.body) else {
             throw MeshError(
                 .invalidArgument, "the body must be a JSON object with the string 'model'",
@@ -95,8 +98,8 @@ public struct OpenAIRoutes: RouteGroup {
         return head.model
     }
 
-    private func target(named name: String, _ service: AgentService) throws -> Target {
-        if let served = self.served, served.names.contains(name), service.caller.mayUse(name) {
+    func target(named name: String, _ service: AgentService) throws -> Target {
+        if let served = self.served, served.names.contains(name), service.mayUse(model: name) {
             return .served(ServedCall(models: served, model: name, service: service))
         }
         do {

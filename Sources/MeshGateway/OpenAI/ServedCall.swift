@@ -56,8 +56,10 @@ struct ServedCall: Sendable {
     let service: AgentService
 
     func response(to body: [UInt8], at path: String) async throws -> Response {
-        try await self.service.checkBudget()
-        let meter = self.service.caller.tokensPerDay == nil ? nil : TokenMeter(request: body)
+        let caller = self.service.caller
+        let user = caller.userTokensPerDay == nil ? nil : self.service.user(Self.user(in: body))
+        try await self.service.checkBudget(of: user)
+        let meter = caller.tokensPerDay == nil && user == nil ? nil : TokenMeter(request: body)
         let loan = Loan(self, path: path, body: body)
         let response = try await loan.response()
         let isSuccess = (200..<300).contains(response.status)
@@ -68,7 +70,7 @@ struct ServedCall: Sendable {
                     failure = error
                 }
                 // Also for a caller that has hung up.
-                if let meter { await self.service.charge(tokens: meter.tokens) }
+                if let meter { await self.service.charge(tokens: meter.tokens, for: user) }
                 if let failure { try await stream.send(failure: failure) }
             }
         }
@@ -77,11 +79,17 @@ struct ServedCall: Sendable {
         guard isSuccess else { throw self.failure(status: response.status, body: bytes) }
         if var meter {
             meter.add(response: bytes)
-            await self.service.charge(tokens: meter.tokens)
+            await self.service.charge(tokens: meter.tokens, for: user)
         }
         return Response(
             status: .ok, headers: [.contentType: "application/json"],
             body: ResponseBody(byteBuffer: ByteBuffer(bytes: bytes)))
+    }
+
+    private static func user(in body: [UInt8]) -> String? {
+        let json = try? JSON.decode(JSONValue.self, from: body)
+        return [json?["user"], json?["safety_identifier"]].compactMap { $0?.string ?? $0?.integer?.description }
+            .first { !$0.isEmpty }
     }
 
     /// Writes whole events only, because a keep-alive comment or an error may follow any write.

@@ -1,0 +1,97 @@
+internal import MeshAPI
+internal import MeshDocuments
+internal import MeshModels
+
+// The tools and the format of a `ClientRequest`.
+extension Pattern {
+    /// The pattern as the run's caller has asked for it.
+    func serving(_ run: RunContext) -> Pattern {
+        guard let client = ClientRequest(in: run.variables), client.agent == run.agent else { return self }
+        var pattern = self
+        pattern.client = client
+        pattern.toolbox.tools.removeAll { client.has($0.name) }
+        if let format = client.format, format != ClientRequest.anyObject || self.spec.outputSchema == nil {
+            // A schema that this node cannot check is still shown to the model.
+            pattern.spec.outputSchema = (try? JSONSchema(format)) ?? (try? JSONSchema([:]))
+            pattern.format = format
+        }
+        return pattern
+    }
+
+    /// The answering loop, in which the model has the caller's tools beside the agent's.
+    ///
+    /// - Parameter turn: the messages since the run's input that the conversation keeps, as far as they are known.
+    /// - Throws: `ClientCalls` if the model calls the caller's tools.
+    func converse(_ dialog: Dialog, turn: inout [ChatMessage], in run: RunContext) async throws -> Draft {
+        var (dialog, repairs) = (dialog, 0)
+        let (given, known) = (dialog.messages, turn.count)
+        let role = self.spec.pattern == .react ? "reasoner" : "synthesizer"
+        for iteration in 1...self.spec.maxIterations + self.spec.maxRepairs {
+            guard iteration - repairs <= self.spec.maxIterations else { break }
+            let mustCall = self.client.requiresCall && (repairs > 0 || iteration == self.spec.maxIterations)
+            let tools = self.client.descriptions + (mustCall ? [] : self.toolbox.offered)
+            let reply = try await self.ask(
+                role, dialog, tools: tools, requiresTool: self.client.requiresCall,
+                schema: tools.isEmpty ? self.schema : nil, streams: !self.client.requiresCall, in: run)
+            for _ in 0..<(reply.value.shortenings ?? 0) { _ = dialog.shorten() }
+            guard let requested = reply.value.calls else {
+                guard self.client.requiresCall else {
+                    return Draft(
+                        text: reply.modelText, streamed: reply.text, dialog: dialog, role: role,
+                        reasoning: reply.value.reasoning)
+                }
+                let names = self.client.tools.map(\.name).joined(separator: ", ")
+                guard repairs < self.spec.maxRepairs else {
+                    throw AgentError(
+                        .invalidOutput, "tool_choice requires a call, and the model called none of: \(names)",
+                        hint: "use a model that is trained for tools, or raise orchestration.max_repairs")
+                }
+                repairs += 1
+                dialog = dialog.adding(reply.modelText, as: .assistant).adding("Answer with a call of: \(names).")
+                continue
+            }
+            var calls = Self.withUniqueIDs(requested, step: reply.key, run: run.id, after: given + dialog.messages)
+            let results = try await self.results(of: calls, step: reply.key, in: run)
+            let open = calls.filter { call in !results.contains { $0.toolCallID == call.id } }
+            if !self.client.allowsParallelCalls { calls.removeAll(where: open.dropFirst().contains) }
+            // The conversation keeps only the text that has passed the guardrails.
+            turn += [reply.message(reply.text, calls: calls)] + results
+            guard open.isEmpty else { throw try await self.handOver(Array(turn[known...]), in: run) }
+            dialog.messages += [reply.message(reply.modelText, calls: calls)] + results
+        }
+        throw self.exhausted
+    }
+
+    /// Those of the agent's own tools, and the errors for invalid calls of the caller's.
+    private func results(of calls: [ToolCall], step: String, in run: RunContext) async throws -> [ChatMessage] {
+        try await run.all(Array(calls.enumerated())) { entry, branch -> ChatMessage? in
+            let (call, key) = (entry.element, "\(step)/\(entry.offset)")
+            guard self.client.has(call.name) else { return try await self.result(of: call, key: key, in: branch) }
+            guard case .failure(let error) = self.client.arguments(of: call) else { return nil }
+            return ChatMessage(.tool, "Error: \(error)", toolCallID: call.id, toolName: call.name)
+        }.compactMap(\.self)
+    }
+
+    /// Records this run's messages for the next run. The calls without a result go to the caller.
+    private func handOver(_ messages: [ChatMessage], in run: RunContext) async throws -> ClientCalls {
+        var messages = messages
+        let last = messages.lastIndex { $0.role == .assistant } ?? 0
+        var calls = messages[last].toolCalls ?? []
+        let open = calls.indices.filter { index in !messages[last...].contains { $0.toolCallID == calls[index].id } }
+        // The arguments leave the agent, as an answer does.
+        let arguments = try await self.spec.guardrails.output(
+            .array(try open.map { try self.client.arguments(of: calls[$0]).get() }), in: run)
+        let hasHistory = messages.count > 1 || messages[last].reasoning != nil
+        for (position, index) in open.enumerated() {
+            calls[index].id = ClientRequest.callID(run: run.id, index: position, hasHistory: hasHistory)
+            calls[index].arguments = arguments.array?[position].json ?? "{}"
+        }
+        messages[last].toolCalls = calls
+        // The next run has no access to this run's files.
+        for index in messages.indices { messages[index].files = nil }
+        _ = try await run.step(ClientRequest.step, key: ClientRequest.step) { _ in hasHistory ? messages : [] }
+        // A caller that has asked for JSON would parse the text.
+        let text = self.spec.outputSchema == nil ? messages[last].content : ""
+        return ClientCalls(output: ["text": .string(text), "tool_calls": JSONValue(encoding: open.map { calls[$0] })])
+    }
+}

@@ -1,0 +1,196 @@
+internal import MeshAPI
+internal import MeshAgents
+internal import MeshCore
+internal import MeshModels
+
+/// A conversation that a client has sent, as the start of a run or as the answer to a run's question.
+struct ChatCall: Sendable {
+    let service: AgentService
+    let agent: AgentContract
+    var start: RunStart
+    var client = ClientRequest()
+    /// The question that the last message answers.
+    private var asked: QuestionName?
+    /// The last message, if it is the user's.
+    private var reply: String?
+
+    init(_ request: RoutedRequest, agent: AgentContract, service: AgentService) throws {
+        (self.service, self.agent) = (service, agent)
+        self.start = RunStart(agent: agent.name, input: .null)
+        self.start.providerKey = try request.providerKey()
+        self.client.agent = agent.name
+    }
+
+    /// Why the agent takes no `ClientRequest`, if it does not.
+    var clientObstacle: String? {
+        guard self.agent.kind == AgentDefinitions.kind else {
+            return "\(self.agent.name) is a \(self.agent.kind), and only a kind: Agent can obey it"
+        }
+        return self.service.isUpgraded ? nil : "it needs every member at this release"
+    }
+
+    /// A structured output may be repaired or cut out of the model's text, so it is sent only at the end.
+    var hasTextOutput: Bool { self.client.format == nil && Self.isText(self.agent.outputSchema) }
+
+    /// The caller needs JSON or a call, so a question in prose would be no answer.
+    var needsStructure: Bool { self.client.format != nil || self.client.requiresCall }
+
+    /// Whether the request has more than text, which a model may refuse.
+    var shapesModelRequest: Bool { !self.client.isEmpty || !self.start.files.isEmpty || self.start.spec != nil }
+
+    private static func isText(_ schema: JSONValue) -> Bool {
+        schema.object?.isEmpty == true || schema["type"]?.string == "string"
+    }
+
+    /// Completes `start`. Set the session, the user and `client` first.
+    ///
+    /// - Parameter stored: the messages before them that an earlier run has kept.
+    mutating func read(_ messages: [ChatMessage], after stored: [ChatMessage] = []) async throws {
+        let system = (stored + messages).filter { $0.role == .system }
+        var fresh = Self.merged(messages.filter { $0.role != .system })
+        if fresh.last?.role == .tool { fresh = try await self.restored(fresh) }
+        var dialog = stored.filter { $0.role != .system } + fresh
+        if let last = dialog.last, last.role == .user {
+            self.reply = last.content
+            self.asked =
+                dialog.dropLast().last.flatMap { $0.role == .assistant ? QuestionName.ending($0.content) : nil }?.name
+        }
+        dialog = Self.withoutQuestions(dialog)
+        guard dialog.last?.role != .assistant, let position = dialog.lastIndex(where: { $0.role == .user }) else {
+            throw MeshError(
+                .invalidArgument,
+                "the conversation must end with a message of the role user, or with the results of tools after one")
+        }
+        let (question, turn) = (dialog[position], Array(dialog[(position + 1)...]))
+        try self.check(turn)
+        var earlier = self.start.session == nil || self.client.hasHistory == true ? Array(dialog[..<position]) : []
+        if self.clientObstacle != nil {
+            earlier = earlier.filter { $0.role != .tool }.map { ChatMessage($0.role, $0.content, files: $0.files) }
+        }
+        self.client.turnCount = turn.paired.count
+        let supplied = SuppliedConversation((system + earlier).paired + turn.paired)
+        let parsed =
+            Self.isText(self.agent.inputSchema) ? nil : try? JSON.decode(JSONValue.self, from: question.content.utf8)
+        self.start.input = parsed ?? .string(question.content)
+        self.start.variables.merge(supplied.variables.merging(self.client.variables) { $1 }) { $1 }
+        (self.start.files, self.start.earlierFiles) = (question.files ?? [], supplied.files)
+    }
+
+    private func check(_ turn: [ChatMessage]) throws(MeshError) {
+        guard !turn.isEmpty else { return }
+        if let obstacle = self.clientObstacle {
+            throw MeshError(.invalidArgument, "the conversation ends with the result of a tool, but \(obstacle)")
+        }
+        let (calls, results) = (turn.flatMap { $0.toolCalls ?? [] }.map(\.id), turn.filter { $0.role == .tool })
+        let (made, answered) = (Set(calls), Set(results.map { $0.toolCallID ?? "" }))
+        if let id = answered.subtracting(made).min() {
+            throw MeshError(
+                .invalidArgument,
+                "a tool's result answers the call '\(id.prefix(64))', which is not in the conversation",
+                hint: "send the assistant's message with that call before it")
+        }
+        if let id = calls.first(where: { !answered.contains($0) }) {
+            throw MeshError(
+                .invalidArgument, "the tool call '\(id.prefix(64))' has no result", hint: "send one for each call")
+        }
+    }
+
+    /// Some protocols have an item for each call of one message.
+    private static func merged(_ messages: [ChatMessage]) -> [ChatMessage] {
+        messages.reduce(into: []) { merged, message in
+            guard let calls = message.toolCalls, let last = merged.last, last.role == .assistant else {
+                return merged.append(message)
+            }
+            let text = [last.content, message.content].filter { !$0.isEmpty }.joined(separator: "\n\n")
+            merged[merged.count - 1] = ChatMessage(.assistant, text, toolCalls: (last.toolCalls ?? []) + calls)
+        }
+    }
+
+    /// With what the runs since the user's last message have done besides calling the client. Without it, the model
+    /// would call the agent's own tools again.
+    private func restored(_ messages: [ChatMessage]) async throws -> [ChatMessage] {
+        let first = messages.lastIndex { $0.role == .user } ?? 0
+        var (restored, seen) = (Array(messages[..<first]), Set<String>())
+        for message in messages[first...] {
+            guard let id = message.toolCalls?.first.flatMap({ ClientRequest.runWithHistory(ofCall: $0.id) }),
+                seen.count < 1_000, seen.insert(id).inserted,
+                let result = try await self.service.run(id, continuedBy: self.start)?.outcome(of: ClientRequest.step)
+                    .result,
+                let recorded = try? JSON.decode([ChatMessage].self, from: JSON.encode(result)), !recorded.isEmpty
+            else {
+                restored.append(message)
+                continue
+            }
+            restored += recorded
+        }
+        return restored
+    }
+
+    /// A model must not learn to write the names of questions, and an approval is no new request.
+    private static func withoutQuestions(_ dialog: [ChatMessage]) -> [ChatMessage] {
+        var (kept, wasAsked) = ([ChatMessage](), false)
+        for (index, var message) in dialog.enumerated() {
+            if wasAsked, message.role == .user, index < dialog.count - 1, QuestionName.yesOrNo(message.content) != nil {
+                kept.removeLast()
+                wasAsked = false
+                continue
+            }
+            let rest = message.role == .assistant ? QuestionName.ending(message.content)?.rest : nil
+            (message.content, wasAsked) = (rest ?? message.content, rest != nil)
+            kept.append(message)
+        }
+        return kept
+    }
+
+    // MARK: Beginning
+
+    /// Answers the question that the conversation ends with. Nil if there is none, or if it has expired.
+    func answerQuestion() async throws -> RunPart? {
+        guard let name = self.asked, let run = try await self.service.run(name.run, continuedBy: self.start) else {
+            return nil
+        }
+        return try await self.answer(name.question, of: run)
+    }
+
+    /// Throws what `begin` would refuse.
+    func check() async throws {
+        try self.service.check(self.start)
+        try await self.service.checkBudget(of: self.start.user)
+    }
+
+    /// Starts the run. If a run of its session waits for a person, the message is the answer instead.
+    ///
+    /// Not interrupted by a disconnect, which would leave a run whose id is unknown.
+    func begin(unless answered: RunPart?) async throws -> RunPart {
+        if let answered { return answered }
+        do { return RunPart(run: try await Task { try await self.service.start(self.start) }.value) } catch let busy
+            as InputRequired
+        {
+            guard let question = busy.run.question,
+                let run = try await self.service.run(busy.run.id, continuedBy: self.start),
+                let part = try await self.answer(question.id, of: run)
+            else { throw HTTPFailure.inputRequired(run: busy.run.id, prompt: busy.run.question?.prompt) }
+            return part
+        }
+    }
+
+    private func answer(_ id: String, of run: RunHistory) async throws -> RunPart? {
+        let (view, questions) = (run.view, try await self.service.questionsAsked(by: run))
+        guard let reply = self.reply, let index = questions.firstIndex(where: { $0.id == id }) else { return nil }
+        let (question, next) = (questions[index], RunPart(run: view.id, after: id))
+        let decision = question.schema["type"] == "boolean" ? QuestionName.yesOrNo(reply) : nil
+        guard view.questions.contains(where: { $0.id == id }) else {
+            // Someone else has answered, or this request is a repeat. The client has not seen what followed.
+            guard try await self.service.answer(to: question) != nil else { return nil }
+            if let decision { _ = try await self.service.settle(question, of: run, with: .bool(decision)) }
+            return next
+        }
+        do {
+            _ = try await self.service.settle(
+                question, of: run, with: decision.map(JSONValue.bool) ?? question.input(from: reply))
+            return next
+        } catch let error as MeshError where error.code == .invalidArgument {
+            return RunPart(run: view.id, after: index == 0 ? nil : questions[index - 1].id, isRepeated: true)
+        }
+    }
+}
