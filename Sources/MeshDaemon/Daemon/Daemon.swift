@@ -285,7 +285,8 @@ package struct Daemon: Sendable {
                 WorkflowRoutes(agents) { _ = try await definitions.apply(definitions.read($0)) },
                 StateRoutes(self.runtime), AccessRoutes(agents, self.apiKeys),
                 A2ARoutes(agents), MCPRoutes(agents, version: Self.version), DashboardRoutes(agents),
-                UsageRoutes(agents), AuditRoutes(agents), ScheduleRoutes(definitions.schedules.service),
+                UsageRoutes(agents), AuditRoutes(agents), AGUIRoutes(agents),
+                ScheduleRoutes(definitions.schedules.service),
             ] + shared, access: self.accessPolicy, metrics: metrics,
             limits: limits, logger: Logger(label: "http"))
     }

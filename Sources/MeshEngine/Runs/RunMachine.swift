@@ -274,8 +274,8 @@ struct RunMachine {
         if let stop = open.stop { (end.status, end.error) = (stop.status, stop.error) }
         self.endUndo(&end)
         let files = end.status == .completed ? end.files : nil
-        if let files, self.record.session == nil {
-            self.turn.tell(SystemPath.files(self.record.agent), GateActor.Command.writeFiles(files))
+        if let files, self.record.session == nil, let owner = self.record.filesOwner {
+            self.turn.tell(owner, GateActor.Command.writeFiles(files))
         }
         for (index, gate) in open.gates.prefix(open.admitted + 1).enumerated()
         where gate.isSession || open.place != .released {
