@@ -386,6 +386,29 @@ paths:
                   {since: {type: string, format: date-time}, until: {type: string, format: date-time},
                    rows: {type: array, items: {$ref: '#/components/schemas/UsageRow'}}, total: {$ref: '#/components/schemas/UsageRow'}}
         default: *error
+  /v1/users/{user}:
+    parameters: [{name: user, in: path, required: true, schema: {type: string}}]
+    delete:
+      operationId: eraseUser
+      tags: [Memory]
+      summary: "Erase an end user's runs, sessions, files and memory."
+      parameters: [{$ref: '#/components/parameters/Owner'}]
+      responses:
+        '200':
+          description: OK
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [user, runs, sessions, memories, other_owners, warnings]
+                properties:
+                  user: {type: string}
+                  runs: {type: integer}
+                  sessions: {type: integer}
+                  memories: {type: array, items: {type: string}}
+                  other_owners: {type: array, items: {type: string}}
+                  warnings: {type: array, items: {type: string}}
+        default: *error
   /v1/audit:
     get:
       operationId: listAudit
@@ -452,7 +475,7 @@ paths:
       operationId: connectAgent
       tags: [Runs]
       summary: Talk to an agent over a WebSocket.
-      parameters: [{name: session_id, in: query, schema: {type: string}}]
+      parameters: [{name: session_id, in: query, schema: {type: string}}, {name: user, in: query, schema: {type: string}}]
       responses: {'101': {description: A WebSocket.}, default: *error}
   /v1/models:
     get:
@@ -735,6 +758,7 @@ paths:
       parameters:
         - {$ref: '#/components/parameters/Owner'}
         - {name: query, in: query, schema: {type: string}}
+        - {name: user, in: query, schema: {type: string}}
         - {name: top_k, in: query, schema: {type: integer, minimum: 1, maximum: 100}}
         - {name: session, in: query, schema: {type: string}}
       responses: {'200': {description: OK, content: {application/json: {schema: {$ref: '#/components/schemas/Passages'}}}}, default: *error}
@@ -2480,6 +2504,7 @@ components:
       type: object
       required: [agent, session, messages, running, waiting, next]
       properties:
+        user: {type: string}
         agent: {type: string}
         session: {type: string}
         messages:

@@ -17,6 +17,7 @@ internal import MeshTransport
 /// | `founder`        | this node made its mesh, and its partitions are still to begin     | 0600 |
 /// | `unusable`       | why no daemon may start here: a copy, or an unfinished restore     | 0600 |
 /// | `addresses.json` | what was bound                                                     | 0644 |
+/// | `purged`         | the last erasure of an end user that has left the disk             | 0600 |
 /// | `api.sock`       | HTTP for the local user                                            | 0600 |
 /// | `db/`            | RocksDB and its journal                                            | 0700 |
 /// | `db.watermark`   | what the groups in it had made durable                             | 0600 |
