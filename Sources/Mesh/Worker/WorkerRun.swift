@@ -12,8 +12,9 @@ final class WorkerRun: AgentHost, StepOutput, Work {
         var isStopped = false
         /// A chunk was lost, so the run must not complete.
         var failure: AgentError?
-        /// Gives each request for a file a key of its own.
-        var fileRequests = 0
+        /// Gives each request that is no step a key of its own.
+        var requests = 0
+        var changes = StateChanges()
         /// The waits whose values other code may have recorded, until these are decoded.
         var replayed: Set<String> = []
         var patches: [String: (task: Task<Void, Never>, answer: Result<Bool, any Error>?)] = [:]
@@ -79,6 +80,7 @@ final class WorkerRun: AgentHost, StepOutput, Work {
             outcome.next = .init(input: try Self.checked(next.input, as: "the next input of \(self.agent)"))
         }
         if let failure = self.state.withLock({ $0.failure }) { throw failure }
+        outcome.files = self.state.withLock { $0.changes.files.isEmpty ? nil : $0.changes.files }
         return outcome
     }
 
@@ -90,6 +92,7 @@ final class WorkerRun: AgentHost, StepOutput, Work {
             if self.start.changed == true, case .result(let result) = answer, result.replayed == true {
                 state.replayed.insert(key)
             }
+            if case .result(let result) = answer, let files = result.files { state.changes.replay(files) }
             return state.answers[key]
         }?.add(answer)
     }
@@ -117,7 +120,8 @@ final class WorkerRun: AgentHost, StepOutput, Work {
             let result: Result<Value, AgentError>
             do {
                 // The value passes through JSON, so that the first execution sees what a replay will see.
-                let json = try Self.checked(await body(running), as: what)
+                let value = try await StateChanges.$step.withValue(running) { try await body(running) }
+                let json = try Self.checked(value, as: what)
                 result = .success(try convert(json, code: .invalidOutput, as: what))
                 end.value = json
             } catch {
@@ -125,6 +129,7 @@ final class WorkerRun: AgentHost, StepOutput, Work {
                 let failure = AgentError(thrown: error)
                 (result, end.error) = (.failure(failure), FrameFailure(failure))
             }
+            end.files = running.files.withLock { $0 }.map { files in self.state.withLock { $0.changes.record(files.keys) } }
             end.usage = running.usage.map(FrameUsage.init)
             try self.send(.end(key: step.key, end))
             _ = try await Self.answer(&answers)
@@ -158,11 +163,14 @@ final class WorkerRun: AgentHost, StepOutput, Work {
         return try convert(answer ?? .null, code: .invalidResponse, as: "the answer")
     }
 
+    func requestKey(_ kind: String) -> String {
+        "\(kind):\(self.state.withLock { exchange(&$0.requests, with: $0.requests + 1) })"
+    }
+
     func files() async throws -> [InputFile] {
         var files: [InputFile] = []
         for (index, file) in (self.start.files ?? []).enumerated() {
-            let number = self.state.withLock { exchange(&$0.fileRequests, with: $0.fileRequests + 1) }
-            let content = try await self.result(of: .file(index: index), key: "file:\(number)")
+            let content = try await self.result(of: .file(index: index), key: self.requestKey("file"))
             guard let bytes = content?.string.flatMap(Base64.decode) else {
                 throw AgentError(.invalidResponse, "the node has not sent the file \(file.name)")
             }

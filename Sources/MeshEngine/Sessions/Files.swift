@@ -127,53 +127,9 @@ extension Attempt {
     }
 }
 
-public struct FileView: Codable, Sendable {
-    /// Below `/state`. That of a directory ends with `/`.
-    public var path: String
-    public var size: Int
-    /// RFC 3339.
-    public var modified: String
-}
-
-// The files of a session, or those of an agent's runs without one.
 extension AgentService {
-    public func files(of agent: String, session: String?) async throws -> [FileView] {
-        let owner = try await self.owner(ofFiles: agent, session)
-        let table = try await self.actors.call(owner, GateActor.Command.listFiles, as: FileTable.self).answer
-        return table.files.map { FileView(path: $0, size: $1.size, modified: wallTime($1.modified)) }
-            .sorted { $0.path < $1.path }
-    }
-
-    public func file(_ path: String, of agent: String, session: String?) async throws -> [UInt8] {
-        let owner = try await self.owner(ofFiles: agent, session)
-        guard
-            let content = try await self.actors.call(owner, GateActor.Command.readFile(path), as: StoredBytes?.self)
-                .answer
-        else { throw MeshError(.notFound, "there is no file /state/\(path)") }
-        return try await self.actors.read(content)
-    }
-
-    /// A session's files go with the session.
-    public func deleteFiles(of agent: String) async throws {
-        try self.caller.checkMayChange()
-        _ = try await self.actors.call(self.owner(ofFiles: agent, nil), GateActor.Command.clear, as: Ignored.self)
-    }
-
     func hasFiles(at owner: ActorPath) async throws -> Bool {
         let table = try await self.actors.call(owner, GateActor.Command.listFiles, as: FileTable.self).answer
         return !table.files.isEmpty || table.volume != nil
-    }
-
-    private func owner(ofFiles agent: String, _ session: String?) async throws -> ActorPath {
-        let path = try self.path(ofSession: session ?? "-", agent: agent)
-        guard session != nil else {
-            guard self.caller.role != .invoker else {
-                throw AccessError(
-                    .forbidden, "the files of runs without a session are shared by all callers", hint: "name a session")
-            }
-            return SystemPath.files(agent)
-        }
-        _ = try await self.settledSession(at: path)
-        return path
     }
 }

@@ -1,33 +1,71 @@
 internal import HTTPTypes
 internal import HummingbirdCore
 public import MeshAgents
+internal import MeshCore
 internal import NIOCore
 
 /// The files that runs keep below `/state`.
 public struct FileRoutes: RouteGroup {
-    let engine: Engine
+    private static let limits = 1...1_000
 
-    public init(_ engine: Engine) { self.engine = engine }
+    let engine: Engine
+    private let storage: FileService.Storage
+
+    public init(_ engine: Engine) { (self.engine, self.storage) = (engine, FileService.Storage(engine)) }
 
     public func register(in routes: inout Routes) {
-        let root = "/v1/agents/{name}/files"
-        routes.add(.get, root, label: "files", access: .read, query: ["session", "owner"], on: self.engine) {
-            .json([
-                "files": try await $0.sessions(self.engine, admitsWorkers: true).files(
-                    of: $0["name"], session: $0.query["session"].map(String.init))
-            ]
-            )
+        let (root, scope) = ("/v1/agents/{name}/files", ["session", "owner", "run", "shared"])
+        routes.add(
+            .get, root, label: "files", access: .read, query: scope + ["prefix", "from", "limit"], on: self.engine
+        ) {
+            guard let limit = Int($0.query["limit"] ?? "1000"), Self.limits.contains(limit) else {
+                throw MeshError(.invalidArgument, "limit is a whole number from 1 to \(Self.limits.upperBound)")
+            }
+            return .json(
+                try await self.files($0).list(prefix: $0.prefix(), from: String($0.query["from"] ?? ""), limit: limit))
         }
-        routes.add(.get, root + "/**", label: "files", access: .read, query: ["session", "owner"], on: self.engine) {
-            let bytes = try await $0.sessions(self.engine, admitsWorkers: true).file(
-                $0.name(), of: $0["name"], session: $0.query["session"].map(String.init))
-            return Response(
-                status: .ok, headers: [.contentType: "application/octet-stream"],
-                body: ResponseBody(byteBuffer: ByteBuffer(bytes: bytes)))
+        routes.add(.get, root + "/**", label: "files", access: .read, query: scope, on: self.engine) {
+            try await self.content(of: $0.name(), in: self.files($0))
         }
-        routes.add(.delete, root, label: "files", options: .uninterrupted, on: self.engine) {
-            try await $0.agents(self.engine).deleteFiles(of: $0["name"])
+        routes.add(
+            .put, root + "/**", label: "files", access: .work, query: scope + ["revision"], options: .upload,
+            on: self.engine
+        ) { request in
+            let revision = try await self.files(request).put(
+                request.name(), request.writeOptions(), size: request.headers[.contentLength].flatMap { Int($0) }
+            ) { try await request.upload() }
+            return .json(["revision": revision])
+        }
+        routes.add(.delete, root + "/**", label: "files", access: .work, query: scope + ["revision"], on: self.engine) {
+            try await self.files($0).delete($0.name(), $0.writeOptions())
             return Response(status: .noContent)
         }
+        routes.add(.delete, root, label: "files", query: ["shared"], options: .uninterrupted, on: self.engine) {
+            try await self.files($0).clear()
+            return Response(status: .noContent)
+        }
+    }
+
+    private func files(_ request: RoutedRequest) async throws -> FileService {
+        let scope = FileScope(
+            agent: request["name"], session: request.query["session"].map(String.init),
+            run: request.query["run"].map(String.init),
+            isShared: request.query["shared"] == nil ? nil : try request.flag("shared"))
+        return try await FileService(scope, for: request.sessions(self.engine, admitsWorkers: true), in: self.storage)
+    }
+
+    private func content(of path: String, in files: FileService) async throws -> Response {
+        let content = try await files.read(path)
+        var headers: HTTPFields = [.contentType: "application/octet-stream"]
+        headers[.revision] = content.revision.map(String.init)
+        // Without a length, so that each write has a timeout.
+        let body = ResponseBody { writer in
+            for index in 0... {
+                guard let piece = try await files.piece(index, of: content) else { break }
+                try await writer.write(ByteBuffer(bytes: piece))
+            }
+            try await writer.finish(nil)
+        }
+        return Response(status: .ok, headers: headers, body: body)
     }
 }

@@ -1,0 +1,26 @@
+internal import MeshAPI
+public import MeshRuns
+
+// What a run knows of its caller and its session.
+extension RunContext {
+    /// The name of the API key that started the run or its root, or `jwt:` and a JWT's subject. Nil for the admin token,
+    /// and in one process.
+    public var owner: String? { (self.host as? WorkerRun)?.start.owner }
+
+    /// The files that Python agents have below `/state`.
+    public var state: StateFiles { StateFiles(run: self.host as? WorkerRun) }
+
+    /// The messages of the session's last `count` exchanges, oldest first. A run without a session has none.
+    public func history(_ count: Int = 50) async throws -> [SessionMessage] {
+        guard count >= 0 else { throw AgentError(.invalidArgument, "the count of exchanges must not be negative") }
+        return try await (self.host as? WorkerRun)?.history(count) ?? []
+    }
+}
+
+/// A message of a session's conversation. Each completed run adds its input and its output.
+public struct SessionMessage: Codable, Hashable, Sendable {
+    /// Such as `user` or `assistant`.
+    public var role: String
+    /// The text. An input or an output that is no text appears as JSON.
+    public var content: String
+}

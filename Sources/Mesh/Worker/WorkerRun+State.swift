@@ -1,0 +1,77 @@
+internal import FoundationEssentials
+internal import MeshAPI
+internal import MeshClient
+internal import MeshRuns
+internal import MeshSupport
+internal import Synchronization
+
+/// What one execution has changed below `/state`.
+struct StateChanges {
+    /// The step whose body the task executes.
+    @TaskLocal static var step: RunStep?
+
+    /// As the next frame would have them. `order` counts the recorded steps that have changed the file.
+    private(set) var files: [String: FileWrite] = [:]
+
+    mutating func set(_ path: String, to data: Data?) throws(AgentError) {
+        let others = self.files.reduce(0) { $0 + ($1.key == path ? 0 : $1.value.data?.count ?? 0) }
+        guard others + (data?.count ?? 0) <= AgentLimits.valueBytesMax else {
+            throw AgentError(
+                .tooLarge, "the files that one run writes have at most \(AgentLimits.valueBytesMax >> 20) MiB together")
+        }
+        self.files[path, default: FileWrite(data: nil)].data = data
+    }
+
+    /// For the `end` frame of a step that has changed these paths.
+    mutating func record(_ paths: some Sequence<String>) -> [String: FileWrite] {
+        paths.reduce(into: [:]) { recorded, path in
+            let order = (self.files[path]?.order ?? 0) + 1
+            self.files[path]?.order = order
+            recorded[path] = self.files[path]
+        }
+    }
+
+    /// Applies what a recorded step wrote, except where a step that ended after it was replayed first.
+    mutating func replay(_ writes: [String: FileWrite]) {
+        self.files.merge(writes) { own, recorded in recorded.order ?? 0 < own.order ?? 0 ? own : recorded }
+    }
+}
+
+extension WorkerRun {
+    func history(_ count: Int) async throws -> [SessionMessage] {
+        let messages = try await self.result(of: .history(count: count), key: self.requestKey("history"))
+        return try convert(messages ?? [], code: .invalidResponse, as: "the conversation")
+    }
+
+    func statePaths() async throws -> [String] {
+        let stored = try await self.setup.client.send(.init("GET", self.stateRoute("")))["files"]?.array ?? []
+        let changes = self.state.withLock { $0.changes.files }
+        let kept = stored.compactMap { $0["path"]?.string }.filter { changes[$0] == nil }
+        return (kept + changes.filter { $0.value.data != nil }.keys).filter { !$0.hasSuffix("/") }.sorted()
+    }
+
+    func stateFile(_ path: String) async throws -> [UInt8]? {
+        if let change = self.state.withLock({ $0.changes.files[path] }) { return change.data.map(Array.init) }
+        let request = NodeAPI.Request("GET", self.stateRoute("/" + percentEncoded(path)))
+        do {
+            return try await self.setup.client.retrying {
+                try await $0.send(request, timeout: NodeAPI.silenceDefault).body
+            }
+        } catch let error as AgentError where error.has(.notFound) { return nil }
+    }
+
+    func changeStateFile(_ path: String, to bytes: [UInt8]?) throws {
+        try self.state.withLock { try $0.changes.set(path, to: bytes.map { Data($0) }) }
+        StateChanges.step?.files.withLock { $0 = ($0 ?? [:]).merging([path: FileWrite(data: nil)]) { $1 } }
+    }
+
+    private func stateRoute(_ rest: String) -> String {
+        // An empty owner is the admin token. An older node knows neither users nor the parameter `run`.
+        let query: KeyValuePairs<String, String?> = [
+            "session": self.session, "owner": self.start.owner ?? "",
+            "run": self.start.user == nil || self.start.ephemeral ? nil : self.id,
+        ]
+        return "/v1/agents/\(self.agent)/files\(rest)?"
+            + query.compactMap { name, value in value.map { "\(name)=\(percentEncoded($0))" } }.joined(separator: "&")
+    }
+}
