@@ -205,7 +205,7 @@ extension AgentService {
         if let shared { return (own, shared) }
         // Without a definition the namespace is unknown.
         let namespace = try self.definition(of: scope.agent).agent.contract.namespace
-        return (own, SystemPath.files("shared", digest(namespace ?? "")))
+        return (own, SystemPath.files("-", "namespace", digest(namespace ?? "")))
     }
 
     private func contract(named agent: String) -> AgentContract? {
