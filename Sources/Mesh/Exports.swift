@@ -4,6 +4,7 @@
 @_exported public import struct MeshAPI.AgentError
 @_exported public import struct MeshAPI.Usage
 @_exported public import struct MeshRuns.Answer
+@_exported public import struct MeshRuns.Approvers
 @_exported public import struct MeshRuns.Budget
 @_exported public import struct MeshRuns.Question
 @_exported public import class MeshRuns.RunContext

@@ -27,8 +27,22 @@ extension RunContext {
     public func askPerson<Value: Decodable>(
         _ prompt: String, for type: Value.Type = Value.self, timeout: Duration? = nil
     ) async throws -> Value {
+        try await self.answer(to: prompt, as: type, timeout: timeout, from: nil)
+    }
+
+    /// Waits for the answer of one of the `approvers`. In one process, which has no credentials, any code may answer.
+    public func askPerson<Value: Decodable>(
+        _ prompt: String, for type: Value.Type = Value.self, timeout: Duration? = nil, approvers: Approvers
+    ) async throws -> Value {
+        try await self.answer(to: prompt, as: type, timeout: timeout, from: approvers.checked())
+    }
+
+    private func answer<Value: Decodable>(
+        to prompt: String, as type: Value.Type, timeout: Duration?, from approvers: Approvers?
+    ) async throws -> Value {
         let key = self.key("question")
-        let answer = try await self.ask(prompt, schema: ExactJSON.schema(of: type), timeout: timeout, key: key)
+        let answer = try await self.ask(
+            prompt, schema: ExactJSON.schema(of: type), timeout: timeout, approvers: approvers, key: key)
         return try await self.agentHost.decode(answer.exactInput, of: key, code: .invalidInput, as: "the answer")
     }
 

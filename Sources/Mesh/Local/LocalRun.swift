@@ -215,7 +215,8 @@ final class LocalRun: AgentHost, StepOutput {
         try await Task.sleep(for: .milliseconds(duration.timerMilliseconds))
     }
 
-    func ask(_ prompt: String, schema: ExactJSON, timeout: Duration?, as step: StepIdentity) async throws -> Answer {
+    /// A process without a mesh has no credentials, so its own code answers every question.
+    func ask(_ prompt: String, schema: ExactJSON, timeout: Duration?, approvers: Approvers?, as step: StepIdentity) async throws -> Answer {
         guard let tree = self.tree else {
             throw AgentError(
                 .notDurable, "a run started by `ask` cannot wait for a person",

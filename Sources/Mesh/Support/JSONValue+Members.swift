@@ -43,6 +43,21 @@ extension RunContext {
     {
         try await self.ask(prompt, schema: schema.exact, timeout: timeout, key: key)
     }
+
+    /// Waits for the answer of one of the `approvers`. `Answer.credential` says whose it is.
+    public func ask(
+        _ prompt: String, schema: JSONValue = [:], timeout: Duration? = nil, approvers: Approvers, key: String? = nil
+    ) async throws -> Answer {
+        try await self.ask(prompt, schema: schema.exact, timeout: timeout, approvers: approvers.checked(), key: key)
+    }
+}
+
+extension Approvers {
+    /// Optional, so that a call with it is one of the package's `ask`.
+    func checked() throws(AgentError) -> Approvers? {
+        guard let problem = self.problem else { return self }
+        throw AgentError(.invalidArgument, "approvers \(problem)")
+    }
 }
 
 extension RunStep {

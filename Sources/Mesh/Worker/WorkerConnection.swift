@@ -30,7 +30,7 @@ final class WorkerConnection: Sendable {
     private struct State {
         var work: [Int: (work: any Work, task: Task<Void, Never>)] = [:]
         var welcomed: ContinuousClock.Instant?
-        var hasDeploys = false
+        var features: [String] = []
         var isDraining = false
         var hasEnded = false
     }
@@ -104,17 +104,17 @@ final class WorkerConnection: Sendable {
             return entry.task.cancel()
         }
         if header.type == "run" {
-            let (start, hasDeploys) = (
-                try JSON.decode(NodeFrame.Run.self, from: line), self.state.withLock { $0.hasDeploys }
+            let (start, features) = (
+                try JSON.decode(NodeFrame.Run.self, from: line), self.state.withLock { $0.features }
             )
-            return self.begin(id, WorkerRun(id, start, hasDeploys: hasDeploys, writer: self.writer, setup: self.setup))
+            return self.begin(id, WorkerRun(id, start, features: features, writer: self.writer, setup: self.setup))
         }
         let frame = (try? JSON.decode(Frame.self, from: line)) ?? [:]
         switch header.type {
         case "activate": self.begin(id, WorkerActivation(frame, writer: self.writer, setup: self.setup))
         case "welcome":
-            let hasDeploys = frame["features"]?.array?.contains("deploys") ?? false
-            self.state.withLock { ($0.welcomed, $0.hasDeploys) = (.now, hasDeploys) }
+            let features = frame["features"]?.array?.map(\.text) ?? []
+            self.state.withLock { ($0.welcomed, $0.features) = (.now, features) }
             guard self.setup.checks == nil else { break }
             let names = (self.setup.agents.keys.sorted() + self.setup.actors.keys.sorted()).joined(separator: ", ")
             self.setup.logger.info("serving \(names) through the node \(frame["node"]?.text ?? "")")

@@ -25,16 +25,16 @@ final class WorkerRun: AgentHost, StepOutput, Work {
 
     let start: NodeFrame.Run
     let setup: WorkerSetup
-    /// Whether the node knows the frames of the feature `deploys`.
-    let hasDeploys: Bool
+    /// What the node knows beyond the first version of the protocol.
+    let features: [String]
     let state = Mutex(State())
     /// Fires when a patch has its answer, or a step to undo has been passed.
     let progressed = Signal(period: .seconds(60))
     private let number: Int
     private let writer: FrameWriter
 
-    init(_ number: Int, _ frame: NodeFrame.Run, hasDeploys: Bool, writer: FrameWriter, setup: WorkerSetup) {
-        (self.start, self.number, self.hasDeploys) = (frame, number, hasDeploys)
+    init(_ number: Int, _ frame: NodeFrame.Run, features: [String], writer: FrameWriter, setup: WorkerSetup) {
+        (self.start, self.number, self.features) = (frame, number, features)
         (self.writer, self.setup) = (writer, setup)
     }
 
@@ -43,6 +43,7 @@ final class WorkerRun: AgentHost, StepOutput, Work {
     var session: String? { self.start.session }
     var input: ExactJSON { self.start.input }
     var variables: [String: ExactJSON] { self.start.context }
+    var hasDeploys: Bool { self.features.contains("deploys") }
     var isOver: Bool { self.state.withLock { $0.isStopped } }
 
     func serve() async {
@@ -157,9 +158,14 @@ final class WorkerRun: AgentHost, StepOutput, Work {
         _ = try await self.result(of: .sleep(milliseconds: duration.timerMilliseconds), key: step.key)
     }
 
-    func ask(_ prompt: String, schema: ExactJSON, timeout: Duration?, as step: StepIdentity) async throws -> Answer {
-        let answer = try await self.result(
-            of: .ask(WorkerFrame.Ask(prompt, schema: schema, timeout: timeout)), key: step.key)
+    func ask(_ prompt: String, schema: ExactJSON, timeout: Duration?, approvers: Approvers?, as step: StepIdentity) async throws -> Answer {
+        // An older node would let anyone answer.
+        guard approvers == nil || self.features.contains("approvers") else {
+            throw AgentError(.unsupported, "the node is too old for approvers", hint: "upgrade it")
+        }
+        var frame = WorkerFrame.Ask(prompt, schema: schema, timeout: timeout)
+        (frame.approvers, frame.excludesOwner) = (approvers?.names, approvers?.excludesOwner == true ? true : nil)
+        let answer = try await self.result(of: .ask(frame), key: step.key)
         return try convert(answer ?? .null, code: .invalidResponse, as: "the answer")
     }
 
