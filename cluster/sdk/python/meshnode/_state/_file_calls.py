@@ -6,80 +6,15 @@ import contextlib
 import errno
 import io
 import os
+import posixpath
 import stat as modes
 import sys
 import zlib
 from collections.abc import Iterator
 from typing import IO, Any
 
-from ._files import View, failure, view_here
-
-
-class OpenFile(io.BufferedIOBase):
-    """It has no buffer, so a write belongs to the step that makes it."""
-
-    def __init__(self, view: View, path: str, data: bytearray, mode: str) -> None:
-        self.name, self.mode = "/state/" + path, mode
-        self._files, self._path, self._data = view.files, path, data
-        self._position = len(data) if "a" in mode else 0
-
-    def readable(self) -> bool:
-        return "r" in self.mode or "+" in self.mode
-
-    def writable(self) -> bool:
-        return "r" not in self.mode or "+" in self.mode
-
-    def seekable(self) -> bool:
-        return True
-
-    def read(self, size: int | None = -1, /) -> bytes:
-        self._check(self.readable(), "readable")
-        chunk = bytes(self._data[self._position : None if size is None or size < 0 else self._position + size])
-        self._position += len(chunk)
-        return chunk
-
-    read1 = read
-
-    def readline(self, size: int | None = -1, /) -> bytes:
-        length = (self._data.find(b"\n", self._position) + 1 or len(self._data)) - self._position
-        return self.read(max(0, length if size is None or size < 0 else min(size, length)))
-
-    def write(self, data: Any, /) -> int:
-        chunk = bytes(memoryview(data))
-        with self._files.lock:
-            start = len(self._data) if "a" in self.mode else self._position
-            self._resize(max(len(self._data), start + len(chunk)))
-            self._position = start + len(chunk)
-            self._data[start : self._position] = chunk
-        return len(chunk)
-
-    def truncate(self, size: int | None = None, /) -> int:
-        with self._files.lock:
-            self._resize(self._position if size is None else size)
-            return len(self._data)
-
-    def seek(self, offset: int, whence: int = 0, /) -> int:
-        self._check(True, "")
-        if (position := offset + (0, self._position, len(self._data))[whence]) < 0:
-            raise failure(errno.EINVAL, self._path)
-        self._position = position
-        return position
-
-    def _resize(self, size: int) -> None:
-        self._check(self.writable(), "writable")
-        here, table = view_here(), self._files.table
-        # The file may have been renamed or removed since it was opened.
-        for path in [self._path] if self._path in table and table[self._path].data is self._data else list(table):
-            if table[path].data is self._data:
-                self._files.change(path, here if here and here.files is self._files else View(self._files), size)
-        self._data.extend(bytes(max(0, size - len(self._data))))
-        del self._data[size:]
-
-    def _check(self, is_allowed: bool, what: str) -> None:
-        if self.closed:
-            raise ValueError("I/O operation on closed file")
-        if not is_allowed:
-            raise io.UnsupportedOperation(f"not {what}")
+from ._files import View
+from ._tree import File, OpenFile, ancestors, failure
 
 
 class Entry:
@@ -143,11 +78,7 @@ def open_file(
         raise ValueError(f"invalid mode: {mode!r}")
     if opener is not None:
         open_descriptor(view, path)
-    exists = path in view.files.table
-    if "x" in mode and exists:
-        raise failure(errno.EEXIST, path)
-    data = view.files.read(path) if "r" in mode or ("a" in mode and exists) else view.files.create(path, view)
-    file = OpenFile(view, path, data, mode)
+    file = view.tree.open(path, mode, view.steps)
     if "b" in mode:
         return file
     text = io.TextIOWrapper(file, encoding or "utf-8", errors, newline, write_through=True)
@@ -160,7 +91,12 @@ def open_descriptor(view: View, path: str, *_: object, **__: object) -> None:
 
 
 def stat(view: View, path: str, **_: object) -> os.stat_result:
-    file = None if view.files.is_directory(path) else view.files.find(path)
+    if (file := view.tree.lookup(path)) is None and not view.tree.is_directory(path):
+        raise failure(errno.ENOENT, path)
+    return _status(path, file)
+
+
+def _status(path: str, file: File | None) -> os.stat_result:
     mode, size, modified = (
         (modes.S_IFREG | 0o644, file.size, file.modified) if file else (modes.S_IFDIR | 0o755, 0, 0.0)
     )
@@ -176,7 +112,7 @@ def stat(view: View, path: str, **_: object) -> os.stat_result:
 
 
 def access(view: View, path: str, mode: int, **_: object) -> bool:
-    return view.files.is_directory(path) or (path in view.files.table and not mode & os.X_OK)
+    return not mode & os.X_OK if view.tree.lookup(path) else view.tree.is_directory(path)
 
 
 def set_attribute(view: View, path: str, *_: object, **__: object) -> None:
@@ -189,65 +125,83 @@ def listxattr(view: View, path: str, **_: object) -> list[str]:
     return []
 
 
+def _children(view: View, path: str) -> dict[str, File | None]:
+    if not (children := view.tree.children(path)) and not view.tree.is_directory(path):
+        raise failure(errno.ENOTDIR if view.tree.lookup(path) else errno.ENOENT, path)
+    return dict(sorted(children.items()))
+
+
 def listdir(view: View, path: str, given: Any) -> list[Any]:
-    return [os.fsencode(name) if isinstance(given, bytes) else name for name in view.files.children(path)]
+    with contextlib.suppress(FileNotFoundError) if view.tree.is_flat else contextlib.nullcontext():
+        return [os.fsencode(name) if isinstance(given, bytes) else name for name in _children(view, path)]
+    return []
 
 
 def scandir(view: View, path: str, given: Any) -> Entries:
-    return Entries([Entry(given, name, stat(view, os.path.join(path, name))) for name in view.files.children(path)])
+    children = _children(view, path).items()
+    return Entries([Entry(given, name, _status(posixpath.join(path, name), file)) for name, file in children])
 
 
 def mkdir(view: View, path: str, mode: int = 0o777, **_: object) -> None:
     if access(view, path, os.F_OK):
         raise failure(errno.EEXIST, path)
-    view.files.children(os.path.dirname(path))
-    view.files.create(path + "/", view)
+    if not view.tree.is_directory(parent := posixpath.dirname(path)):
+        if view.tree.lookup(parent):
+            raise failure(errno.ENOTDIR, parent)
+        if not view.tree.is_flat:
+            raise failure(errno.ENOENT, parent)
+    _create(view, path + "/")
+
+
+def makedirs(view: View, path: str, mode: int = 0o777, exist_ok: bool = False) -> None:
+    if view.tree.is_directory(path) and (exist_ok or view.tree.is_flat):
+        return
+    if access(view, path, os.F_OK):
+        raise failure(errno.EEXIST, path)
+    for each in (*ancestors(path), path):
+        if not view.tree.is_directory(each):
+            _create(view, each + "/")
+
+
+def _create(view: View, path: str, mode: str = "w") -> None:
+    view.tree.open(path, mode, view.steps).close()
 
 
 def touch(view: View, path: str, mode: int = 0o666, exist_ok: bool = True) -> None:
-    if not access(view, path, os.F_OK):
-        view.files.create(path, view)
-    elif not exist_ok:
-        raise failure(errno.EEXIST, path)
+    with contextlib.suppress(FileExistsError, IsADirectoryError) if exist_ok else contextlib.nullcontext():
+        _create(view, path, "x")
 
 
 def remove(view: View, path: str, **_: object) -> None:
-    view.files.find(path)
-    view.files.remove(path, view)
+    view.tree.remove(path, view.steps)
 
 
 def rmdir(view: View, path: str, **_: object) -> None:
-    if view.files.children(path) or not path:
+    if _children(view, path) or not path:
         raise failure(errno.ENOTEMPTY if path else errno.EBUSY, path)
-    view.files.remove(path + "/", view)
+    view.tree.remove(path + "/", view.steps)
 
 
 def rmtree(view: View, path: str, ignore_errors: bool = False, *_: object, **__: object) -> None:
     with contextlib.suppress(OSError) if ignore_errors else contextlib.nullcontext():
-        for child in (os.path.join(path, name) for name in view.files.children(path)):
-            (rmtree if view.files.is_directory(child) else remove)(view, child)
+        for name, file in _children(view, path).items():
+            (rmtree if file is None else remove)(view, posixpath.join(path, name))
         if path:
             rmdir(view, path)
 
 
 def rename(view: View, source: str, target: str) -> None:
-    files = view.files
-    if not files.is_directory(source):
-        data = files.read(source)
-        if target != source:
-            # Removed first, so that the file does not count twice against the limits.
-            files.remove(source, view)
-            try:
-                files.create(target, view, data)
-            except OSError:
-                files.create(source, view, data)
-                raise
+    if not view.tree.is_directory(source):
+        if target == source:
+            view.tree.find(source)
+        else:
+            view.tree.move(source, target, view.steps)
     elif not source or target.startswith(source + "/"):
         raise failure(errno.EINVAL, source)
     elif target != source:
-        if access(view, target, os.F_OK) and files.children(target):
+        if access(view, target, os.F_OK) and _children(view, target):
             raise failure(errno.ENOTEMPTY, target)
-        files.create(target + "/", view)
-        for name in files.children(source):
+        _create(view, target + "/")
+        for name in _children(view, source):
             rename(view, f"{source}/{name}", f"{target}/{name}")
         rmdir(view, source)

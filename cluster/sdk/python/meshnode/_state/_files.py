@@ -6,7 +6,6 @@ import asyncio
 import base64
 import contextvars
 import errno
-import os
 import threading
 import time
 from collections.abc import Callable, Mapping
@@ -17,22 +16,11 @@ from typing import Any
 from .. import _threads
 from .._errors import MeshError, NotFound
 from .._network._http import Response, Transport, segment
+from ._tree import File, OpenFile, Steps, Tree, ancestors, check_name, failure
 
 COUNT_MAX = 500
 BYTES_MAX = 16 << 20
-_PATH_BYTES_MAX = 255
-
-
-def failure(code: int, path: str, reason: str | None = None) -> OSError:
-    return OSError(code, reason or os.strerror(code), f"/state/{path}".rstrip("/"))
-
-
-@dataclass
-class File:
-    size: int
-    modified: float
-    data: bytearray | None = None
-    """None until it is read."""
+_MORE_ROOM = '; AgentMesh(state="shared") has room for more'
 
 
 @dataclass(frozen=True)
@@ -40,7 +28,11 @@ class View:
     """The files that a task or thread sees, with the paths that each step around it has changed."""
 
     files: Files
-    steps: tuple[set[str], ...] = field(default=())
+    steps: Steps = field(default=())
+
+    @property
+    def tree(self) -> Tree:
+        return self.files.tree
 
 
 current_view: contextvars.ContextVar[View | None] = contextvars.ContextVar("meshnode_files")
@@ -53,12 +45,36 @@ def view_here() -> View | None:
     return current_view.get(getattr(threading.current_thread(), "_meshnode_view", None))
 
 
-class Files:
-    """Paths are relative to `/state`. A directory from `mkdir` is an empty file whose path ends with `/`."""
+def scope_query(run: Mapping[str, Any]) -> dict[str, Any]:
+    # An empty owner is the admin token. An older node names no owner.
+    return {"session": run.get("session"), "owner": run["owner"] or "" if "owner" in run else None}
+
+
+def seconds(time: str) -> float:
+    return datetime.fromisoformat(time[:-1] + "+00:00").timestamp()
+
+
+class _OwnFile(OpenFile):
+    def __init__(self, files: Files, path: str, data: bytearray, mode: str) -> None:
+        super().__init__(files, path, data, mode)
+        self._files = files
+
+    def will_change(self, size: int) -> None:
+        here, table = view_here(), self._files.table
+        # The file may have been renamed or removed since it was opened.
+        for path in [self.path] if self.path in table and table[self.path].data is self.data else list(table):
+            if table[path].data is self.data:
+                self._files.change(path, here.steps if here and here.files is self._files else (), size)
+
+
+class Files(Tree):
+    """The agent's own files. The node stores the changes when the run completes."""
 
     def __init__(self, transport: Transport, run: Mapping[str, Any]) -> None:
         self.lock = threading.RLock()
         self.is_closed = False
+        self.is_off = False
+        """File calls go to the system, also if another mesh of this process has patched them."""
         self.transport, self._run = transport, run
         self._table: dict[str, File] | None = None
         self._changed: set[str] = set()
@@ -66,15 +82,33 @@ class Files:
         self._orders: dict[str, int] = {}
 
     @property
-    def table(self) -> dict[str, File]:
+    def tree(self) -> Tree:
+        """Where file calls go."""
+        return self
+
+    def flush(self, step: set[str] | None = None) -> None:
+        """Stores the shared files that the step, or else the run, has left open."""
+
+    def discard(self, step: set[str]) -> None:
+        """Drops the changes to the shared files that the step has left open."""
+
+    def check_is_open(self) -> None:
         if self.is_closed:
             raise failure(errno.ESTALE, "", "the run that this thread belongs to has ended")
+
+    def check_may_write(self, path: str) -> None:
+        if self._run.get("ephemeral"):
+            raise failure(errno.EROFS, path, "an ephemeral run stores nothing")
+
+    @property
+    def table(self) -> dict[str, File]:
+        self.check_is_open()
         if self._table is None and (stored := in_process.get(self.transport.nodes[0].socket or "")):
             files = stored(self._run["agent"], self._run.get("session"))
             self._table = {path: File(len(data), 0, bytearray(data)) for path, data in files.items()}
         if self._table is None:
             self._table = {
-                each["path"]: File(each["size"], datetime.fromisoformat(each["modified"][:-1] + "+00:00").timestamp())
+                each["path"]: File(each["size"], seconds(each["modified"]))
                 for each in self._fetch("").json()["files"]
             }
         return self._table
@@ -82,17 +116,30 @@ class Files:
     def is_directory(self, path: str) -> bool:
         return not path or any(each.startswith(path + "/") for each in (*self.table, *self._emptied))
 
-    def children(self, path: str) -> list[str]:
-        if not self.is_directory(path):
-            raise failure(errno.ENOTDIR if path in self.table else errno.ENOENT, path)
+    def lookup(self, path: str) -> File | None:
+        return self.table.get(path)
+
+    def children(self, path: str) -> dict[str, File | None]:
         prefix = path + "/" if path else ""
         below = (each[len(prefix) :] for each in (*self.table, *self._emptied) if each.startswith(prefix))
-        return sorted({each.partition("/")[0] for each in below} - {""})
+        return {name: self.table.get(prefix + name) for name in {each.partition("/")[0] for each in below} - {""}}
 
-    def find(self, path: str) -> File:
-        if path not in self.table:
-            raise failure(errno.EISDIR if self.is_directory(path) else errno.ENOENT, path)
-        return self.table[path]
+    def open(self, path: str, mode: str, steps: Steps) -> OpenFile:
+        exists = path in self.table
+        if "x" in mode and exists:
+            raise failure(errno.EEXIST, path)
+        data = self.read(path) if "r" in mode or ("a" in mode and exists) else self.create(path, steps)
+        return _OwnFile(self, path, data, mode)
+
+    def move(self, source: str, target: str, steps: Steps) -> None:
+        data = self.read(source)
+        # Removed first, so that the file does not count twice against the limits.
+        self._drop(source, steps)
+        try:
+            self.create(target, steps, data)
+        except OSError:
+            self.create(source, steps, data)
+            raise
 
     def read(self, path: str) -> bytearray:
         file = self.find(path)
@@ -100,35 +147,36 @@ class Files:
             file.data = bytearray(self._fetch(path).body if file.size else b"")
         return file.data
 
-    def create(self, path: str, view: View, data: bytearray | None = None) -> bytearray:
+    def create(self, path: str, steps: Steps, data: bytearray | None = None) -> bytearray:
         """Replaces a file. Its directories need not exist."""
         if not path.endswith("/") and self.is_directory(path):
             raise failure(errno.EISDIR, path)
-        if any(path[:end] in self.table for end, letter in enumerate(path) if letter == "/"):
+        if any(each in self.table for each in ancestors(path)):
             raise failure(errno.ENOTDIR, path)
-        if not path.isprintable():
-            raise failure(errno.EINVAL, path, "a name must be printable text")
-        if len(path.encode()) > _PATH_BYTES_MAX:
-            raise failure(errno.ENAMETOOLONG, path)
+        check_name(path)
         if path not in self.table and len(self.table) >= COUNT_MAX:
-            raise failure(errno.ENOSPC, path, f"/state has room for {COUNT_MAX} files and directories")
+            raise failure(errno.ENOSPC, path, f"/state has room for {COUNT_MAX} files and directories{_MORE_ROOM}")
         data = bytearray() if data is None else data
-        self.change(path, view, len(data))
+        self.change(path, steps, len(data))
         self.table[path] = File(len(data), time.time(), data)
         return data
 
-    def remove(self, path: str, view: View) -> None:
-        self.change(path, view, 0)
+    def remove(self, path: str, steps: Steps) -> None:
+        if not path.endswith("/"):
+            self.find(path)
+        self._drop(path, steps)
+
+    def _drop(self, path: str, steps: Steps) -> None:
+        self.change(path, steps, 0)
         self.table.pop(path, None)
         self._emptied.discard(path)
         # A directory that existed only through its files can still be listed and removed in this execution.
         if parent := path.rstrip("/").rpartition("/")[0]:
             self._emptied.add(parent + "/")
 
-    def change(self, path: str, view: View, size: int) -> None:
+    def change(self, path: str, steps: Steps, size: int) -> None:
         """Notes that a file is about to have this size."""
-        if self._run.get("ephemeral"):
-            raise failure(errno.EROFS, path, "an ephemeral run stores nothing")
+        self.check_may_write(path)
         table = self.table
         file = table.get(path)
         grows = size > (file.size if file and path in self._changed else 0)
@@ -136,10 +184,10 @@ class Files:
             grows
             and size + sum(table[each].size for each in self._changed if each in table and each != path) > BYTES_MAX
         ):
-            raise failure(errno.EFBIG, path, "the files that one run writes have at most 16 MiB together")
+            raise failure(errno.EFBIG, path, f"the files that one run writes have at most 16 MiB together{_MORE_ROOM}")
         if file:
             file.size, file.modified = size, time.time()
-        for changed in (self._changed, *view.steps):
+        for changed in (self._changed, *steps):
             changed.add(path)
 
     def step_fields(self, changed: set[str]) -> dict[str, Any]:
@@ -167,7 +215,7 @@ class Files:
                     continue
                 self._orders[path] = write["order"]
                 if write.get("data") is None:
-                    self.remove(path, view)
+                    self._drop(path, view.steps)
                     continue
                 # In place, because the handler may have the file open.
                 file = self.table.setdefault(path, File(0, 0))
@@ -182,9 +230,9 @@ class Files:
     def _fetch(self, path: str) -> Response:
         """Blocks, like a real file call. The caller may be on the event loop, so a thread makes the request."""
         route = f"/v1/agents/{segment(self._run['agent'])}/files" + (f"/{segment(path)}" if path else "")
-        # An empty owner is the admin token. An older node names no owner.
-        owner = self._run["owner"] or "" if "owner" in self._run else None
-        query = {"session": self._run.get("session"), "owner": owner}
+        # Without a session, an end user's runs have files of their own. An older node knows no users.
+        has_user = self._run.get("user") is not None and not self._run.get("ephemeral")
+        query = {**scope_query(self._run), "run": self._run["run"] if has_user else None}
         transport = self.transport.fork()
 
         async def get() -> Response:

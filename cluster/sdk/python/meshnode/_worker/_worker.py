@@ -18,7 +18,7 @@ from .._network._connection import Connection, Frame
 from .._network._http import NETWORK_ERRORS, Transport, backoff, unreachable
 from .._run._scope import install_task_factory
 from .._run._timeouts import watch_timers
-from .._state._files import Files
+from .._state._system import FileSystem, StateMode
 from ._activation import Activation
 from ._actor import ActorDefinition
 from ._handler import Handler
@@ -46,7 +46,9 @@ class Worker:
         instance: str,
         slots: int,
         on_error: Callable[[Handler, MeshError], None],
+        state: StateMode | None = None,
     ) -> None:
+        self.file_system = FileSystem(transport, state)
         self.agents, self.actors, self.on_error = agents, actors, on_error
         self.attached = asyncio.Event()
         """Set by the first welcome."""
@@ -78,7 +80,10 @@ class Worker:
             tasks = [self.task, *(each.task for each in attachments)]
             for task in tasks:
                 task.cancel()
-            await asyncio.gather(*tasks, return_exceptions=True)
+            try:
+                await asyncio.gather(*tasks, return_exceptions=True)
+            finally:
+                self.file_system.close()
 
     async def _run(self) -> None:
         failures = 0
@@ -180,7 +185,7 @@ class _Attachment:
                 work.receive(frame)
             elif kind == "run":
                 handler = self._worker.agents[frame["agent"]]
-                files = Files(self._worker._transport, frame)
+                files = self._worker.file_system.files(frame, handler.spec.tags)
                 self._begin(frame, Runner(self.connection, frame, handler, files, self._ended, self._worker.on_error))
             elif kind == "activate":
                 self._begin(frame, Activation(self.connection, frame, self._worker.actors[frame["actor"]], self._ended))

@@ -20,6 +20,7 @@ from .._errors import HandlerError, InvalidOutput, MeshTimeout, TooLarge
 from .._run._context import Context
 from .._values import _json
 from ._envelope import Envelope, Metadata
+from ._conflicts import until_stored
 from ._failures import handler_error, status_error
 from ._resiliency import Policy, Resiliency
 from ._router import CallOptions, Router
@@ -63,9 +64,11 @@ class Actor:
         async with self._turns:
             started = time.time()
             times = {"created_at": _rfc3339(first_started or started), "updated_at": _rfc3339(started)}
-            invocation = _Invocation(ctx, envelope.replace(status={**envelope.status, **times}))
+            message = envelope.replace(status={**envelope.status, **times})
             try:
-                await asyncio.wait_for(invocation.run(self._handler, options), timeout)
+                return await until_stored(
+                    lambda: asyncio.wait_for(_Invocation(ctx, message).run(self._handler, options), timeout)
+                )
             except asyncio.TimeoutError:
                 hint = "raise resiliency.actorTimeout"
                 raise MeshTimeout(f"the handler of '{self._name}' took more than {timeout:g} s", hint=hint) from None
@@ -73,7 +76,6 @@ class Actor:
                 # Recorded with the error, so that a replay makes the same decision about a retry.
                 error.details["retry"] = {"started": started, "ended": time.time(), "chance": random.random()}
                 raise
-            return invocation.frames
 
 
 class _Invocation:
@@ -81,9 +83,9 @@ class _Invocation:
 
     def __init__(self, ctx: Context, envelope: Envelope) -> None:
         self._ctx, self._envelope, self._metadata = ctx, envelope, Metadata(envelope)
-        self.frames: list[Envelope] = []
+        self._frames: list[Envelope] = []
 
-    async def run(self, handler: Callable[..., Any], options: CallOptions) -> None:
+    async def run(self, handler: Callable[..., Any], options: CallOptions) -> list[Envelope]:
         arguments, keywords = copy.deepcopy(options.arguments or ([self._envelope.payload], {}))
         try:
             if inspect.isasyncgenfunction(handler):
@@ -100,6 +102,7 @@ class _Invocation:
             raise
         except Exception as error:
             raise handler_error(error) from error
+        return self._frames
 
     async def _drive_async(self, generator: AsyncGenerator[Any, Any]) -> None:
         reply = None
@@ -145,7 +148,7 @@ class _Invocation:
         # Copied now, since the handler may change the payload and emit it again.
         data = _json.encode_result(payload, None, f"the result of '{self._envelope.route.curr}'")
         frame = self._metadata.frame(_json.decode(data))
-        self.frames.append(frame.replace(id=str(uuid.uuid4()), parent_id=frame.id) if self.frames else frame)
+        self._frames.append(frame.replace(id=str(uuid.uuid4()), parent_id=frame.id) if self._frames else frame)
 
 
 def _rfc3339(seconds: float) -> str:

@@ -12,6 +12,7 @@ from typing import Any
 
 from .. import _threads
 from .._errors import MeshError
+from ._conflicts import until_stored
 from ._envelope import Envelope, Route
 from ._failures import failed, handler_error, raise_first_failure
 from ._graph import Branch, Call, Code, Graph, Node, Reraise
@@ -132,7 +133,7 @@ class Flow:
         """Executes statements or an expression in a step. Returns the value, and the message as the code left it."""
         tree = ast.Module(code, []) if isinstance(code, list) else ast.Expression(code)
 
-        async def execute(_text: str) -> Any:
+        async def evaluate() -> Any:
             names = {**FUNCTIONS, **self._names, node.variable: copy.deepcopy(envelope.payload), _RESULT: result}
             mode = "exec" if isinstance(code, list) else "eval"
             compiled = compile(ast.fix_missing_locations(tree), self._filename, mode, ast.PyCF_ALLOW_TOP_LEVEL_AWAIT)
@@ -142,6 +143,9 @@ class Flow:
                 raise handler_error(error) from error
             has_changed = isinstance(code, list) or names[node.variable] != envelope.payload
             return {"value": value, "changes": {"payload": names[node.variable]} if has_changed else {}}
+
+        async def execute(_text: str) -> Any:
+            return await until_stored(evaluate)
 
         async with router.open_steps:
             # The code is the step's argument, so a run stalls if it has changed since the step was recorded.

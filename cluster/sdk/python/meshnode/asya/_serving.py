@@ -15,6 +15,7 @@ from pydantic import ValidationError
 from .._errors import InvalidInput
 from .._mesh._mesh import AgentMesh
 from .._run._context import Context
+from .._state._system import ASYA_TAG
 from .._values import _json
 from .._values._contract import AgentSpec
 from .._worker._handler import Handler
@@ -75,7 +76,7 @@ class _Agent(Handler):
     def __init__(self, name: str, origin: Callable[..., Any], process: Process) -> None:
         self.origin, self._process = origin, process
         try:
-            spec = AgentSpec(name=name, description=inspect.getdoc(origin) or "")
+            spec = AgentSpec(name=name, description=inspect.getdoc(origin) or "", tags=[ASYA_TAG])
         except ValidationError as error:
             raise UsageError(f"'{name}' cannot name an agent: {error.errors()[0]['msg']}") from None
         super().__init__(self._run, spec, origin=origin)
@@ -95,15 +96,29 @@ class _Agent(Handler):
         return next((result for result in results if result.id == envelope.id), results[0]).payload
 
     def _first_message(self, input: Any, ctx: Context) -> Envelope:
+        input, a2a = _split_a2a(input)
         envelope = Envelope(payload=input)
         fields = set(input) if isinstance(input, dict) else set()
         if "payload" in fields and fields & {"route", "headers"} and fields <= set(Envelope.model_fields):
             envelope = _json.convert(input, _json.adapter_for(Envelope), "the envelope", InvalidInput)
         if envelope.route.curr not in ("", self.name):
             raise InvalidInput(f"/route/curr is '{envelope.route.curr}', but the message was sent to '{self.name}'")
+        if a2a is not None and isinstance(envelope.payload, dict):
+            task = {"id": ctx.run_id, "context_id": ctx.session, **a2a["task"]}
+            headers = {"x-asya-a2a-task-id": task["id"], "x-asya-a2a-context-id": task["context_id"]}
+            payload = {**envelope.payload, "a2a": {**a2a, "task": task}}
+            envelope = envelope.replace(payload=payload, headers={**envelope.headers, **headers})
         return envelope.replace(
             id=envelope.id or ctx.run_id, route=envelope.route.model_copy(update={"curr": self.name})
         )
+
+
+def _split_a2a(input: Any) -> tuple[Any, dict[str, Any] | None]:
+    """The input without the member that the A2A server adds before the task has an id, and that member."""
+    match input:
+        case {"a2a": {"task": {"history": list()} as task} as a2a, **rest} if "id" not in task:
+            return rest, a2a
+    return input, None
 
 
 class _Registry:
