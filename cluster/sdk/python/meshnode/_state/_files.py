@@ -108,8 +108,7 @@ class Files(Tree):
             self._table = {path: File(len(data), 0, bytearray(data)) for path, data in files.items()}
         if self._table is None:
             self._table = {
-                each["path"]: File(each["size"], seconds(each["modified"]))
-                for each in self._fetch("").json()["files"]
+                each["path"]: File(each["size"], seconds(each["modified"])) for each in self._fetch("").json()["files"]
             }
         return self._table
 

@@ -1,6 +1,6 @@
 """Sends Python's file calls to the run's files if their path is below `/state`, and all others to the system.
 
-The wrappers are in place from the first run of a worker until the last worker has ended. Outside a run they change nothing.
+The wrappers are in place from the first run until the last worker has ended. Outside a run they change nothing.
 """
 
 from __future__ import annotations

@@ -40,13 +40,43 @@ def _tries(path: str) -> Iterator[None]:
         time.sleep(pause(conflicts))
 
 
+class _Reads:
+    """The revisions that an execution has read, with 0 where it has found no file.
+
+    A step's own read counts first, so that concurrent steps do not overwrite each other's updates either.
+    """
+
+    def __init__(self) -> None:
+        self._latest: dict[str, int] = {}
+        self._of_steps: dict[int, tuple[set[str], dict[str, int]]] = {}
+
+    def here(self) -> list[dict[str, int]]:
+        if (view := view_here()) is None or not view.steps:
+            return [self._latest]
+        return [self._of_steps.setdefault(id(view.steps[-1]), (view.steps[-1], {}))[1], self._latest]
+
+    def get(self, path: str) -> int | None:
+        return next((revision for reads in self.here() if (revision := reads.get(path)) is not None), None)
+
+    def note(self, path: str, revision: int | None) -> None:
+        for reads in self.here():
+            if revision is None:
+                reads.pop(path, None)
+            else:
+                reads[path] = revision
+
+    def forget(self, step: set[str]) -> None:
+        for path in self._of_steps.pop(id(step), (step, {}))[1]:
+            self._latest.pop(path, None)
+
+
 class _SharedFile(OpenFile):
     def __init__(self, tree: SharedFiles, path: str, data: bytearray, mode: str, revision: int | None) -> None:
         super().__init__(tree, path, data, mode)
         self._tree, self._is_abandoned = tree, False
         self.revision = revision
         """What the next store must replace; None for anything."""
-        self.stored_size = len(data)
+        self.stored_size, self.reads = len(data), tree.reads.here()
         self.has_changes = False
         self.step: set[str] | None = None
 
@@ -79,8 +109,7 @@ class SharedFiles(Tree):
         # Threads do not wait for each other's requests.
         self.lock = contextlib.nullcontext()
         self._stored, self._execution = volume, execution
-        self._read: dict[str, int] = {}
-        """The revisions that the execution has read, with 0 where it has found no file."""
+        self.reads = _Reads()
         self._unstored: dict[str, _SharedFile] = {}
         self._parents: set[str] = set()
         """Paths that were no files."""
@@ -95,9 +124,9 @@ class SharedFiles(Tree):
         if (file := self._unstored.get(path)) is not None:
             return File(len(file.data), time.time())
         if (found := self._listed(path)) is None:
-            self._read.setdefault(path, 0)
-        elif self._read.get(path) == 0:
-            self._read.pop(path, None)
+            self.reads.note(path, 0)
+        elif self.reads.get(path) == 0:
+            self.reads.note(path, None)
         return found.file if found else None
 
     def is_directory(self, path: str) -> bool:
@@ -131,14 +160,17 @@ class SharedFiles(Tree):
     def open(self, path: str, mode: str, steps: Steps) -> OpenFile:
         self._store_path(path)
         if "r" in mode:
-            data, self._read[path] = self._get(path)
+            data, read = self._get(path)
+            self.reads.note(path, read)
             if data is None:
                 raise self.missing(path)
-            return _SharedFile(self, path, bytearray(data), mode, self._read[path])
+            return _SharedFile(self, path, bytearray(data), mode, read)
         self._check_place(path)
         if "x" in mode and self._listed(path):
             raise failure(errno.EEXIST, path)
-        data, revision = self._get(path) if "a" in mode else (None, 0 if "x" in mode else self._read.get(path))
+        if "x" in mode and self.reads.get(path):
+            self.reads.note(path, 0)
+        data, revision = self._get(path) if "a" in mode else (None, 0 if "x" in mode else self.reads.get(path))
         file = _SharedFile(self, path, bytearray(data or b""), mode, revision)
         if data is None:
             self.note_change(file, steps)
@@ -156,7 +188,7 @@ class SharedFiles(Tree):
             with contextlib.suppress(FileExistsError):
                 self._volume.delete(path, found.revision)
                 break
-        self._read.pop(path, None)
+        self.reads.note(path, None)
         self._emptied.discard(path)
         # A directory that existed only through its files can still be listed and removed in this execution.
         if parent := path.rstrip("/").rpartition("/")[0]:
@@ -184,9 +216,6 @@ class SharedFiles(Tree):
     def left_open(self, step: set[str] | None) -> list[_SharedFile]:
         return [file for file in tuple(self._unstored.values()) if step is None or file.step is step]
 
-    def forget_reads(self) -> None:
-        self._read.clear()
-
     def store(self, file: _SharedFile) -> None:
         if not file.has_changes:
             return
@@ -205,11 +234,10 @@ class SharedFiles(Tree):
             current, file.revision = self._get(file.path)
             file.data[: file.stored_size], file.stored_size = current or b"", len(current or b"")
         if file.revision is not None:
-            if self._read.get(file.path) == file.revision:
-                self._read[file.path] = revision
+            for reads in file.reads:
+                if reads.get(file.path) == file.revision:
+                    reads[file.path] = revision
             file.revision = revision
-        if "x" in file.mode and file.path in self._read:
-            self._read[file.path] = revision
         file.stored_size = len(file.data)
 
     def _store_path(self, path: str) -> None:

@@ -59,7 +59,7 @@ class _Sharing(Files):
         if isinstance(self._tree, SharedFiles):
             for file in self._tree.left_open(step):
                 self._tree.forget(file)
-            self._tree.forget_reads(step)
+            self._tree.reads.forget(step)
 
 
 class FileSystem:

@@ -19,8 +19,8 @@ from .. import _threads
 from .._errors import HandlerError, InvalidOutput, MeshTimeout, TooLarge
 from .._run._context import Context
 from .._values import _json
-from ._envelope import Envelope, Metadata
 from ._conflicts import until_stored
+from ._envelope import Envelope, Metadata
 from ._failures import handler_error, status_error
 from ._resiliency import Policy, Resiliency
 from ._router import CallOptions, Router

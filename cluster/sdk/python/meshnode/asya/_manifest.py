@@ -32,7 +32,7 @@ def read_manifests(path: Path) -> list[Manifest]:
     try:
         yaml = importlib.import_module("yaml")
     except ModuleNotFoundError:
-        raise UsageError("reading a manifest needs PyYAML; install meshnode[asya]") from None
+        raise UsageError("reading a manifest needs PyYAML; pip install pyyaml") from None
     try:
         documents = [each for each in yaml.safe_load_all(path.read_bytes()) if isinstance(each, dict)]
         manifests = [
