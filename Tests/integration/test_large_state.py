@@ -1,0 +1,43 @@
+"""The sizes that `/state` promises to Asya actors."""
+
+import pathlib
+
+from agent_support import AgentCase
+from sdk_support import start_worker
+from support import wait_until
+
+HANDLERS = pathlib.Path(__file__).resolve().parents[1] / "processes/state_handlers.py"
+
+
+class LargeState(AgentCase):
+    @classmethod
+    def setUpClass(cls):
+        super().setUpClass()
+        start_worker(cls.mesh, [cls.node], HANDLERS)
+
+    def ended(self, first, second, session, **payload):
+        run = self.start(first, {"payload": payload, "route": {"next": [second]}}, session=session)
+
+        def view():
+            found = self.get(f"/v1/runs/{run}")
+            return found if found["status"] in ("completed", "failed") else None
+
+        return wait_until("the route has ended", view, timeout=1800)
+
+    def test_a_file_of_100_mib(self):
+        output = self.ended("write_large", "read_large", "large", bytes=100 << 20)["output"]
+        self.assertEqual((output["read"], output["bytes"]), (output["written"], 100 << 20))
+        refused = self.ended("write_large", "read_large", "large", bytes=(100 << 20) + 1)
+        self.assertIn("at most 100 MiB", refused["error"]["message"])
+        self.assertEqual(self.get("/v1/agents/write_large/files?session=large")["files"][0]["size"], 100 << 20)
+
+    def test_100_000_files_which_go_with_their_session(self):
+        def ranges():
+            return self.get("/v1/state?prefix=/meshnode/range/volume-")["actors"]
+
+        before = ranges()
+        run = self.ended("write_many", "read_many", "many", count=100_000)
+        self.assertEqual(run["output"], {"root": ["many"], "complete": True, "last": "99999"}, run["error"])
+        self.assertGreater(len(ranges()), len(before) + 100)
+        self.request("DELETE", "/v1/agents/write_many/sessions/many", status=204)
+        wait_until("the ranges are removed", lambda: len(ranges()) == len(before), timeout=300)
