@@ -1,4 +1,4 @@
-"""The files that Asya actors share, and their input from A2A and MCP. The SDK's tests cover the file calls in detail."""
+"""The files that Asya actors share, and their input from A2A and MCP. The SDK's tests cover the file calls."""
 
 import json
 import pathlib

@@ -87,7 +87,7 @@ extension AgentContract {
 extension RunRecord {
     /// The `GateActor` that has this run's files.
     var filesOwner: ActorPath? {
-        self.session == nil ? SystemPath.files(self.agent) : self.open?.gates.first?.actor
+        self.session == nil ? self.userFilesPath ?? SystemPath.files(self.agent) : self.open?.gates.first?.actor
     }
 }
 

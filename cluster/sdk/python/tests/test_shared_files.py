@@ -11,10 +11,10 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from test_files import exercise
 
 from meshnode import AgentMesh, Context, HandlerError, asya
 from meshnode.testing import FakeNode
+from test_files import exercise
 
 
 async def test_calls_behave_as_on_a_disk(mesh: AgentMesh, tmp_path: Path) -> None:

@@ -87,7 +87,8 @@ class _Agent(Handler):
 
     async def _run(self, input: Any, ctx: Context) -> Any:
         router = Router(ctx)
-        if hop := ctx.context.get(CONTEXT_KEY):
+        # The metadata of an A2A message becomes the context too.
+        if "a2a" not in ctx.context and (hop := ctx.context.get(CONTEXT_KEY)):
             envelope = Envelope.model_validate({**hop["envelope"], "payload": input})
             return {FRAMES_KEY: await self._process(router, envelope, CallOptions.model_validate(hop["options"]))}
         envelope = self._first_message(input, ctx)
