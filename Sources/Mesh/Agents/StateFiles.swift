@@ -52,7 +52,7 @@ public struct StateFiles: Sendable {
         let relative = path.hasPrefix("/state/") ? String(path.dropFirst("/state/".count)) : path
         let names = relative.split(separator: "/", omittingEmptySubsequences: false)
         guard relative.utf8.count <= Self.pathBytesMax, relative.utf8.allSatisfy({ $0 >= 0x20 && $0 != 0x7F }),
-            !names.contains(where: ["", ".", ".."].contains)
+            !names.contains(where: { $0.isEmpty || $0 == "." || $0 == ".." })
         else {
             throw AgentError(
                 .invalidArgument, "'\(path.prefix(64))' is not the path of a file below /state",

@@ -216,7 +216,9 @@ final class LocalRun: AgentHost, StepOutput {
     }
 
     /// A process without a mesh has no credentials, so its own code answers every question.
-    func ask(_ prompt: String, schema: ExactJSON, timeout: Duration?, approvers: Approvers?, as step: StepIdentity) async throws -> Answer {
+    func ask(_ prompt: String, schema: ExactJSON, timeout: Duration?, approvers: Approvers?, as step: StepIdentity)
+        async throws -> Answer
+    {
         guard let tree = self.tree else {
             throw AgentError(
                 .notDurable, "a run started by `ask` cannot wait for a person",

@@ -130,7 +130,9 @@ final class WorkerRun: AgentHost, StepOutput, Work {
                 let failure = AgentError(thrown: error)
                 (result, end.error) = (.failure(failure), FrameFailure(failure))
             }
-            end.files = running.files.withLock { $0 }.map { files in self.state.withLock { $0.changes.record(files.keys) } }
+            end.files = running.files.withLock { $0 }.map { files in
+                self.state.withLock { $0.changes.record(files.keys) }
+            }
             end.usage = running.usage.map(FrameUsage.init)
             try self.send(.end(key: step.key, end))
             _ = try await Self.answer(&answers)
@@ -158,7 +160,9 @@ final class WorkerRun: AgentHost, StepOutput, Work {
         _ = try await self.result(of: .sleep(milliseconds: duration.timerMilliseconds), key: step.key)
     }
 
-    func ask(_ prompt: String, schema: ExactJSON, timeout: Duration?, approvers: Approvers?, as step: StepIdentity) async throws -> Answer {
+    func ask(_ prompt: String, schema: ExactJSON, timeout: Duration?, approvers: Approvers?, as step: StepIdentity)
+        async throws -> Answer
+    {
         // An older node would let anyone answer.
         guard approvers == nil || self.features.contains("approvers") else {
             throw AgentError(.unsupported, "the node is too old for approvers", hint: "upgrade it")

@@ -69,7 +69,8 @@ public struct FileService: Sendable {
         let (table, volume) = try await self.load()
         let page = try await volume?.page(prefix: prefix, from: first, limit: limit)
         var own = table.files.filter { path, _ in
-            path.utf8.starts(with: prefix.utf8) && !precedes(path, first) && page?.next.map { precedes(path, $0) } ?? true
+            path.utf8.starts(with: prefix.utf8) && !precedes(path, first)
+                && page?.next.map { precedes(path, $0) } ?? true
         }
         var files = (page?.entries ?? []).map { entry in
             let file = own.removeValue(forKey: entry.key).flatMap { $0.isNewer(than: entry) ? $0 : nil }
@@ -153,7 +154,7 @@ public struct FileService: Sendable {
         try self.service.engine.checkUpgraded(for: "shared files")
         let names = path.dropLast(path.hasSuffix("/") ? 1 : 0).split(separator: "/", omittingEmptySubsequences: false)
         guard path.utf8.count <= FileTable.pathBytesMax, path.utf8.allSatisfy({ $0 >= 0x20 && $0 != 0x7F }),
-            !names.contains(where: ["", ".", ".."].contains)
+            !names.contains(where: { $0.isEmpty || $0 == "." || $0 == ".." })
         else {
             throw MeshError(
                 .invalidArgument, "'\(path.prefix(64))' is not a path below /state",
