@@ -22,7 +22,7 @@ class LargeState(AgentCase):
             found = self.get(f"/v1/runs/{run}")
             return found if found["status"] in ("completed", "failed") else None
 
-        return wait_until("the route has ended", view, timeout=1800)
+        return wait_until("the route has ended", view, seconds=1800, poll=0.5)
 
     def test_a_file_of_100_mib(self):
         output = self.ended("write_large", "read_large", "large", bytes=100 << 20)["output"]
@@ -40,4 +40,4 @@ class LargeState(AgentCase):
         self.assertEqual(run["output"], {"root": ["many"], "complete": True, "last": "99999"}, run["error"])
         self.assertGreater(len(ranges()), len(before) + 100)
         self.request("DELETE", "/v1/agents/write_many/sessions/many", status=204)
-        wait_until("the ranges are removed", lambda: len(ranges()) == len(before), timeout=300)
+        wait_until("the ranges are removed", lambda: len(ranges()) == len(before), seconds=300, poll=0.5)
