@@ -775,6 +775,7 @@ paths:
       tags: [Memory]
       summary: 'List episodes, the newest first.'
       parameters:
+        - {name: user, in: query, schema: {type: string}}
         - {$ref: '#/components/parameters/Owner'}
         - {name: session, in: query, schema: {type: string}}
         - {name: type, in: query, schema: {type: string}}
@@ -1129,7 +1130,14 @@ paths:
       operationId: listFiles
       tags: [Store]
       summary: List the files below /state.
-      parameters: [{$ref: '#/components/parameters/Owner'}, {name: session, in: query, schema: {type: string}}]
+      parameters:
+        - {$ref: '#/components/parameters/Owner'}
+        - {name: session, in: query, schema: {type: string}}
+        - {name: run, in: query, schema: {type: string}, description: 'An open run, for the files of its session, user or route.'}
+        - {name: shared, in: query, schema: {type: boolean}, description: Includes the shared files; the default for an Asya actor.}
+        - {name: prefix, in: query, schema: {type: string}}
+        - {name: from, in: query, schema: {type: string}}
+        - {name: limit, in: query, schema: {type: integer, minimum: 1, maximum: 1000}}
       responses:
         '200':
           description: OK
@@ -1144,12 +1152,14 @@ paths:
                     items:
                       type: object
                       required: [path, size, modified]
-                      properties: {path: {type: string}, size: {type: integer}, modified: {type: string, format: date-time}}
+                      properties: {path: {type: string}, size: {type: integer}, modified: {type: string, format: date-time}, revision: {type: integer}}
+                  next: {type: string}
         default: *error
     delete:
       operationId: deleteFiles
       tags: [Store]
       summary: Delete the files of runs without a session.
+      parameters: [{name: shared, in: query, schema: {type: boolean}, description: Deletes all shared files of the namespace.}]
       responses: {'204': {description: Done}, default: *error}
   /v1/agents/{name}/files/{path}:
     parameters: [{$ref: '#/components/parameters/Name'}, {$ref: '#/components/parameters/Rest'}]
@@ -1157,8 +1167,43 @@ paths:
       operationId: getFile
       tags: [Store]
       summary: Read a file.
-      parameters: [{$ref: '#/components/parameters/Owner'}, {name: session, in: query, schema: {type: string}}]
+      parameters:
+        - {$ref: '#/components/parameters/Owner'}
+        - {name: session, in: query, schema: {type: string}}
+        - {name: run, in: query, schema: {type: string}, description: 'An open run, for the files of its session, user or route.'}
+        - {name: shared, in: query, schema: {type: boolean}, description: Includes the shared files; the default for an Asya actor.}
       responses: {'200': {description: OK, content: {application/octet-stream: {}}}, default: *error}
+    put:
+      operationId: putFile
+      tags: [Store]
+      summary: Write a shared file.
+      parameters:
+        - {$ref: '#/components/parameters/Owner'}
+        - {name: session, in: query, schema: {type: string}}
+        - {name: run, in: query, schema: {type: string}, description: 'An open run, for the files of its session, user or route.'}
+        - {name: shared, in: query, schema: {type: boolean}, description: Includes the shared files; the default for an Asya actor.}
+        - {name: revision, in: query, schema: {type: integer, minimum: 0}, description: The expected one; 0 if it must not exist.}
+        - {$ref: '#/components/parameters/IdempotencyKey'}
+        - {$ref: '#/components/parameters/Age'}
+      requestBody: {content: {application/octet-stream: {}}}
+      responses:
+        '200':
+          description: OK
+          content: {application/json: {schema: {type: object, required: [revision], properties: {revision: {type: integer}}}}}
+        default: *error
+    delete:
+      operationId: deleteFile
+      tags: [Store]
+      summary: Delete a shared file.
+      parameters:
+        - {$ref: '#/components/parameters/Owner'}
+        - {name: session, in: query, schema: {type: string}}
+        - {name: run, in: query, schema: {type: string}, description: 'An open run, for the files of its session, user or route.'}
+        - {name: shared, in: query, schema: {type: boolean}, description: Includes the shared files; the default for an Asya actor.}
+        - {name: revision, in: query, schema: {type: integer, minimum: 0}, description: The expected one; 0 if it must not exist.}
+        - {$ref: '#/components/parameters/IdempotencyKey'}
+        - {$ref: '#/components/parameters/Age'}
+      responses: {'204': {description: Done}, default: *error}
   /v1/send/{path}:
     parameters: [{$ref: '#/components/parameters/Rest'}]
     post:

@@ -2,7 +2,7 @@ package import MeshCore
 
 /// The kinds of system actors, and where each lives below `/meshnode/`.
 package enum SystemPath: String {
-    case memory, tool, webhook, budget
+    case memory, tool, webhook, budget, rate
     case run, attempt, session, limit, segment, index
     case indexPage = "index-page"
     case usage, audit
