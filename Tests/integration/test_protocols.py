@@ -1,4 +1,4 @@
-"""A2A and MCP with a server of the official SDK, across nodes, and when a node dies."""
+"""The protocols with a server of the official A2A SDK, across nodes, and when a node dies."""
 
 import concurrent.futures
 import contextlib
@@ -7,6 +7,9 @@ import pathlib
 import re
 import unittest
 
+import openai
+
+from chat_support import ChatCase, Thread, checked, deltas, user
 from protocol_support import ProtocolCase, rpc
 from sdk_support import spawn_python
 from support import PATIENCE, UnixConnection, wait_until
@@ -81,6 +84,43 @@ class ThreeNodes(PushCase):
         self.node.kill()
         pushed = receiver.wait_requests(1).body["task"]
         self.assertEqual((pushed["id"], pushed["artifacts"][0]["parts"]), (task, [{"text": "done"}]))
+
+
+class KilledNode(ChatCase):
+    node_names = ("alpha", "beta", "gamma")
+
+    def test_the_streams_of_chat_completions_responses_and_agui(self):
+        alpha, beta, _ = self.nodes
+        client = self.client_of(beta)
+
+        def agent():
+            model = self.model(["partial", self.gate()], ["the whole answer"])
+            return self.agent(model, prefers=[{"weight": 100, "when": 'name == "alpha"'}])
+
+        chat = client.chat.completions.create(model=agent(), messages=[user("hi")], stream=True)
+        next(chunk for chunk in chat if chunk.choices[0].delta.content)
+        # These two lose the node that they are connected to, which also executes their runs.
+        background = self.client.responses.create(model=agent(), input="hi", stream=True, background=True)
+        response = next(background).response
+        last = next(event for event in background if deltas([event]))
+        connected, lost = (Thread(node, agent()).add(role="user", content="hi") for node in (beta, alpha))
+        body = lost.body()
+        streams = [connected.events(connected.body()), lost.events(body)]
+        for events in streams:
+            next(event for event in events if event["type"] == "TEXT_MESSAGE_CONTENT")
+        alpha.kill()
+
+        self.assertEqual(list(streams[0])[-1]["type"], "RUN_FINISHED")
+        streams[1].close()
+        lost.node = beta
+        lost.run(body)
+        self.assertEqual([connected.shown, lost.shown], [["hi", "the whole answer"]] * 2)
+        background.close()
+        for stream in (chat, client.responses.retrieve(response.id, stream=True, starting_after=last.sequence_number)):
+            with self.assertRaises(openai.APIError) as raised:
+                list(stream)
+            self.assertEqual(raised.exception.code, "stream_reset")
+        self.assertEqual(deltas(checked(client.responses.retrieve(response.id, stream=True))), "the whole answer")
 
 
 if __name__ == "__main__":

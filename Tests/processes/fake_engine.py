@@ -29,7 +29,11 @@ class Handler(BaseHTTPRequestHandler):
         self.send_response(200)
         self.send_header("Content-Type", "text/event-stream")
         self.end_headers()
-        self.chunk(json.dumps({"pid": os.getpid(), "gpus": os.environ["CUDA_VISIBLE_DEVICES"], "size": len(content)}))
+        answer = {"pid": os.getpid(), "gpus": os.environ["CUDA_VISIBLE_DEVICES"], "size": len(content)}
+        if "temperature" in request:
+            sampling = {name: request.get(name) for name in ("temperature", "max_tokens")}
+            answer["request"] = {"messages": len(request["messages"]), **sampling}
+        self.chunk(json.dumps(answer))
         try:
             while verb == "hold" and not Path(path).exists():
                 time.sleep(0.05)

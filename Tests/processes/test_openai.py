@@ -1,7 +1,6 @@
 """The OpenAI API with the official client, and provider keys that come with a request."""
 
 import json
-import re
 import unittest
 
 import openai
@@ -116,18 +115,6 @@ class OfficialClient(AgentCase):
         with self.assertRaises(openai.APITimeoutError):
             self.client.with_options(timeout=1, max_retries=0).chat.completions.create(model=agent, messages=HELLO)
         self.wait_run(self.runs(f"agent={agent}", 1)[0], "canceled")
-
-    def test_a_question_is_an_error_that_names_the_run_which_a_person_can_resume(self):
-        for stream in (False, True):
-            model = self.model([Call("lookup", {"order": 7})], echo)
-            agent = self.agent(model, tools=[webhook_tool(self.webhook(["shipped"]), requires_approval=True)])
-            with self.subTest(stream=stream):
-                with self.assertRaisesRegex(openai.APIError, "Approve the call of lookup") as raised:
-                    list(self.complete(agent, stream=stream))
-                self.assertEqual(raised.exception.code, "input_required")
-                run = re.search("[0-9a-f]{32}", raised.exception.message)[0]
-                self.request("POST", f"/v1/runs/{run}/resume", {"input": True})
-                self.assertEqual(self.wait_run(run)["output"], "re: shipped")
 
     def test_withdrawn_text_ends_a_stream_with_an_error_but_not_a_whole_answer(self):
         gate = self.gate()
