@@ -62,7 +62,7 @@ extension Toolbox {
         async throws -> Value
     {
         try await run.step("tools", name: entry.name, key: "tools/" + entry.name) { _ in
-            try await self.redactingKeys(body)
+            try await body()
         }.value
     }
 

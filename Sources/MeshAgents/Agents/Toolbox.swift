@@ -8,7 +8,7 @@ struct Toolbox: Sendable {
     var tools: [ToolSpec]
     let environment: ToolEnvironment
     let permissions: ToolPermissions
-    /// Nil outside an agent. Programs inherit the keys of its models, and must not print them into the journal.
+    /// Nil outside an agent.
     private let agent: (spec: AgentSpec, chat: any ChatModel)?
 
     /// A run begins with `listed(in:)`.
@@ -60,10 +60,7 @@ struct Toolbox: Sendable {
         func step(_ body: (RunStep) async throws -> String) async throws -> String {
             try await run.step("tool", name: tool.name, key: key, input: arguments, once: tool.once) { step in
                 StepActivity.current?.note(toolCall: call.id, arguments: arguments)
-                let result = try await self.redactingKeys {
-                    try await StepFindings.recording(step, in: run) { try await body(step) }
-                }
-                return self.agent?.spec.model.redactingKeys(in: result) ?? result
+                return try await StepFindings.recording(step, in: run) { try await body(step) }
             }.value
         }
         switch tool.action {
@@ -92,16 +89,9 @@ struct Toolbox: Sendable {
         }
     }
 
-    func redactingKeys<Value>(_ body: () async throws -> Value) async throws -> Value {
-        do { return try await body() } catch var error as AgentError {
-            error.message = self.agent?.spec.model.redactingKeys(in: error.message) ?? error.message
-            throw error
-        }
-    }
-
     private func context(of step: RunStep, in run: RunContext) -> Builtin.Context {
         var context = Builtin.Context(
-            environment: self.environment, agent: run.agent, session: run.session, owner: run.owner,
+            environment: self.environment, agent: run.agent, session: run.session, owner: run.owner, user: run.endUser,
             idempotencyKey: step.idempotencyKey,
             pipeline: self.agent?.spec.memory.knowledge?.pipeline)
         if let chat = self.agent?.chat {
