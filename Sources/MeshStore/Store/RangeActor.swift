@@ -157,8 +157,9 @@ struct RangeActor: CommandActor {
         turn.state[Self.entryPrefix + write.key] = write.value == nil ? nil : entry
         turn.claim(write.value?.blob)
         turn.release(old?.value?.blob)
-        if turn.path.segments[2] == Store.Space.kv.rawValue, old != nil || write.value != nil {
-            turn.tell(FeedActor.path, FeedActor.Command.add, entries: [entry])
+        let space = String(turn.path.segments[2])
+        if space.prefix(while: { $0 != "." }) == Store.Space.kv.rawValue, old != nil || write.value != nil {
+            turn.tell(SystemPath.feed(space), FeedActor.Command.add, entries: [entry])
         }
         let kept =
             receipts.filter { $0.at >= oldest } + [Receipt(token: write.token, revision: record.revision, at: turn.now)]

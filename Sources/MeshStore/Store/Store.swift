@@ -12,6 +12,9 @@ public final class Store: MeshService {
 
         public var valueBytesMax: Int { self == .kv ? 1 << 20 : 100 << 20 }
         var noun: String { self == .kv ? "key" : "artifact" }
+
+        /// Each namespace has its own ranges.
+        func name(of namespace: String?) -> String { self.rawValue + (namespace.map { "." + $0 } ?? "") }
     }
 
     public struct WriteOptions: Sendable {
@@ -65,9 +68,9 @@ public final class Store: MeshService {
 
     // MARK: Reading
 
-    public func get(_ key: String, in space: Space) async throws -> StoreEntry {
+    public func get(_ key: String, in space: Space, of namespace: String? = nil) async throws -> StoreEntry {
         try NamePattern.checkName(key, as: "key")
-        guard let entry = try await self.find(key, in: space.rawValue) else {
+        guard let entry = try await self.find(key, in: space.name(of: namespace)) else {
             throw MeshError(.notFound, "there is no \(space.noun) '\(key)'")
         }
         return entry
@@ -85,35 +88,40 @@ public final class Store: MeshService {
     }
 
     /// In the order of the keys' bytes.
-    public func list(_ filter: KeyFilter, in space: Space, from first: String = "", limit: Int) async throws
+    public func list(
+        _ filter: KeyFilter, in space: Space, of namespace: String? = nil, from first: String = "", limit: Int
+    ) async throws
         -> EntryList
     {
-        let page = try await self.page(filter, in: space.rawValue, from: first, limit: limit)
+        let page = try await self.page(filter, in: space.name(of: namespace), from: first, limit: limit)
         return EntryList(entries: page.entries.map(\.view), next: page.next)
     }
 
     /// Delivers the current entries of the key-value store, and then its changes. Returns if it has fallen too far behind.
     ///
     /// A change may be older than an entry that was already delivered; the revisions tell.
-    public func watch(_ filter: KeyFilter, _ deliver: (WatchEvent) async throws -> Void) async throws {
+    public func watch(_ filter: KeyFilter, of namespace: String? = nil, _ deliver: (WatchEvent) async throws -> Void)
+        async throws
+    {
+        let space = Space.kv.name(of: namespace)
         let lease = FeedActor.Command.watch(node: self.actors.mesh.localNode.description)
-        var position = try await self.actors.call(FeedActor.path, lease, as: Int.self).answer
+        var position = try await self.actors.call(SystemPath.feed(space), lease, as: Int.self).answer
         var renewed = ContinuousClock.now
         var next: String? = ""
         while let first = next {
-            let page = try await self.page(filter, in: Space.kv.rawValue, from: first, limit: 1_000)
+            let page = try await self.page(filter, in: space, from: first, limit: 1_000)
             try await deliver(.entries(page.entries))
             next = page.next
         }
         try await deliver(.ready)
         while true {
             if .now - renewed > FeedActor.lease / 3 {
-                _ = try await self.actors.call(FeedActor.path, lease, as: Ignored.self)
+                _ = try await self.actors.call(SystemPath.feed(space), lease, as: Ignored.self)
                 renewed = .now
             }
             let version = self.changes.version
             let (isComplete, lines) = try await self.actors.call(
-                FeedActor.path, FeedActor.Command.read(from: position), as: Bool.self)
+                SystemPath.feed(space), FeedActor.Command.read(from: position), as: Bool.self)
             guard isComplete else { return }
             position += lines.count
             let entries = try lines.map { try JSON.decode(StoreEntry.self, from: $0) }.filter { filter.matches($0.key) }
@@ -142,7 +150,8 @@ public final class Store: MeshService {
 
     /// Stores the pieces that `next` returns, and returns the key's new revision. `size` is their length, if it is known.
     public func put(
-        _ key: String, in space: Space, _ options: WriteOptions = WriteOptions(), size: Int? = nil,
+        _ key: String, in space: Space, of namespace: String? = nil, _ options: WriteOptions = WriteOptions(),
+        size: Int? = nil,
         from next: () async throws -> [UInt8]?
     ) async throws -> Int {
         try NamePattern.checkName(key, as: "key")
@@ -154,14 +163,18 @@ public final class Store: MeshService {
                 .tooLarge, "the value has more than \(space.valueBytesMax >> 20) MiB",
                 hint: space == .kv ? "store it as an artifact" : "split it into several artifacts")
         }
-        return try await self.write(value, to: key, in: space.rawValue, noun: space.noun, options, firstSent: firstSent)
+        return try await self.write(
+            value, to: key, in: space.name(of: namespace), noun: space.noun, options, firstSent: firstSent)
     }
 
     /// Deleting a key that does not exist is no error.
-    public func delete(_ key: String, in space: Space, _ options: WriteOptions = WriteOptions()) async throws {
+    public func delete(
+        _ key: String, in space: Space, of namespace: String? = nil, _ options: WriteOptions = WriteOptions()
+    ) async throws {
         try NamePattern.checkName(key, as: "key")
         let firstSent = options.age.map { wallClock() - $0.wholeMilliseconds }
-        _ = try await self.write(nil, to: key, in: space.rawValue, noun: space.noun, options, firstSent: firstSent)
+        _ = try await self.write(
+            nil, to: key, in: space.name(of: namespace), noun: space.noun, options, firstSent: firstSent)
     }
 
     func write(
