@@ -92,9 +92,9 @@ async def test_of_two_open_exclusive_files_the_first_to_close_wins(mesh: AgentMe
     asya.serve(mesh, claim, concurrency=2)
     async with FakeNode(mesh):
         results = await asyncio.gather(mesh.call("claim", {}), mesh.call("claim", {}), return_exceptions=True)
-    results.remove("won")
-    assert isinstance(results[0], HandlerError)
-    assert results[0].details["type"] == "FileExistsError"
+    [lost] = [each for each in results if each != "won"]
+    assert isinstance(lost, HandlerError)
+    assert lost.details["type"] == "FileExistsError"
 
 
 async def test_other_agents_can_share_and_their_concurrent_steps_conflict() -> None:

@@ -8,7 +8,7 @@ import errno
 import logging
 import os
 from collections.abc import Callable, Mapping, Sequence
-from typing import Any, Literal, cast, get_args
+from typing import Any, Literal, get_args
 
 from .. import _threads
 from .._network._http import Response, Transport
@@ -30,7 +30,7 @@ def state_mode(given: str | None) -> StateMode:
     mode = given or os.environ.get("MESHNODE_STATE") or "auto"
     if mode not in STATE_MODES:
         raise ValueError(f"{'state' if given else 'MESHNODE_STATE'} is one of {', '.join(STATE_MODES)}, not {mode!r}")
-    return cast(StateMode, mode)
+    return mode
 
 
 class _Sharing(Files):
