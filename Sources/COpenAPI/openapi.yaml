@@ -15,6 +15,7 @@ x-default-responses:
 tags:
   - {name: Runs, description: 'Agents, their runs and their sessions.'}
   - {name: OpenAI, description: 'The OpenAI API, for served models and for agents.'}
+  - {name: AG-UI, description: 'Agents for web applications. A thread is a session.'}
   - {name: Workflows, description: Astromesh's routes for workflows and chains.}
   - {name: Memory, description: 'Memory, retrieval and built-in tools.'}
   - {name: Channels, description: Webhooks of messaging services. They are signed instead of carrying a token.}
@@ -515,6 +516,84 @@ paths:
           description: OK
           content: {application/json: {schema: {$ref: '#/components/schemas/ChatCompletion'}}, text/event-stream: {}}
         default: *openai
+  /v1/responses:
+    post:
+      operationId: createResponse
+      tags: [OpenAI]
+      summary: Create a response, which is a run.
+      parameters:
+        - {$ref: '#/components/parameters/Traceparent'}
+        - {$ref: '#/components/parameters/ProviderName'}
+        - {$ref: '#/components/parameters/ProviderKey'}
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [model, input]
+              properties:
+                model: {type: string}
+                input: {type: [string, array]}
+                previous_response_id: {type: [string, 'null']}
+                stream: {type: [boolean, 'null']}
+                background: {type: [boolean, 'null']}
+      responses: &response
+        '200':
+          description: OK
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [id, object, created_at, model, status, output]
+                properties:
+                  id: {type: string}
+                  status: {enum: [queued, in_progress, completed, incomplete, failed, cancelled]}
+                  output: {type: array, items: {type: object}}
+            text/event-stream: {}
+        default: *openai
+  /v1/responses/{id}:
+    parameters: [{name: id, in: path, required: true, schema: {type: string}}]
+    get:
+      operationId: getResponse
+      tags: [OpenAI]
+      summary: Read a response, or stream it.
+      parameters:
+        - {name: stream, in: query, schema: {type: boolean}}
+        - {name: starting_after, in: query, schema: {type: integer}, description: The sequence_number of the last event received.}
+        - {name: include, in: query, schema: {type: string}, description: Has no effect.}
+        - {name: 'include[]', in: query, schema: {type: string}, description: Has no effect.}
+        - {name: include_obfuscation, in: query, schema: {type: boolean}, description: Has no effect.}
+      responses: *response
+    delete:
+      operationId: deleteResponse
+      tags: [OpenAI]
+      summary: Cancel and delete the run of a response.
+      responses:
+        '200': {description: OK, content: {application/json: {schema: {type: object, required: [id, deleted]}}}}
+        default: *openai
+  /v1/responses/{id}/cancel:
+    parameters: [{name: id, in: path, required: true, schema: {type: string}}]
+    post:
+      operationId: cancelResponse
+      tags: [OpenAI]
+      summary: Cancel a response.
+      responses: *response
+  /agui/{name}:
+    parameters: [{$ref: '#/components/parameters/Name'}]
+    post:
+      operationId: runAGUI
+      tags: [AG-UI]
+      summary: Start, resume or rejoin a run, and stream its events.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [threadId, runId, messages]
+              properties: {threadId: {type: string}, runId: {type: string}, messages: {type: array, items: {type: object}}}
+      responses: {'200': {description: OK, content: {text/event-stream: {}}}, default: *error}
   /v1/embeddings:
     post:
       operationId: createEmbeddings
