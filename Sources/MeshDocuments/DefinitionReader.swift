@@ -144,12 +144,19 @@ public enum DefinitionReader {
     private static func handler(_ document: Document) throws(DocumentError) -> ActorDefinition.Handler {
         let handler = try document.fields(of: "handler", known: ["exec"])
         let exec = try handler.required("exec").fields(
-            of: "exec", known: ["command", "timeout", "environment", "directory"])
+            of: "exec", known: ["command", "timeout", "environment", "inherit", "directory"])
         var value = ActorDefinition.Exec(command: try self.command(exec.required("command")))
         if let timeout = exec.optional("timeout") {
             value.timeout = try timeout.duration("exec.timeout", in: ActorDefinition.timeouts)
         }
         if let environment = exec.optional("environment") { value.environment = try self.variables(environment) }
+        if let names = exec.optional("inherit") {
+            guard let inheritance = Inheritance(only: try names.strings("exec.inherit")) else {
+                throw DocumentError("exec.inherit \(Inheritance.expectation)", at: names.place)
+            }
+            let others = value.environment.filter { $0.key != Inheritance.variable }
+            value.environment = (others + [Label(Inheritance.variable, inheritance.text)]).sorted()
+        }
         if let directory = exec.optional("directory") {
             let path = try directory.string("exec.directory")
             guard path.hasPrefix("/"), !path.utf8.contains(0) else {

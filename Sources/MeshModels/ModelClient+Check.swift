@@ -40,7 +40,7 @@ extension ModelCheck {
         } catch let error as MeshError {
             check.error = AgentError(error.code.rawValue, error.message, hint: error.hint)
         } catch {
-            check.error = error as? AgentError ?? AgentError(.embeddingFailed, "\(error)")
+            check.error = error as? AgentError ?? AgentError(.embeddingFailed, plainText(of: error))
         }
         check.milliseconds = Int((ContinuousClock.now - began) / .milliseconds(1))
         return check

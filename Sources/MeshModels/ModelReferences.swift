@@ -18,3 +18,19 @@ extension EmbeddingSpec {
         ModelReferences(served: self.endpoint == nil ? [self.model] : [], keys: self.keySource.map { [$0] } ?? [])
     }
 }
+
+extension ModelSpec {
+    /// How messages name the models that have no price.
+    package var unpriced: [String] { Self.unpriced(in: [self.standard] + self.roles.values) }
+
+    /// Those of them that `cost_optimized` compares with other models.
+    package var unpricedInCostOrder: [String] {
+        let groups = [self.standard] + self.roles.values
+        return Self.unpriced(in: groups.filter { $0.strategy == .costOptimized && $0.candidates.count > 1 })
+    }
+
+    private static func unpriced(in groups: [ModelGroup]) -> [String] {
+        let models = groups.flatMap(\.candidates).filter { !$0.price.isGiven }
+        return Set(models.map { "the \($0.providerName) model '\($0.model.prefix(128))'" }).sorted()
+    }
+}

@@ -96,11 +96,18 @@ struct ModelCandidate: Sendable, Decodable {
         try fields.refuseUnsupported("providerRef")
         try fields.ignoreUnsupported("context_window")
         let names = Providers.all.keys.sorted()
+        let source = try fields.optional("provider", as: String.self) ?? fields.optional("source")
+        let path =
+            source == "litellm"
+            ? try fields.optional("model", as: String.self)?.split(separator: "/", maxSplits: 1) : nil
+        let routed = path.flatMap {
+            $0.count == 2 && Providers.throughLiteLLM.contains($0[0]) ? $0.map(String.init) : nil
+        }
         self.providerName =
-            try fields.choice("provider", among: names, unsupported: Providers.unsupported)
+            try routed?[0] ?? fields.choice("provider", among: names, unsupported: Providers.unsupported)
             ?? fields.choice("source", among: names, unsupported: Providers.unsupported) ?? "openai_compat"
         guard var provider = Providers.all[self.providerName] else { preconditionFailure("an unlisted provider") }
-        self.model = try fields.optional("model") ?? provider.defaultModel ?? fields.required("model")
+        self.model = try routed?[1] ?? fields.optional("model") ?? provider.defaultModel ?? fields.required("model")
         guard !self.model.isEmpty else { throw fields.error("model", "must not be empty") }
         if Providers.served.contains(self.providerName) {
             (self.endpoint, self.keySource) = (nil, nil)

@@ -13,6 +13,8 @@ public final class StepActivity: Sendable {
         public var toolCallID: String?
         /// What the step's requests had to leave out.
         public var warnings: [String] = []
+        /// A model without a price has answered.
+        public var isUnpriced = false
         /// These three are kept only with `keepsContent`.
         public var messages: [ChatMessage]?
         public var reply: ChatMessage?
@@ -53,6 +55,8 @@ public final class StepActivity: Sendable {
             if self.keepsContent { notes.messages = request.messages }
         }
     }
+
+    func noteUnpriced() { self.state.withLock { $0.isUnpriced = true } }
 
     func note(_ reply: ChatReply) {
         reply.warnings.forEach(self.warn)

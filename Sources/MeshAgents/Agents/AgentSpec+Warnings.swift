@@ -37,7 +37,8 @@ extension AgentSpec {
         case .function(let name, _) where known[AgentCatalog.key(of: name)] == nil:
             return "calls the function '\(name)', which no worker has registered; start its worker"
         case .external(let tool as ExecTool): return tool.exec.absence
-        case .mcp(let server): if case .stdio(let exec) = server.transport { return exec.absence } else { return nil }
+        case .mcp(let server):
+            if case .stdio(let program) = server.transport { return program.exec.absence } else { return nil }
         default: return nil
         }
     }

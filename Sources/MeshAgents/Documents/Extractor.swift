@@ -34,8 +34,11 @@ public struct Extractor: Sendable {
         let slow = AgentError(.tooLarge, "\(self.program) did not read it within \(Self.timeout)", hint: "split it")
         let outcome = try await withTimeout(Self.timeout, throwing: slow) {
             try await Self.slots.acquire()
+            // The document comes from a user.
+            let inherited = Label(Inheritance.variable, Inheritance(allBut: Secrets.variables).text)
             let outcome = await ProgramRun.run(
-                .init(command: self.command), input: bytes, outputBytesMax: DocumentFormat.bytesMax + 1,
+                .init(command: self.command, environment: [inherited]), input: bytes,
+                outputBytesMax: DocumentFormat.bytesMax + 1,
                 guardian: guardian)
             await Self.slots.release()
             return outcome

@@ -10,6 +10,7 @@ struct Detector: Sendable {
     }
 
     static let phraseBytesMax = 128
+    static let nameFinding = "a name"
 
     let regex: BoundedRegex
     /// For messages, which must not quote the match.
@@ -19,8 +20,11 @@ struct Detector: Sendable {
     var phrases: [String] = []
     /// Gets the letters and digits of a match.
     var isValid: (@Sendable ([UInt8]) -> Bool)?
+    /// Gets a match and the text around it, and returns the parts of the match that count.
+    var refine: (@Sendable (_ match: String, _ before: String, _ after: String) -> [Range<Int>])?
 
-    func matches(in text: String, from start: Int = 0) throws(AgentError) -> [Match] {
+    /// `label` is the key that the text has in a JSON object.
+    func matches(in text: String, from start: Int = 0, label: String = "") throws(AgentError) -> [Match] {
         var (found, position, allowance) = ([Match](), start, BoundedRegex.Allowance())
         let bytes = text.utf8
         func index(_ offset: Int) -> String.Index { bytes.index(bytes.startIndex, offsetBy: offset) }
@@ -33,6 +37,19 @@ struct Detector: Sendable {
                     hint: "avoid nested repetition such as (a+)+")
             }
             guard let range = next, range.lowerBound < bytes.count else { break }
+            if let refine = self.refine {
+                func part(_ from: Int, _ to: Int) -> String {
+                    String(decoding: bytes[index(max(0, from))..<index(min(bytes.count, to))], as: UTF8.self)
+                }
+                let (start, end) = (range.lowerBound, range.upperBound)
+                let key = label.isEmpty || start > NumberLabel.beforeBytesMax ? "" : label + ": "
+                let before = key + part(start - NumberLabel.beforeBytesMax, start)
+                found += refine(part(start, end), before, part(end, end + NumberLabel.afterBytesMax)).map {
+                    Match(range: start + $0.lowerBound..<start + $0.upperBound, replacement: self.replacement)
+                }
+                position = end
+                continue
+            }
             let length = self.validLength(of: Array(bytes[index(range.lowerBound)..<index(range.upperBound)]))
             if length > 0 {
                 found.append(Match(range: range.lowerBound..<range.lowerBound + length, replacement: self.replacement))
@@ -82,25 +99,45 @@ extension Detector {
             )
             return Detector(
                 regex: try BoundedRegex("(?i)" + before + BoundedRegex.escape(name) + after, isUnicode: true),
-                finding: "a name", replacement: "[REDACTED_NAME]",
+                finding: Self.nameFinding, replacement: "[REDACTED_NAME]",
                 phrases: name.contains(where: \.isWhitespace) ? [name.lowercased()] : [])
         }
     }
 
+    fileprivate func refined(by refine: @escaping @Sendable (String, String, String) -> [Range<Int>]) -> Detector {
+        var detector = self
+        detector.refine = refine
+        return detector
+    }
+
     /// Personal data with a fixed form. No match is longer than `GuardedStream.matchBytesMax`.
-    enum Entity: String, CaseIterable, Decodable {
+    enum Entity: String, CaseIterable {
         case email, phone, ssn, card, iban
+
+        /// As Presidio and Astromesh name them.
+        private static let aliases: [String: Entity] = [
+            "email_address": .email, "phone_number": .phone, "us_ssn": .ssn, "social_security_number": .ssn,
+            "credit_card": .card, "credit_card_number": .card, "iban_code": .iban,
+        ]
+
+        init?(named name: String) {
+            guard let entity = Self(rawValue: name.lowercased()) ?? Self.aliases[name.lowercased()] else { return nil }
+            self = entity
+        }
 
         var detector: Detector {
             switch self {
             case .email:
                 Self.detector(#"[\p{L}\d._%+-]{1,64}+@[\p{L}\d.-]{1,160}\.\p{L}{2,24}"#, "an e-mail address", "EMAIL")
             case .phone:
-                Self.detector(
-                    #"(?<![\w+])(?:\+\d(?:[ .()-]{0,2}\d){7,14}|(?:1[ .-]?)?(?:\(\d{3}\)|\d{3})[ .-]?\d{3}[ .-]?\d{4})(?!\d)"#,
-                    "a phone number", "PHONE")
-            case .ssn: Self.detector(#"(?<!\d)\d{3}-\d{2}-\d{4}(?!\d)"#, "a social security number", "SSN")
-            case .card: Self.detector(#"(?<!\d)\d(?:[ -]?\d){12,18}(?!\d)"#, "a card number", "CC") { passesLuhn($0) }
+                Self.detector(PhoneNumbers.pattern, "a phone number", "PHONE").refined {
+                    PhoneNumbers(run: $0, before: $1, after: $2).ranges
+                }
+            case .ssn:
+                Self.detector(#"(?<!\d)\d{3}-\d{2}-\d{4}(?!\d)"#, "a social security number", "SSN").refined {
+                    NumberLabel(before: $1, after: $2) == .other && !isAboutPerson($1) ? [] : [0..<$0.utf8.count]
+                }
+            case .card: Self.detector(#"(?<!\d)\d{4}(?:[ -]?\d){9,15}(?!\d)"#, "a card number", "CC") { isCard($0) }
             case .iban:
                 Self.detector(#"(?i)(?<![a-z\d])[a-z]{2}\d{2}(?: ?[a-z\d]){11,30}(?![a-z\d])"#, "an IBAN", "IBAN") {
                     isIBAN($0)
@@ -117,13 +154,14 @@ extension Detector {
     }
 }
 
-private func passesLuhn(_ digits: [UInt8]) -> Bool {
+/// The first digit of a bank or travel card, and the Luhn check.
+private func isCard(_ digits: [UInt8]) -> Bool {
     var sum = 0
     for (index, byte) in digits.reversed().enumerated() {
         let value = (Int(byte) - 48) << (index % 2)
         sum += value / 10 + value % 10
     }
-    return digits.count >= 13 && sum.isMultiple(of: 10)
+    return digits.count >= 13 && "234569".utf8.contains(digits[0]) && sum.isMultiple(of: 10)
 }
 
 /// The check of ISO 13616: the rotated text, read as a number, leaves 1 when divided by 97.
@@ -134,4 +172,10 @@ private func isIBAN(_ text: [UInt8]) -> Bool {
         rest = (rest * (value < 10 ? 10 : 100) + value) % 97
     }
     return text.count >= 15 && rest == 1
+}
+
+/// A social security number also serves as a person's id for taxes and accounts.
+private func isAboutPerson(_ before: String) -> Bool {
+    before.lowercased().split { !$0.isLetter }.suffix(3).contains { ["id", "tax", "ssn", "social"].contains($0) }
+        && !before.lowercased().contains("order")
 }

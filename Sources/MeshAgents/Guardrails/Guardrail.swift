@@ -52,8 +52,7 @@ struct Guardrail: Sendable, Decodable {
         var standard = Action.redact
         switch self.type {
         case "pii_detection":
-            let entities = try fields.optional("entities", as: [Detector.Entity].self) ?? Detector.Entity.allCases
-            self.detectors = try entities.map(\.detector) + Detector.names(list("names"))
+            self.detectors = try Self.entities(in: fields, of: decoder).map(\.detector) + Detector.names(list("names"))
             self.classifier = try classifier()
         case "topic_filter":
             standard = .warn
@@ -94,6 +93,22 @@ struct Guardrail: Sendable, Decodable {
             self.length.words = tokens.map { $0 * 10 / 13 }
         }
         self.action = chosen ?? standard
+        let hasTopics = !(self.blockedTopics + self.allowedTopics).isEmpty
+        if !self.readsText, !hasTopics, self.length.isUnlimited, self.cost == nil {
+            let needed = ["pii_detection": "entities or names", "topic_filter": "blocked_topics or allowed_topics"]
+            decoder.warn("checks nothing; give it \(needed[self.type] ?? "blocked_patterns or forbidden_keywords")")
+        }
+    }
+
+    private static func entities(in fields: FieldReader, of decoder: any Decoder) throws -> [Detector.Entity] {
+        guard let names = try fields.optional("entities", as: [String].self) else { return Detector.Entity.allCases }
+        let known = "the known ones are " + Detector.Entity.allCases.map(\.rawValue).joined(separator: ", ")
+        for (index, name) in names.enumerated() where Detector.Entity(named: name) == nil {
+            let (problem, path) = ("has the unknown value '\(name.prefix(64))'", ["entities", "\(index)"])
+            guard decoder.isLenient else { throw decoder.error(problem, at: path, hint: known) }
+            decoder.warn("\(problem), so such data is not detected; \(known)", at: path)
+        }
+        return names.compactMap(Detector.Entity.init(named:))
     }
 
     /// Whether the rule can be applied to a text that is still growing. A free pattern has no bound on its length.
@@ -102,6 +117,31 @@ struct Guardrail: Sendable, Decodable {
         guard self.cost?.turn.cost == nil, self.classifier == nil, self.allowed == nil else { return false }
         if self.detectors.isEmpty, self.length.isUnlimited { return true }
         return self.action == .redact && (self.type == "pii_detection" || self.detectors.isEmpty)
+    }
+
+    /// Whether the rule objects to something that a text may contain.
+    var readsText: Bool {
+        !self.detectors.isEmpty
+            || self.classifier != nil && (self.type == "pii_detection" || !self.blockedTopics.isEmpty)
+    }
+
+    /// With those for the names that the classifier has found.
+    func detectors(with found: [String]) throws -> [Detector] {
+        try self.detectors + (self.type == "pii_detection" ? Detector.names(found) : [])
+    }
+
+    /// Says which of the topics that the classifier has found is blocked.
+    func blockedTopic(among found: [String]) -> String? {
+        let topics = Set(found.map { $0.lowercased() })
+        return self.blockedTopics.first { topics.contains($0.lowercased()) }.map {
+            "is about the blocked topic '\($0)'"
+        }
+    }
+
+    /// Blocks the run, or adds a warning to it.
+    func enforce(_ reason: String, key: String, in run: RunContext) async throws {
+        guard self.action == .warn else { throw self.blocked(reason) }
+        try await run.warn(AgentError(.guardrailWarning, reason), kind: "guardrail", name: self.type, key: key)
     }
 
     func blocked(_ reason: String) -> AgentError {

@@ -12,6 +12,10 @@ struct Guardrails: Sendable {
 
     var classifiers: [String] { (self.inputRules + self.outputRules).compactMap(\.classifier) }
 
+    var limitsCost: Bool {
+        (self.inputRules + self.outputRules).contains { $0.cost?.turn.cost != nil || $0.cost?.session.cost != nil }
+    }
+
     /// The run as the pattern sees it: with the input, and a conversation that the caller keeps, redacted.
     func input(of run: RunContext) async throws -> RunContext {
         // A child's events would show what the rules remove from the answer.
@@ -21,14 +25,7 @@ struct Guardrails: Sendable {
         }
         guard !self.inputRules.isEmpty else { return run }
         let (input, detectors) = try await self.apply(self.inputRules, to: run.input, side: "input", in: run)
-        // A client sends a message that was blocked again, as part of the conversation.
-        let hidden: [Detector] = detectors + self.inputRules.filter { $0.action == .block }.flatMap(\.detectors)
-        let earlier = try SuppliedConversation(in: run.variables).messages.map { message in
-            message.role == .user
-                ? ChatMessage(.user, try Self.redact(message.content, hidden), files: message.files) : message
-        }
-        let variables = run.variables.merging(SuppliedConversation(earlier).variables) { $1 }
-        return RunContext(run.host, input: input, variables: variables)
+        return RunContext(run.host, input: input, variables: try await self.variables(of: run, known: detectors))
     }
 
     func output(_ value: JSONValue, in run: RunContext) async throws -> JSONValue {
@@ -80,30 +77,25 @@ struct Guardrails: Sendable {
         -> (value: JSONValue, detectors: [Detector])
     {
         guard !rules.isEmpty else { return (value, []) }
-        let text = value.strings.joined(separator: "\n")
+        let texts = value.texts
+        let text = texts.map(\.text).joined(separator: "\n")
         var redacting: [Detector] = []
         for (index, rule) in rules.enumerated() {
             let key = "guardrail/\(side)/\(index)"
             let found = try await Self.classify(text, by: rule, key: key + "/classifier", in: run)
-            let detectors = try rule.detectors + (rule.type == "pii_detection" ? Detector.names(found) : [])
+            let detectors = try rule.detectors(with: found)
             if rule.action == .redact { redacting += detectors }
             // A topic as a whole cannot be redacted.
             var reason = try Self.offTopic(text, found: found, rule)
             if reason == nil, rule.action != .redact {
-                var limit = rule.length
-                _ = limit.take(text, isLast: true)
-                let detector = try detectors.first { try !$0.matches(in: text).isEmpty }
-                reason = detector.map { "contains \($0.finding)" } ?? (limit.hasCut ? "is too long" : nil)
+                reason = try Self.finding(of: detectors, in: texts) ?? (rule.length.cuts(text) ? "is too long" : nil)
             }
-            guard let reason else { continue }
-            guard rule.action == .warn else { throw rule.blocked("the \(side) \(reason)") }
-            let warning = AgentError(.guardrailWarning, "the \(side) \(reason)")
-            try await run.warn(warning, kind: "guardrail", name: rule.type, key: key)
+            if let reason { try await rule.enforce("the \(side) \(reason)", key: key, in: run) }
         }
         let limit = Self.limit(of: rules.filter { $0.action == .redact })
-        let result = try value.mapStrings { text in
+        let result = try value.mapTexts {
             var limit = limit
-            return limit.take(try Self.redact(text, redacting), isLast: true)
+            return limit.take(try Self.redact($0.text, redacting, label: $0.label), isLast: true)
         }
         return (result, redacting)
     }
@@ -111,17 +103,15 @@ struct Guardrails: Sendable {
     private static func offTopic(_ text: String, found: [String], _ rule: Guardrail) throws -> String? {
         var isAllowed = try rule.allowed?.matches(in: text).isEmpty != true
         if rule.classifier != nil {
+            if let reason = rule.blockedTopic(among: found) { return reason }
             let topics = Set(found.map { $0.lowercased() })
-            if let topic = rule.blockedTopics.first(where: { topics.contains($0.lowercased()) }) {
-                return "is about the blocked topic '\(topic)'"
-            }
             isAllowed = rule.allowedTopics.isEmpty || rule.allowedTopics.contains { topics.contains($0.lowercased()) }
         }
         return isAllowed ? nil : "is about none of the allowed topics"
     }
 
     /// The names or topics that the rule's classifier finds.
-    private static func classify(_ text: String, by rule: Guardrail, key: String, in run: RunContext) async throws
+    static func classify(_ text: String, by rule: Guardrail, key: String, in run: RunContext) async throws
         -> [String]
     {
         guard let agent = rule.classifier else { return [] }
@@ -145,11 +135,22 @@ struct Guardrails: Sendable {
         return entries.map(\.text).filter { !$0.isEmpty }
     }
 
-    static func redact(_ text: String, _ detectors: [Detector]) throws -> String {
-        Detector.redact(text, try detectors.flatMap { try $0.matches(in: text) }, in: 0..<text.utf8.count)
+    /// A pattern may span several texts, and a number depends on its label.
+    static func finding(of detectors: [Detector], in texts: [LabeledText]) throws -> String? {
+        let joined = [LabeledText(text: texts.map(\.text).joined(separator: "\n"))]
+        return try detectors.first { detector in
+            try (detector.refine == nil ? joined : texts).contains {
+                try !detector.matches(in: $0.text, label: $0.label).isEmpty
+            }
+        }.map { "contains \($0.finding)" }
     }
 
-    private static func limit(of rules: [Guardrail]) -> LengthLimit {
+    static func redact(_ text: String, _ detectors: [Detector], label: String = "") throws -> String {
+        let matches = try detectors.flatMap { try $0.matches(in: text, label: label) }
+        return Detector.redact(text, matches, in: 0..<text.utf8.count)
+    }
+
+    static func limit(of rules: [Guardrail]) -> LengthLimit {
         rules.reduce(LengthLimit()) { $0.merged(with: $1.length) }
     }
 }
@@ -164,22 +165,32 @@ extension Guardrails: Decodable {
     }
 }
 
+/// A string in a JSON value, with the key of the nearest member that contains it.
+struct LabeledText {
+    var label = ""
+    var text: String
+}
+
 extension JSONValue {
-    fileprivate var strings: [String] {
+    var texts: [LabeledText] { self.texts(label: "") }
+
+    private func texts(label: String) -> [LabeledText] {
         switch self {
-        case .string(let text): [text]
-        case .array(let elements): elements.flatMap(\.strings)
-        case .object(let members): members.sorted { $0.key < $1.key }.flatMap(\.value.strings)
+        case .string(let text): [LabeledText(label: label, text: text)]
+        case .array(let elements): elements.flatMap { $0.texts(label: label) }
+        case .object(let members): members.sorted { $0.key < $1.key }.flatMap { $0.value.texts(label: $0.key) }
         default: []
         }
     }
 
-    fileprivate func mapStrings(_ transform: (String) throws -> String) throws -> JSONValue {
+    func mapTexts(label: String = "", _ transform: (LabeledText) throws -> String) throws -> JSONValue {
         switch self {
-        case .string(let text): .string(try transform(text))
-        case .array(let elements): .array(try elements.map { try $0.mapStrings(transform) })
-        case .object(let members): .object(try members.mapValues { try $0.mapStrings(transform) })
-        default: self
+        case .string(let text): return .string(try transform(LabeledText(label: label, text: text)))
+        case .array(let elements): return .array(try elements.map { try $0.mapTexts(label: label, transform) })
+        case .object(var members):
+            for (key, value) in members { members[key] = try value.mapTexts(label: key, transform) }
+            return .object(members)
+        default: return self
         }
     }
 }

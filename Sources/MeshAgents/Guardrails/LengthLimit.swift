@@ -18,6 +18,12 @@ struct LengthLimit: Sendable {
         return merged
     }
 
+    func cuts(_ text: String) -> Bool {
+        var limit = self
+        _ = limit.take(text, isLast: true)
+        return limit.hasCut
+    }
+
     mutating func take(_ piece: String, isLast: Bool) -> String {
         guard !self.isUnlimited else { return piece }
         var output = ""

@@ -8,7 +8,9 @@ internal import MeshWorkers
 struct ExecTool: ExternalTool {
     private static let keyVariable = "MESHNODE_IDEMPOTENCY_KEY"
 
-    let exec: ActorDefinition.Exec
+    let program: ToolProgram
+
+    var exec: ActorDefinition.Exec { self.program.exec }
 
     init(_ fields: FieldReader) throws {
         let arguments: [String]? = try fields.optional("args")
@@ -22,7 +24,8 @@ struct ExecTool: ExternalTool {
         }
         let variables: [String: String] = try fields.optional("environment") ?? [:]
         for (name, value) in variables
-        where name.first?.isNumber != false || name.contains("=") || name == Self.keyVariable
+        where name.first?.isNumber != false || name.contains("=")
+            || [Self.keyVariable, Inheritance.variable].contains(name)
             || (name + value).utf8.contains(0)
         {
             throw fields.error("environment", "cannot set the variable '\(name.prefix(64))'")
@@ -31,7 +34,8 @@ struct ExecTool: ExternalTool {
         if let directory, !directory.hasPrefix("/") || directory.utf8.contains(0) {
             throw fields.error("directory", "must be an absolute path")
         }
-        self.exec = .init(command: command, environment: variables.map { Label($0, $1) }.sorted(), directory: directory)
+        let environment = variables.map { Label($0, $1) }.sorted()
+        self.program = try ToolProgram(.init(command: command, environment: environment, directory: directory), fields)
     }
 
     func call(
@@ -39,13 +43,13 @@ struct ExecTool: ExternalTool {
     ) async throws -> String {
         let subject = "the program '\(self.exec.command[0])'"
         return try await ToolLimits.run(subject, within: timeout) {
-            var exec = self.exec.expandingVariables()
+            var exec = self.program.prepared()
             exec.environment.append(Label(Self.keyVariable, idempotencyKey))
             if let trace = StepActivity.current?.traceparent { exec.environment.append(Label("TRACEPARENT", trace)) }
             try await environment.programs.acquire()
             let outcome = await ProgramRun.run(
                 exec, input: JSON.encode(arguments) + [UInt8(ascii: "\n")],
-                outputBytesMax: ToolLimits.resultBytesMax + 4,
+                outputBytesMax: ToolLimits.readBytesMax,
                 guardian: environment.guardian)
             await environment.programs.release()
             try Task.checkCancellation()
@@ -54,8 +58,7 @@ struct ExecTool: ExternalTool {
                 if output.last == UInt8(ascii: "\n") { output.removeLast() }
                 return ToolLimits.text(of: output)
             case .failed(let status, let lastOutput):
-                let detail = excerpt(of: lastOutput.suffix(400), hiding: nil)
-                throw AgentError(.toolFailed, "\(subject) \(status)" + (detail.isEmpty ? "" : ": \(detail)"))
+                throw self.program.failure(.toolFailed, "\(subject) \(status)", lastOutput: lastOutput)
             case .notStarted(let reason):
                 throw AgentError(
                     .toolUnavailable, "\(subject) cannot be started: \(reason)",

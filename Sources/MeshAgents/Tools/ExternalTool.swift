@@ -42,11 +42,13 @@ public struct ToolEnvironment: Sendable {
 /// The limits that all external tools share.
 enum ToolLimits {
     static let resultBytesMax = 64 << 10
+    /// A tool reads past the limit, so that a secret across the cut is still recognized.
+    static let readBytesMax = 2 * resultBytesMax
 
-    /// The result as text, cut with a marker if it is too long.
+    /// The result as text, without secrets, and cut with a marker if it is too long.
     static func text(of bytes: [UInt8]) -> String {
         // Invalid bytes grow when they are replaced, so the limit applies afterwards.
-        let text = String(decoding: bytes, as: UTF8.self)
+        let text = String(decoding: Secrets.freshRedactor.redact(bytes), as: UTF8.self)
         guard text.utf8.count > self.resultBytesMax else { return text }
         var end = text.utf8.index(text.startIndex, offsetBy: self.resultBytesMax)
         while UTF8.isContinuation(text.utf8[end]) { end = text.utf8.index(before: end) }

@@ -50,8 +50,8 @@ public struct RemoteAgent: Sendable {
     /// Reads the card, and chooses the first interface of 1.0 that it lists, or else JSON-RPC of 0.3.
     func interface(using http: OutboundClient) async throws -> Interface {
         let base = self.endpoint.url
-        let url = base.description.hasSuffix(".json") ? base : base.appending("/.well-known/agent-card.json")
-        let card = try await self.exchange(url.url, nil, version: "1.0", using: http)
+        let url = base.location.hasSuffix(".json") ? base : base.appending("/.well-known/agent-card.json")
+        let card = try await self.exchange(url.url, nil, version: "1.0", isCard: true, using: http)
         let legacy: JSONValue = [
             "url": card["url"] ?? .null, "protocolBinding": card["preferredTransport"] ?? "JSONRPC",
             "protocolVersion": "0.3",
@@ -71,8 +71,9 @@ public struct RemoteAgent: Sendable {
         guard let (own, other) = URL(string: base.url).flatMap({ own in URL(string: chosen.url).map { (own, $0) } }),
             (own.scheme, own.host, own.port) == (other.scheme, other.host, other.port)
         else {
+            let named = (try? Endpoint(chosen.url))?.description.prefix(200) ?? "an invalid URL"
             throw AgentError(
-                .toolFailed, "the card of \(self.subject) names another server: \(chosen.url.prefix(200))",
+                .toolFailed, "the card of \(self.subject) names another server: \(named)",
                 hint: "set the tool's url to that server")
         }
         return chosen
@@ -113,6 +114,8 @@ public struct RemoteAgent: Sendable {
         _ name: (current: String, legacy: String, path: String), _ fields: [String: JSONValue], at interface: Interface,
         using http: OutboundClient
     ) async throws -> Reply {
+        // A step does not record the credentials in a URL, so the card must tell them again.
+        let interface = interface.url.contains(Redactor.placeholder) ? try await self.interface(using: http) : interface
         var params = fields
         params["tenant"] = interface.tenant.map(JSONValue.string)
         let result: JSONValue
@@ -137,6 +140,8 @@ public struct RemoteAgent: Sendable {
 
     /// `json` is a task, or a message that answers without one.
     private func reply(_ json: JSONValue, from interface: Interface) throws -> Reply {
+        var interface = interface
+        interface.url = Redactor(self.endpoint.url.credentials).redact(interface.url)
         guard json["parts"] == nil else {
             return Reply(interface: interface, state: "completed", text: Self.text(of: [json]), status: "")
         }
@@ -168,7 +173,9 @@ public struct RemoteAgent: Sendable {
     }
 
     /// A GET if there is no body.
-    private func exchange(_ url: String, _ body: JSONValue?, version: String, using http: OutboundClient) async throws
+    private func exchange(
+        _ url: String, _ body: JSONValue?, version: String, isCard: Bool = false, using http: OutboundClient
+    ) async throws
         -> JSONValue
     {
         var request: HTTPClientRequest
@@ -193,7 +200,8 @@ public struct RemoteAgent: Sendable {
                 status >= 500 || status == 429 ? "tool_unavailable" : "tool_failed",
                 "\(self.subject) answered HTTP \(status): \(excerpt(of: bytes, hiding: key))")
         }
-        guard let json = try? JSON.decode(JSONValue.self, from: key?.redact(bytes, parts: false) ?? bytes) else {
+        let shown = isCard ? bytes : key?.redact(bytes, parts: false) ?? bytes
+        guard let json = try? JSON.decode(JSONValue.self, from: shown) else {
             throw AgentError(.toolFailed, "\(self.subject) answered with invalid JSON, or with more than 16 MiB")
         }
         return json

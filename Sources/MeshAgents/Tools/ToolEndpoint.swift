@@ -44,7 +44,7 @@ struct ToolEndpoint: Sendable {
         return JSONValue.array([JSONValue(encoding: fields), JSONValue(encoding: self.headers)]).json
     }
 
-    /// The key is returned so that it and the headers' variables can be removed from the response. `token` replaces it.
+    /// The key is returned so that the request's credentials can be removed from the response. `token` replaces it.
     func request(posting body: JSONValue, token: APIKey? = nil) throws(AgentError) -> (
         request: HTTPClientRequest, key: APIKey?
     ) {
@@ -53,10 +53,10 @@ struct ToolEndpoint: Sendable {
             throw AgentError(.toolAPIKeyMissing, "needs a key: \(error.message)", hint: error.hint)
         }
         var request = HTTPClientRequest(posting: body, to: self.url, key: key, in: self.keyHeader)
-        var secrets: [String] = []
+        var secrets = self.url.credentials
         for (name, value) in self.headers {
             let expansion = value.expandingVariables()
-            secrets += expansion.values
+            secrets += expansion.values + Credentials.found(inHeader: expansion.text, named: name)
             // The HTTP client's own error would quote the value, which may be a secret.
             var expanded = expansion.text
             while expanded.last?.isWhitespace == true { expanded.removeLast() }
@@ -67,6 +67,6 @@ struct ToolEndpoint: Sendable {
             }
             request.headers.replaceOrAdd(name: name, value: expanded)
         }
-        return (request, APIKey.hiding(secrets, beside: key))
+        return (request, APIKey.hiding(secrets, inErrors: self.url.hiddenParts, beside: key))
     }
 }

@@ -7,8 +7,6 @@ internal import MeshModels
 ///
 /// Names are in capitals. A name that is not set stays as it is written, since earlier releases replaced nothing.
 struct VariableExpansion {
-    private static let secretsOfMesh = ["MESHNODE_TOKEN", "MESHNODE_ADMIN_TOKEN"]
-
     private(set) var text = ""
     /// What the variables have contributed, without surrounding white space.
     private(set) var values: [String] = []
@@ -30,7 +28,7 @@ struct VariableExpansion {
         let parts = reference.split(separator: ":-", maxSplits: 1, omittingEmptySubsequences: false)
         let name = String(parts[0])
         guard name.isIdentifier(bytesMax: 128, punctuation: "_"), name == name.uppercased() else { return nil }
-        guard !Self.secretsOfMesh.contains(name) else {
+        guard !Secrets.meshVariables.contains(name) else {
             self.warnings.append("gets the text ${\(name)}, since that is a secret of the mesh; use an API key")
             return nil
         }
@@ -63,13 +61,5 @@ extension String {
         let expansion = VariableExpansion(self)
         for warning in expansion.warnings { StepActivity.current?.warn("the tool \(warning)") }
         return expansion
-    }
-}
-
-extension ActorDefinition.Exec {
-    func expandingVariables() -> Self {
-        var exec = self
-        exec.environment = self.environment.map { Label($0.key, $0.value.expandingVariables().text) }
-        return exec
     }
 }

@@ -26,8 +26,7 @@ struct WebhookTool: ExternalTool {
             do {
                 let response = try await environment.http.execute(request, deadline: .distantFuture)
                 status = response.status.code
-                // Reads past the limit, so that a key across the cut is still recognized.
-                body = try await response.body.first(bytes: 2 * ToolLimits.resultBytesMax)
+                body = try await response.body.first(bytes: ToolLimits.readBytesMax)
             } catch {
                 let failure = NetworkFailure(error, hiding: key)
                 throw AgentError(.toolUnavailable, "\(subject): \(failure.message)", hint: failure.hint)

@@ -23,8 +23,11 @@ final class DocumentDecoder: Decoder {
         /// The paths of the scalars that were read as strings, such as `version: 1.10`.
         var texts: Set<[String]> = []
         var warnings: [String] = []
+        private let document: Document
+        lazy var secrets = NamedSecrets(in: (try? self.document.json(path: [], texts: [])) ?? .null)
 
         init(of document: Document) {
+            self.document = document
             self.isLenient = document.descendant(["apiVersion"]).typedScalar == "astromesh/v1"
         }
     }

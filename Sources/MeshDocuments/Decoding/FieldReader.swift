@@ -1,4 +1,4 @@
-internal import MeshAPI
+package import MeshAPI
 
 /// Reads the fields of a mapping by name, for an `init(from:)` that has defaults and checks.
 ///
@@ -31,6 +31,18 @@ public struct FieldReader {
 
     public func requiredSection(_ key: String) throws -> FieldReader {
         try FieldReader(self.container.superDecoder(forKey: FieldKey(key)))
+    }
+
+    /// What the whole document names as secrets.
+    package var secretsOfDocument: NamedSecrets {
+        (self.decoder as? DocumentDecoder)?.findings.secrets ?? NamedSecrets()
+    }
+
+    /// The field `inherit` of something that starts a program.
+    package func inheritance() throws -> Inheritance? {
+        guard let names = try self.optional("inherit", as: [String].self) else { return nil }
+        guard let inheritance = Inheritance(only: names) else { throw self.error("inherit", Inheritance.expectation) }
+        return inheritance
     }
 
     public func integer(_ key: String, in range: ClosedRange<Int>) throws -> Int? {

@@ -1,10 +1,11 @@
 internal import MeshAPI
+internal import MeshSupport
 internal import Synchronization
 
 /// The chunks and progress of one execution of a step, in memory on the node that executes it.
 ///
 /// Items have consecutive positions. Withdrawing them skips a position, so a reader whose position is before the first
-/// item knows that it must reset.
+/// item knows that it must reset. Secrets are removed before anything becomes an item.
 final class LiveStep: Sendable {
     struct Item: Codable, Sendable {
         var text: String?
@@ -27,10 +28,35 @@ final class LiveStep: Sendable {
         var progressBytes = 0
         var reasoningBytes = 0
         var isEnded = false
+        var text = RedactedStream()
+        var reasoning = RedactedStream()
+
+        mutating func append(text chunks: [String]) {
+            for text in chunks {
+                self.textBytes += self.items.count < LiveStep.itemsMax ? text.utf8.count : AgentLimits.valueBytesMax
+                if !text.isEmpty, self.textBytes <= AgentLimits.valueBytesMax { self.items.append(Item(text: text)) }
+            }
+        }
+
+        mutating func append(reasoning chunks: [String]) {
+            for text in chunks {
+                self.reasoningBytes += text.utf8.count
+                if self.reasoningBytes <= LiveStep.reasoningBytesMax { self.items.append(Item(reasoning: text)) }
+            }
+        }
+
+        /// Without `all`, only the chunks that cannot give a secret away.
+        mutating func flush(all: Bool) {
+            let redactor = Secrets.lastRedactor
+            if all || self.reasoning.holdsHarmlessText { self.append(reasoning: self.reasoning.flush(using: redactor)) }
+            if all || self.text.holdsHarmlessText { self.append(text: self.text.flush(using: redactor)) }
+        }
     }
 
     /// A read without new items returns after at most this time.
     static let pollPeriod = Duration.seconds(5)
+    /// How long a reader waits for a chunk that ends like the first letters of a secret.
+    private static let holdMax = Duration.milliseconds(200)
     private static let progressBytesMax = 64 << 10
     private static let reasoningBytesMax = 512 << 10
     /// Small chunks take far more memory than their text.
@@ -41,8 +67,10 @@ final class LiveStep: Sendable {
     private let signal = Signal(period: pollPeriod)
 
     /// The text that was not withdrawn, and the position where it begins. Nil if there was too much to record.
+    /// Read it when the step has ended, since it releases the chunks that were held back.
     var text: (text: String, first: Int)? {
         self.state.withLock { state in
+            state.flush(all: true)
             guard state.textBytes <= AgentLimits.valueBytesMax else { return nil }
             return (state.items.compactMap(\.text).joined(), state.first)
         }
@@ -51,16 +79,19 @@ final class LiveStep: Sendable {
     var isEmpty: Bool { self.state.withLock { $0.items.isEmpty && $0.first == 0 } }
 
     func add(text: String) {
+        let redactor = Secrets.redactor
         self.change { state in
-            state.textBytes += state.items.count < Self.itemsMax ? text.utf8.count : AgentLimits.valueBytesMax
-            if !text.isEmpty, state.textBytes <= AgentLimits.valueBytesMax { state.items.append(Item(text: text)) }
+            if state.reasoning.holdsHarmlessText { state.append(reasoning: state.reasoning.flush(using: redactor)) }
+            state.append(text: state.text.add(text, using: redactor))
         }
     }
 
     /// Progress is not recorded, so what exceeds the buffer is dropped.
     func add(progress: JSONValue) {
+        let progress = Secrets.redactor.redact(progress)
         let bytes = progress.json.utf8.count
         self.change { state in
+            state.flush(all: false)
             state.progressBytes += bytes
             if state.progressBytes <= Self.progressBytesMax { state.items.append(Item(progress: progress)) }
         }
@@ -68,10 +99,8 @@ final class LiveStep: Sendable {
 
     /// Like progress, with a buffer of its own.
     func add(reasoning: String) {
-        self.change { state in
-            state.reasoningBytes += reasoning.utf8.count
-            if state.reasoningBytes <= Self.reasoningBytesMax { state.items.append(Item(reasoning: reasoning)) }
-        }
+        let redactor = Secrets.redactor
+        self.change { $0.append(reasoning: $0.reasoning.add(reasoning, using: redactor)) }
     }
 
     func withdraw() { self.change { $0 = State(first: $0.first + $0.items.count + 1) } }
@@ -87,7 +116,12 @@ final class LiveStep: Sendable {
         let version = self.signal.version
         let page = self.read(from: position)
         guard page.items.isEmpty, !page.isEnded, page.first <= position else { return page }
-        try? await self.signal.wait(after: version)
+        if self.state.withLock({ $0.text.holdsHarmlessText || $0.reasoning.holdsHarmlessText }) {
+            try? await withTimeout(Self.holdMax) { try await self.signal.wait(after: version) }
+            if self.signal.version == version { self.change { $0.flush(all: false) } }
+        } else {
+            try? await self.signal.wait(after: version)
+        }
         return self.read(from: position)
     }
 

@@ -9,6 +9,10 @@ public struct RunWebhook: Codable, Equatable, Sendable {
     public var headers: [String: String]
     /// Tells `WebhookDelivery` which body to send.
     public var format: String
+    /// In the stored form, the encrypted URL and headers.
+    var sealed: String?
+
+    private enum CodingKeys: String, CodingKey { case id, url, headers, format, sealed }
 
     public init(id: String, url: String, headers: [String: String], format: String) {
         self.id = id
@@ -38,15 +42,23 @@ extension AgentService {
 
     /// Replaces the webhook with the same id. If the run has already ended or needs input, it is notified at once.
     public func add(_ webhook: RunWebhook, to id: String) async throws {
-        _ = try await self.changeWebhooks(of: id, .webhooks(put: webhook, remove: nil))
+        let stored = try await webhook.sealed(in: self.engine.mesh)
+        _ = try await self.changeWebhooks(of: id, .webhooks(put: stored, remove: nil))
     }
 
     public func removeWebhook(_ webhook: String, from id: String) async throws {
         _ = try await self.changeWebhooks(of: id, .webhooks(put: nil, remove: webhook))
     }
 
-    public func webhooks(of id: String) async throws -> [RunWebhook] {
-        try await self.changeWebhooks(of: id, .webhooks(put: nil, remove: nil))
+    public func webhooks(of id: String) async throws -> [RunWebhook] { try await self.webhooks(of: id) { _ in true } }
+
+    func webhooks(of id: String, where isWanted: (_ id: String) -> Bool) async throws -> [RunWebhook] {
+        var opened: [RunWebhook] = []
+        for stored in try await self.changeWebhooks(of: id, .webhooks(put: nil, remove: nil)) where isWanted(stored.id)
+        {
+            opened.append(try await stored.opened(in: self.engine.mesh))
+        }
+        return opened
     }
 
     private func changeWebhooks(of id: String, _ command: RunActor.Command) async throws -> [RunWebhook] {

@@ -47,10 +47,8 @@ public struct WebhookDelivery: Sendable {
     /// Returns why another try is needed, or nil if none is.
     private func deliver(_ message: Message) async -> String? {
         do {
-            guard
-                let webhook = try await self.service.webhooks(of: message.run).first(where: { $0.id == message.webhook }
-                )
-            else { return nil }
+            let wanted = try await self.service.webhooks(of: message.run) { $0 == message.webhook }
+            guard let webhook = wanted.first else { return nil }
             let body = try await self.body(self.service, self.service.run(message.run).view, webhook.format)
             var request = HTTPClientRequest(url: webhook.url)
             request.method = .POST
@@ -65,7 +63,7 @@ public struct WebhookDelivery: Sendable {
         } catch let error as MeshError where error.code == .notFound {
             return nil
         } catch {
-            return error is TimedOut ? "no response within \(Self.timeout)" : "\(error)"
+            return error is TimedOut ? "no response within \(Self.timeout)" : plainText(of: error)
         }
     }
 

@@ -1,5 +1,6 @@
 internal import AsyncHTTPClient
 internal import Logging
+internal import MeshAPI
 internal import MeshModels
 internal import MeshSupport
 internal import Metrics
@@ -41,6 +42,11 @@ final class SpanExporter: Sendable {
     }
 
     func add(_ span: Span) {
+        // A notice brings spans too, and its receiver must not call into the mesh.
+        let redactor = Secrets.lastRedactor
+        var span = span
+        span.attributes = span.attributes.mapValues { redactor.redact($0) }
+        span.failure = span.failure.map { redactor.redact($0) }
         let bytes = span.byteCount
         let fits = self.queue.withLock { queue in
             guard queue.spans.count < self.settings.queueMax, queue.bytes + bytes <= Self.queueBytesMax else {

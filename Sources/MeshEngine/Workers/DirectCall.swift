@@ -23,7 +23,7 @@ struct DirectCall: Sendable {
             outcome.usage?.usage ?? Usage() == Usage(), case let output = outcome.output ?? .null,
             (try? output.checkSize(as: "")) != nil
         else { return nil }
-        return output
+        return Secrets.redactor.redact(output)
     }
 }
 

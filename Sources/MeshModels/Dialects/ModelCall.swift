@@ -58,7 +58,7 @@ struct ModelCall: Sendable {
             provider = ResponsesProvider(server: chat)
             endpoint = ResponsesProvider.endpoint(beside: url)
         }
-        let place = "\(endpoint?.description ?? "") \(self.candidate.model)"
+        let place = "\(endpoint?.location ?? "") \(self.candidate.model)"
         let origin = String(sipHash24(place.utf8, key: (0, 0)), radix: 16)
         var chat = self.chat
         chat.messages = try self.messages(for: provider, origin: origin, warnings: &warnings)

@@ -15,7 +15,9 @@ extension ModelClient {
     public func embed(_ texts: [String], with spec: EmbeddingSpec) async throws -> [[Float]] {
         var vectors: [[Float]] = []
         for start in stride(from: 0, to: texts.count, by: Self.batchMax) {
-            let batch = texts[start..<min(texts.count, start + Self.batchMax)].map(JSONValue.string)
+            let batch = texts[start..<min(texts.count, start + Self.batchMax)].map {
+                JSONValue.string(Secrets.redactor.redact($0))
+            }
             let body: JSONValue =
                 spec.format == .textEmbeddingsInference
                 ? ["inputs": .array(batch), "truncate": true] : ["model": .string(spec.model), "input": .array(batch)]

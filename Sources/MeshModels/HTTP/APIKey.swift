@@ -22,14 +22,18 @@ public struct APIKey: Hashable, Sendable, CustomStringConvertible {
             if try fields.has(secret) {
                 throw fields.error(secret, "is not allowed", hint: Self.hint.replacing("api_key", with: secret))
             }
-            switch (try fields.optional(variable, as: String.self), try fields.optional(file, as: String.self)) {
+            // Astromesh's files write an empty text for none.
+            func text(_ key: String) throws -> String? {
+                try fields.optional(key, as: String.self).flatMap { $0.isEmpty ? nil : $0 }
+            }
+            switch (try text(variable), try text(file)) {
             case (nil, nil): return nil
             case (let name?, nil):
                 // The value is not repeated, since it may be the key itself.
                 guard name.first?.isNumber == false,
                     name.allSatisfy({ $0.isASCII && ($0.isLetter || $0.isNumber || $0 == "_") })
                 else { throw fields.error(variable, "must be the name of an environment variable, not a key") }
-                guard !["MESHNODE_TOKEN", "MESHNODE_ADMIN_TOKEN"].contains(name) else {
+                guard !Secrets.meshVariables.contains(name) else {
                     throw fields.error(variable, "must not name a secret of the mesh")
                 }
                 self = .environment(name)
@@ -51,6 +55,15 @@ public struct APIKey: Hashable, Sendable, CustomStringConvertible {
         }
 
         public func read() throws(AgentError) -> APIKey {
+            let key = try self.key()
+            if case .request = self {} else { Secrets.add(key.value) }
+            return key
+        }
+
+        /// For `Secrets` itself.
+        package func peek() -> String? { try? self.key().value }
+
+        private func key() throws(AgentError) -> APIKey {
             let bytes =
                 switch self {
                 case .environment(let name): ProcessInfo.processInfo.environment[name].map { Array($0.utf8) }
@@ -83,54 +96,42 @@ public struct APIKey: Hashable, Sendable, CustomStringConvertible {
         }
     }
 
-    /// Shorter texts also occur by chance, and replacing them would damage a response.
-    private static let secretBytesMin = 8
-
     let value: String
     /// The request's other secrets, which `redact` replaces too.
     private var others: [String] = []
+    /// What may be a secret, and is replaced only in errors.
+    private var doubtful: [String] = []
 
     init(value: String) { self.value = value }
 
     public static func == (left: APIKey, right: APIKey) -> Bool { left.value == right.value }
     public func hash(into hasher: inout Hasher) { hasher.combine(self.value) }
 
-    public var description: String { "[redacted]" }
+    public var description: String { Redactor.placeholder }
 
     /// For uses other than an HTTP header, such as a signature.
     public func revealSecret() -> String { self.value }
 
-    /// Replaces the key in a server's text. With `parts`, also every run of 8 or more of its characters, because
+    /// Replaces the key in a server's text, also one that `Secrets` does not know: a caller's, or an issued token.
+    /// With `parts`, also every run of 8 or more of its characters, because
     /// error messages quote keys shortened or escaped.
     public func redact(_ bytes: [UInt8], parts: Bool) -> [UInt8] {
-        // The longest first, since one may contain another.
-        (self.others + [self.value]).map { Array($0.utf8) }.sorted { $0.count > $1.count }.reduce(bytes) {
-            self.replacing($1, in: $0, parts: parts)
+        let secrets = self.others + [self.value]
+        guard parts else { return Redactor(secrets).redact(bytes) }
+        let windows = secrets.map { Array($0.utf8) }.flatMap { secret in
+            let width = min(Credentials.bytesMin, secret.count)
+            return (0...secret.count - width).map { Array(secret[$0..<$0 + width]) }
         }
-    }
-
-    private func replacing(_ key: [UInt8], in bytes: [UInt8], parts: Bool) -> [UInt8] {
-        let width = parts ? min(8, key.count) : key.count
-        let windows = Set((0...key.count - width).map { key[$0..<$0 + width] })
-        let starts = Set(windows.compactMap(\.first))
-        var (result, hiddenEnd): ([UInt8], Int) = ([], 0)
-        for (index, byte) in bytes.enumerated() {
-            if starts.contains(byte), windows.contains(bytes[index...].prefix(width)) {
-                if index >= hiddenEnd { result += self.description.utf8 }
-                hiddenEnd = index + width
-            }
-            if index >= hiddenEnd { result.append(byte) }
-        }
-        return result
+        return Redactor(patterns: windows + self.doubtful.map { Array($0.utf8) }).redact(bytes)
     }
 }
 
 extension APIKey {
     /// What to remove from the response to a request that has carried `key` and these values.
-    package static func hiding(_ values: [String], beside key: APIKey?) -> APIKey? {
-        let secrets = values.filter { $0.utf8.count >= self.secretBytesMin }
-        var key = key ?? secrets.first.map { APIKey(value: $0) }
-        key?.others = secrets
+    package static func hiding(_ values: [String], inErrors doubtful: [String], beside key: APIKey?) -> APIKey {
+        var key = key ?? APIKey(value: "")
+        key.others = values.filter { $0.utf8.count >= Credentials.bytesMin }
+        key.doubtful = doubtful.filter { $0.utf8.count >= Credentials.bytesMin }
         return key
     }
 
@@ -141,10 +142,10 @@ extension APIKey {
     }
 }
 
-/// The start of an outside text for an error message: one line, without control characters or the key.
+/// The start of an outside text for an error message: one line, without control characters or secrets.
 public func excerpt(of bytes: some Sequence<UInt8>, hiding key: APIKey?) -> String {
     let charactersMax = 400
-    let start = Array(bytes.prefix(8 * charactersMax))
+    let start = Secrets.redactor.redact(Array(bytes.prefix(8 * charactersMax)))
     let words = String(decoding: key?.redact(start, parts: true) ?? start, as: UTF8.self).unicodeScalars.split {
         $0.properties.isWhitespace || $0.properties.generalCategory == .control
     }

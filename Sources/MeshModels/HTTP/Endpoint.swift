@@ -7,6 +7,12 @@ public struct Endpoint: Sendable, Decodable, CustomStringConvertible {
         "key", "apikey", "api_key", "api-key", "token", "access_token", "secret", "password", "subscription-key",
     ]
 
+    /// Longer words that paths of APIs have, and that are no credentials.
+    private static let publicSegments: Set<Substring> = [
+        ".well-known", "a2a", "agent-card.json", "completions", "deployments", "embeddings", "messages", "oauth2",
+        "responses", "services", "webhooks",
+    ]
+
     private let origin: String
     private var path: String
     private var query: String?
@@ -34,10 +40,27 @@ public struct Endpoint: Sendable, Decodable, CustomStringConvertible {
         try self.init(decoder.singleValueContainer().decode(String.self))
     }
 
-    /// The URL without its query, for messages.
-    public var description: String { self.origin + self.path }
+    /// For messages. Any query, and any segment of the path but a short word, may be a credential and is left out.
+    public var description: String { self.origin + self.shownPath }
 
-    public var url: String { self.description + (self.query.map { "?\($0)" } ?? "") }
+    /// The URL without its query.
+    package var location: String { self.origin + self.path }
+
+    /// What looks like a credential in the path and the query.
+    package var credentials: [String] { Credentials.found(inURL: self.url) }
+
+    /// What `description` leaves out, as a server would quote it.
+    package var hiddenParts: [String] { (self.shownPath == self.path ? [] : [self.path]) + [self.query ?? ""] }
+
+    private var shownPath: String {
+        self.path.split(separator: "/", omittingEmptySubsequences: false).map { segment in
+            let isVersion = segment.hasPrefix("v") && segment.count <= 3 && segment.dropFirst().allSatisfy(\.isNumber)
+            let isWord = segment.count < Credentials.bytesMin && segment.allSatisfy(\.isLowercase)
+            return isVersion || isWord || Self.publicSegments.contains(segment) ? segment : "…"
+        }.joined(separator: "/")
+    }
+
+    public var url: String { self.location + (self.query.map { "?\($0)" } ?? "") }
     /// The path without a trailing slash.
     var directory: String { self.path.hasSuffix("/") ? String(self.path.dropLast()) : self.path }
 

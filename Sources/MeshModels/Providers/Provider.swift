@@ -47,6 +47,7 @@ enum Providers {
         "vllm": OpenAIProvider(defaultEndpoint: "http://localhost:8000"),
         "llamacpp": OpenAIProvider(defaultEndpoint: "http://localhost:8080", defaultModel: "default"),
         "hf_tgi": OpenAIProvider(defaultEndpoint: "http://localhost:8080", defaultModel: "tgi"),
+        "huggingface": OpenAIProvider(defaultEndpoint: "http://localhost:8080", defaultModel: "tgi"),
         "ollama": OllamaProvider(),
         "anthropic": AnthropicProvider(),
         "mesh": OpenAIProvider(),
@@ -54,6 +55,8 @@ enum Providers {
     ]
     /// Their `model` names a `kind: Model`.
     static let served = ["mesh", "onnx"]
+    /// LiteLLM names their models like `anthropic/NAME`.
+    static let throughLiteLLM: [Substring] = ["anthropic", "ollama", "openai"]
     static let unsupported = ["litellm", "centinela"]
 }
 

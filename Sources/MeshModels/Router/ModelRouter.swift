@@ -26,6 +26,7 @@ final class ModelRouter: ChatModel {
     }
 
     func chat(_ request: ChatRequest, emit: @escaping @Sendable (ChatEvent) -> Void) async throws -> ChatReply {
+        let request = request.redacted(by: Secrets.redactor)
         let group = request.role.flatMap { self.roles[$0] } ?? self.standard
         var errors: [AgentError] = []
         for index in try self.order(in: group, for: request) {
@@ -34,6 +35,7 @@ final class ModelRouter: ChatModel {
             do {
                 var reply = try await self.ask(index, of: group, request, emit: emit)
                 StepActivity.current?.note(reply)
+                if !group.spec.candidates[index].price.isGiven { StepActivity.current?.noteUnpriced() }
                 reply.usage.cost = group.spec.candidates[index].price.cost(of: reply.usage)
                 return reply
             } catch let error as AgentError {
@@ -112,4 +114,27 @@ final class ModelRouter: ChatModel {
 
 private final class FirstText: Sendable {
     let time = Mutex<ContinuousClock.Instant?>(nil)
+}
+
+extension ChatRequest {
+    fileprivate func redacted(by redactor: Redactor) -> ChatRequest {
+        guard !redactor.isEmpty else { return self }
+        var request = self
+        for (index, message) in self.messages.enumerated() {
+            request.messages[index].content = redactor.redact(message.content)
+            request.messages[index].toolCalls = message.toolCalls?.map {
+                ToolCall(id: $0.id, name: $0.name, arguments: redactor.redact($0.arguments))
+            }
+            request.messages[index].files = message.files?.map { file in
+                guard file.mediaType.hasPrefix("text/"), let bytes = file.bytes else { return file }
+                return ChatFile(
+                    name: file.name, mediaType: file.mediaType, bytes: redactor.redact(bytes), blob: file.blob)
+            }
+        }
+        request.tools = self.tools.map {
+            ToolDescription(
+                name: $0.name, description: redactor.redact($0.description), parameters: redactor.redact($0.parameters))
+        }
+        return request
+    }
 }

@@ -54,6 +54,8 @@ enum ModelCapability: String, Sendable, CaseIterable, Decodable {
 
 /// What a million tokens cost, in any one currency.
 struct ModelPrice: Sendable {
+    /// Otherwise the model counts as free.
+    let isGiven: Bool
     private let input: Double
     private let output: Double
     private let cachedInput: Double
@@ -70,6 +72,7 @@ struct ModelPrice: Sendable {
             }
             return value
         }
+        self.isGiven = fields != nil
         self.input = try amount("input")
         self.output = try amount("output")
         self.cachedInput = try amount("cached_input", default: self.input * cache.read)

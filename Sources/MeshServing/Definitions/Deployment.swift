@@ -92,6 +92,7 @@ extension Deployment: Decodable {
         for (key, value) in self.environment where key.isEmpty || key.contains("=") || (key + value).contains("\0") {
             throw spec.error("env", "has the invalid variable '\(printable(String(key.prefix(64))))'")
         }
+        if let inheritance = try spec.inheritance() { self.environment[Inheritance.variable] = inheritance.text }
         self.directory = try spec.optional("directory")
         if let directory, !directory.hasPrefix("/") || directory.contains("\0") {
             throw spec.error("directory", "must be an absolute path")

@@ -23,7 +23,8 @@ public struct MeshKey: Sendable {
         self.preface = Self.derive(3, from: secret)
     }
 
-    private static func derive(_ purpose: UInt64, from secret: SecretBytes) -> SecretBytes {
+    /// Purpose 4 is that of `SealingKey`.
+    static func derive(_ purpose: UInt64, from secret: SecretBytes) -> SecretBytes {
         unsafe SecretBytes(count: 32) { out in
             unsafe secret.withUnsafeBytes {
                 _ = unsafe crypto_kdf_blake2b_derive_from_key(out, 32, purpose, "meshnode", $0)

@@ -162,9 +162,9 @@ final class MCPConnection: Sendable {
         switch self.transport {
         case .http: return
         case .sse(let endpoint): await self.readStream(at: endpoint)
-        case .stdio(let exec):
+        case .stdio(let program):
             let outcome = await ProgramRun.exchangeLines(
-                with: exec.expandingVariables(), input: self.input, lineBytesMax: Self.messageBytesMax,
+                with: program.prepared(), input: self.input, lineBytesMax: Self.messageBytesMax,
                 guardian: self.guardian
             ) { $0.isCut ? self.close(Self.tooLarge) : self.receive($0.bytes) }
             switch outcome {
@@ -174,8 +174,7 @@ final class MCPConnection: Sendable {
                         .toolUnavailable, "cannot be started: \(reason)",
                         hint: "check its command and directory on every node that may run the agent"))
             case .failed(let status, let errors):
-                let detail = excerpt(of: errors.suffix(400), hiding: nil)
-                self.close(AgentError(.toolUnavailable, status + (detail.isEmpty ? "" : ": \(detail)")))
+                self.close(program.failure(.toolUnavailable, status, lastOutput: errors))
             case .succeeded: self.close(AgentError(.toolUnavailable, "has exited"))
             }
         }

@@ -6,7 +6,7 @@ internal import MeshModels
 /// The fields of a tool of type `mcp_stdio`, `mcp_http` or `mcp_sse`. It stands for all tools of the server.
 public struct MCPServer: Sendable {
     enum Transport: Sendable {
-        case stdio(ActorDefinition.Exec)
+        case stdio(ToolProgram)
         case http(ToolEndpoint)
         case sse(ToolEndpoint)
     }
@@ -24,10 +24,8 @@ public struct MCPServer: Sendable {
 
     init(_ fields: FieldReader, type: String) throws {
         if type == "mcp_stdio" {
-            let exec = try ExecTool(fields).exec
-            (self.transport, self.oauth) = (.stdio(exec), nil)
-            let variables = exec.environment.flatMap { [$0.key, $0.value] }
-            self.identity = JSONValue(encoding: [exec.command, variables, [exec.directory ?? ""]]).json
+            let program = try ExecTool(fields).program
+            (self.transport, self.oauth, self.identity) = (.stdio(program), nil, program.identity)
         } else {
             let endpoint = try ToolEndpoint(fields)
             self.transport = type == "mcp_sse" ? .sse(endpoint) : .http(endpoint)

@@ -97,11 +97,11 @@ actor OAuthTokens {
                 issuer.appending("/.well-known/openid-configuration"),
             ]
             for place in places {
-                let metadata = try await self.send(HTTPClientRequest(url: place.description)).body
+                let metadata = try await self.send(HTTPClientRequest(url: place.location)).body
                 guard let url = try? Endpoint(metadata["token_endpoint"]?.string ?? ""),
                     let named = try? Endpoint(metadata["issuer"]?.string ?? "")
                 else { continue }
-                guard named.appending("/").description == issuer.appending("/").description else {
+                guard named.appending("/").location == issuer.appending("/").location else {
                     throw AgentError(
                         .toolUnavailable, "got no token: the metadata at \(place) belongs to the issuer \(named)",
                         hint: "correct oauth.issuer")
@@ -116,16 +116,16 @@ actor OAuthTokens {
 
     /// What the token is for, from the server's metadata if it has any (RFC 9728).
     private func resource() async -> (name: String, scopes: [String]) {
-        let own = self.server.appending("/").description
+        let own = self.server.appending("/").location
         for place in [self.server, self.server.replacingPath("")].map({ $0.wellKnown("oauth-protected-resource") }) {
-            guard let metadata = try? await self.send(HTTPClientRequest(url: place.description)).body,
+            guard let metadata = try? await self.send(HTTPClientRequest(url: place.location)).body,
                 let name = metadata["resource"]?.string, let named = try? Endpoint(name),
                 // Otherwise a server could obtain a token for another.
-                own.hasPrefix(named.appending("/").description)
+                own.hasPrefix(named.appending("/").location)
             else { continue }
             return (name, (metadata["scopes_supported"]?.array ?? []).compactMap(\.string))
         }
-        return (self.server.description, [])
+        return (self.server.location, [])
     }
 
     private func send(_ request: HTTPClientRequest) async throws -> (status: UInt, body: JSONValue) {
@@ -138,7 +138,8 @@ actor OAuthTokens {
         } catch {
             let failure = NetworkFailure(error, hiding: nil)
             let cause = error is TimedOut ? "no answer within \(Self.timeout)" : failure.message
-            throw AgentError(.toolUnavailable, "got no token from \(request.url): \(cause)", hint: failure.hint)
+            let place = (try? Endpoint(request.url))?.description ?? "the authorization server"
+            throw AgentError(.toolUnavailable, "got no token from \(place): \(cause)", hint: failure.hint)
         }
     }
 

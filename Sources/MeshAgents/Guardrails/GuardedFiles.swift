@@ -1,0 +1,49 @@
+internal import MeshAPI
+internal import MeshModels
+internal import MeshWorkers
+
+/// Redacts the names and the text of the files in a user's messages, once they are loaded.
+struct GuardedFiles: ChatModel {
+    let model: any ChatModel
+    let guardian: OrphanGuard?
+    var detectors: [Detector] = []
+    /// The blobs whose files the model must not get.
+    var withheld: Set<String> = []
+
+    func chat(_ request: ChatRequest, emit: @escaping @Sendable (ChatEvent) -> Void) async throws -> ChatReply {
+        var request = request
+        for (index, message) in request.messages.enumerated() where message.role == .user {
+            for (position, file) in (message.files ?? []).enumerated() {
+                request.messages[index].files?[position] = try await self.guarded(file)
+            }
+        }
+        return try await self.model.chat(request, emit: emit)
+    }
+
+    /// Nil for an image, a recording, or a scan without text.
+    static func text(of file: ChatFile, bytes: [UInt8], guardian: OrphanGuard?) async throws -> String? {
+        guard let format = DocumentFormat(mediaType: file.mediaType) else { return nil }
+        do {
+            guard format == .pdf else { return try await format.text(of: bytes, guardian: guardian) }
+            let text = try await Extractor.pdf.run(on: bytes, guardian: guardian)
+            return text.contains { $0 > 0x20 } ? String(decoding: text.filter { $0 != 0 }, as: UTF8.self) : nil
+        } catch let error as AgentError {
+            throw AgentError(.guardrailFailed, "the guardrails cannot read a file: \(error.message)", hint: error.hint)
+        }
+    }
+
+    /// A PDF with a match becomes text, since its pages cannot be redacted.
+    private func guarded(_ original: ChatFile) async throws -> ChatFile {
+        var file = original
+        file.name = try Guardrails.redact(file.name, self.detectors)
+        if let blob = file.blob, self.withheld.contains(blob) { file.bytes = nil }
+        guard let bytes = file.bytes, !self.detectors.isEmpty else { return file }
+        guard let text = try await Self.text(of: file, bytes: bytes, guardian: self.guardian) else {
+            StepActivity.current?.warn("the guardrails cannot check \(file.name), which has no text")
+            return file
+        }
+        let redacted = try Guardrails.redact(text, self.detectors)
+        guard redacted != text else { return file }
+        return ChatFile(name: file.name, mediaType: "text/plain", bytes: Array(redacted.utf8), blob: file.blob)
+    }
+}

@@ -1,0 +1,6 @@
+package import MeshCore
+
+extension Runtime {
+    /// The current definitions of every kind.
+    package var allDefinitions: [ActorDefinition] { self.definitionTable.all.compactMap(\.definition) }
+}
