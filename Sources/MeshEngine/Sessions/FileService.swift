@@ -117,6 +117,12 @@ public struct FileService: Sendable {
     public func delete(_ path: String, _ options: Store.WriteOptions) async throws {
         _ = try self.sharedOwner(toChange: path)
         let (table, volume) = try await self.load()
+        if let expected = options.revision, volume == nil || table.files[path] != nil,
+            case let revision = try await volume?.find(path)?.revision ?? 0, revision != expected
+        {
+            throw MeshError(
+                .conflict, "the file '\(path)' has the revision \(revision)", hint: "read it again, and then retry")
+        }
         // The agent's own file goes first, or it would show for a moment.
         if table.files[path] != nil {
             _ = try await self.call(self.own, .writeFiles([FileChange(path: path, content: nil)]), as: Ignored.self)

@@ -81,6 +81,24 @@ async def test_a_handler_that_has_read_an_old_file_is_called_again(mesh: AgentMe
         assert await mesh.call("count", {}) == 3
 
 
+async def test_a_file_that_is_open_for_reading_and_appending_conflicts_too(mesh: AgentMesh) -> None:
+    both_have_read, calls = threading.Barrier(2), []
+
+    def grow(_: dict[str, Any]) -> str:
+        with open("/state/text", "a+") as file:
+            file.seek(0)
+            calls.append(text := file.read())
+            if len(calls) <= 2:
+                both_have_read.wait(30)
+            file.write(str(len(text)))
+        return text
+
+    asya.serve(mesh, grow, concurrency=2)
+    async with FakeNode(mesh):
+        await asyncio.gather(mesh.call("grow", {}), mesh.call("grow", {}))
+        assert await mesh.call("grow", {}) == "01"
+
+
 async def test_of_two_open_exclusive_files_the_first_to_close_wins(mesh: AgentMesh) -> None:
     both_are_open = threading.Barrier(2)
 

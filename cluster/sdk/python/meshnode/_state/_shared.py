@@ -78,12 +78,14 @@ class _SharedFile(OpenFile):
         """What the next store must replace; None for anything."""
         self.stored_size, self.reads = len(data), tree.reads.here()
         self.has_changes = False
+        self.only_appends = "a" in mode and "+" not in mode
         self.step: set[str] | None = None
 
     def will_change(self, size: int) -> None:
         if size > FILE_BYTES_MAX:
             self._tree.forget(self)
             raise failure(errno.EFBIG, self.path, f"a file has at most {FILE_BYTES_MAX >> 20} MiB")
+        self.only_appends = self.only_appends and size >= len(self.data)
         view = view_here()
         self._tree.note_change(self, view.steps if view else ())
 
@@ -227,7 +229,7 @@ class SharedFiles(Tree):
             except FileExistsError:
                 if "x" in file.mode and file.revision == 0:
                     raise failure(errno.EEXIST, file.path) from None
-                if "a" not in file.mode or len(file.data) < file.stored_size:
+                if not file.only_appends:
                     reason = "another run has changed the file since this one read it"
                     raise WriteConflict(errno.EEXIST, reason, file.name) from None
             # What was appended goes after what the others have appended.
