@@ -20,7 +20,10 @@ struct Prompt {
             history = (recall.history ?? stored.filter { $0.role != .system }) + history
         }
         if case .tokenBudget(let budget) = self.spec.memory.strategy { history = history.last(tokens: budget) }
-        var parts = [try self.spec.systemPrompt?.render(Self.variables(of: run, history: history, recall)) ?? ""]
+        let rendered = try await self.spec.guardrails.prompt(in: run) {
+            try self.spec.systemPrompt?.render(Self.variables(of: $0, history: history, recall)) ?? ""
+        }
+        var parts = [rendered]
         parts += recall.sections(besides: self.spec.systemPrompt?.source ?? "")
         parts += supplied.instructions
         if let schema = self.schema {

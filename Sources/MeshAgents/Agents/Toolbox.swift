@@ -106,7 +106,9 @@ struct Toolbox: Sendable {
             timeout: tool.approvalTimeout, approvers: tool.approvers, key: key + "/approval")
         guard answer.input != true else { return }
         let reason = answer.comment.map { ": \($0)" } ?? ""
-        throw AgentError(.rejected, "\(answer.by ?? "a person") rejected the call of \(tool.name)\(reason)")
+        let said = "\(answer.by ?? "a person") rejected the call of \(tool.name)\(reason)"
+        throw AgentError(
+            .rejected, try await self.agent?.spec.guardrails.comment(said, key: key + "/comment", in: run) ?? said)
     }
 
     private func check(_ call: ToolCall, key: String, in run: RunContext) throws(AgentError) -> (

@@ -110,7 +110,7 @@ struct AGUIEvents: Sendable {
     private mutating func add(step: JSONValue, key: String) async throws {
         let (kind, hasEnded) = (step["kind"]?.string, step["ended"]?.string != nil)
         // A guardrail's classifier is no business of the user.
-        if kind == "tool" || kind == "agent", !key.contains("guardrail"), !self.announced.contains(key) {
+        if kind == "tool" || kind == "agent", !key.hasSuffix("/classifier"), !self.announced.contains(key) {
             self.announce(step["name"]?.text ?? "", step["arguments"]?.json ?? "{}", at: key)
         }
         guard hasEnded else { return }
@@ -120,8 +120,8 @@ struct AGUIEvents: Sendable {
             self.usage = self.usage + ((try? JSON.decode(from: JSON.encode(step["usage"] ?? .null))) ?? Usage())
         }
         if kind == "model" {
-            let reply = try await self.call.service.run(self.part.run).outcome(of: key).result
-            let tools = self.call.client.tools.map(\.name)
+            let run = try await self.call.service.run(self.part.run)
+            let (reply, tools) = (run.outcome(of: key).result, ClientRequest(in: run.context)?.tools.map(\.name) ?? [])
             for (index, call) in (reply?["calls"]?.array ?? []).enumerated() {
                 guard let name = call["name"]?.string, !tools.contains(name) else { continue }
                 self.announce(

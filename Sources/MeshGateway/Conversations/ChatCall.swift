@@ -98,11 +98,13 @@ struct ChatCall: Sendable {
     /// Some protocols have an item for each call of one message.
     private static func merged(_ messages: [ChatMessage]) -> [ChatMessage] {
         messages.reduce(into: []) { merged, message in
-            guard let calls = message.toolCalls, let last = merged.last, last.role == .assistant else {
-                return merged.append(message)
+            var message = message
+            while let calls = message.toolCalls, merged.last?.role == .assistant {
+                let last = merged.removeLast()
+                let text = [last.content, message.content].filter { !$0.isEmpty }.joined(separator: "\n\n")
+                message = ChatMessage(.assistant, text, toolCalls: (last.toolCalls ?? []) + calls)
             }
-            let text = [last.content, message.content].filter { !$0.isEmpty }.joined(separator: "\n\n")
-            merged[merged.count - 1] = ChatMessage(.assistant, text, toolCalls: (last.toolCalls ?? []) + calls)
+            merged.append(message)
         }
     }
 
