@@ -95,7 +95,7 @@ public struct AgentService: Sendable {
         request.created = direct?.created
         request.traceparent = self.trace.isEmpty ? nil : self.trace
         let mayRepeat = start.id ?? start.idempotencyKey != nil
-        do { if direct == nil { try await self.checkBudget() } } catch let error as AccessError {
+        do { if direct == nil { try await self.checkBudget(of: start.user) } } catch let error as AccessError {
             // A repeated request still finds its run.
             guard mayRepeat, try await self.record(of: id) != nil else { throw error }
         }
@@ -117,7 +117,7 @@ public struct AgentService: Sendable {
         if let session {
             // These reads may wait for another partition.
             permit.release()
-            try await self.checkSessionTakesMessages(at: session, from: id, onBusy: start.onBusy)
+            try await self.checkSessionTakes(start, as: id, at: session)
         }
         // A node that is behind only stores the run.
         let place = free == nil ? nil : self.engine.executor.reserve(id, for: request)
@@ -134,7 +134,7 @@ public struct AgentService: Sendable {
             // this request may have ended before it came here.
             var isQueued = session != nil
             if isQueued, admission == .repeated { isQueued = try await self.actors.record(of: id)?.open?.admitted == 0 }
-            if let session, isQueued { try await self.enter(session, as: id, onBusy: start.onBusy) }
+            if let session, isQueued { try await self.enter(session, with: start, as: id) }
             return (id, admission == .started)
         } catch is BacklogIsFull {
             throw MeshError.backlogIsFull(start.agent, self.settings)
@@ -178,7 +178,7 @@ public struct AgentService: Sendable {
         if request.tags != nil || start.onBusy != .queue {
             try self.engine.checkUpgraded(for: "labels, priority, user and on_busy")
         }
-        request.tags = self.completing(request.tags, for: agent)
+        request.tags = try self.completing(request.tags, of: start, for: agent)
         if let session {
             let path = try self.path(ofSession: session, agent: name).description
             request.gates.append(Gate(path: path, capacity: 1, rejects: start.onBusy == .reject ? true : nil))

@@ -12,32 +12,19 @@ extension AgentService {
         guard self.caller.seesOthers || admitsWorkers && self.caller.role == .worker else {
             throw AccessError(.forbidden, "only admins and observers may name another owner")
         }
+        // The routes for files admit only the namespace's own agents, whose workers see those files anyway.
+        let isServing = admitsWorkers && [.worker, .admin].contains(self.caller.role)
+        if let namespace = self.caller.namespace, !isServing, self.namespaces.namespace(ofOwner: owner) != namespace {
+            throw AccessError(.forbidden, "the owner must be an API key of the namespace \(namespace)")
+        }
         var service = self
         service.caller.id = owner.isEmpty ? nil : owner
         return service
     }
 
-    /// Whether the caller's patterns and namespace admit the agent or flow.
-    public func mayUse(_ agent: String) -> Bool {
-        self.caller.mayUse(agent)
-            && (self.caller.namespace == nil || self.caller.namespace == self.namespace(of: agent))
-    }
-
-    /// The same for a served model.
-    public func mayUse(model: String) -> Bool { self.caller.mayUse(model) && self.caller.namespace == nil }
-
-    /// Nil if the agent has none, or does not exist.
-    public func namespace(of agent: String) -> String? {
-        let stored = self.actors.mesh.definition(named: AgentCatalog.key(of: agent)).flatMap(StoredAgent.init)
-        return stored.flatMap { try? self.catalog.load($0) }?.contract.namespace
-    }
-
     /// Throws `notFound` if the caller may not use the name, whether or not such an agent exists.
     public func checkMayUse(_ agent: String) throws {
-        guard !self.mayUse(agent) else { return }
-        throw MeshError(
-            .notFound, "there is no agent '\(agent.prefix(64))'", hint: "'meshnode agents' lists those that you may use"
-        )
+        guard self.mayUse(agent) else { throw MeshError.noAgent(agent) }
     }
 
     /// Throws if the caller has used up today's tokens. Only a caller with a budget waits for the mesh.
@@ -66,16 +53,8 @@ extension AgentService {
         return try self.catalog.find(name, in: self.actors.mesh, suggesting: { self.mayUse($0) })
     }
 
-    /// Adds what the caller and the agent determine.
-    func completing(_ given: RunTags?, for agent: Agent) -> RunTags? {
-        var tags = given ?? RunTags()
-        tags.userTokensPerDay = self.caller.userTokensPerDay
-        tags.namespace = self.caller.namespace ?? agent.contract.namespace
-        return tags == RunTags() ? nil : tags
-    }
-
     func maySee(_ record: RunRecord) -> Bool {
-        guard self.caller.namespace == nil || self.caller.namespace == record.tags?.namespace else { return false }
+        guard self.caller.sees(namespace: record.tags?.namespace) else { return false }
         guard self.caller.role != .approver || record.open?.questions != nil else { return false }
         return self.caller.maySee(runOf: record.agent, owner: record.owner)
     }

@@ -20,6 +20,8 @@ public struct Caller: Sendable {
     public var userTokensPerDay: Int?
     /// The only namespace that it reaches, whatever its role. Nil reaches all.
     public var namespace: String?
+    /// If it stands for a run that is limited to a namespace: that run's agent, and its `RunTags.namespace`.
+    var run: (agent: String, namespace: String?)?
 
     public init(id: String?, role: Role, agents: [String]? = nil, tokensPerDay: Int? = nil) {
         self.id = id
@@ -36,6 +38,9 @@ public struct Caller: Sendable {
 
     /// Admins, observers and approvers see runs of other callers.
     public var seesOthers: Bool { self.role != .invoker && self.role != .worker }
+
+    /// Whether it sees what is in this namespace, or in none.
+    public func sees(namespace: @autoclosure () -> String?) -> Bool { self.namespace.map { $0 == namespace() } ?? true }
 
     /// Checks only the patterns. `AgentService.mayUse` also checks the namespace.
     public func mayUse(_ name: String) -> Bool { self.agents?.contains { Self.matches(name, $0) } ?? true }

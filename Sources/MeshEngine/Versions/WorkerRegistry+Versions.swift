@@ -43,7 +43,9 @@ extension WorkerRegistry {
         if let version = code.version, stored.seen?.contains(version) != true {
             stored.seen = ((stored.seen ?? []) + [version]).suffix(Self.seenMax)
         }
-        (own.seen, own.pinned) = (stored.seen, stored.pinned)
+        // The agent stays limited while a team's worker may execute it, whoever else serves it.
+        stored.team = (isNew ? own.team : nil) ?? stored.team
+        (own.seen, own.pinned, own.team) = (stored.seen, stored.pinned, stored.team)
         let attached = self.hub.versions(of: own.name) + (isNew ? [code] : [])
         let current = stored.deployment.current(among: attached)
         let isServed = attached.contains(stored.deployment.code) && stored.deployment.code.version == current

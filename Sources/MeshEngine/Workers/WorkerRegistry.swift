@@ -31,6 +31,8 @@ struct FunctionSpec: Codable, Sendable {
     /// See `Deployment`. These two are the mesh's, and not the worker's.
     var seen: [String]?
     var pinned: String?
+    /// The namespace of a key that has registered it; see `ActorDefinition.team`. It is the mesh's too.
+    var team: String?
 
     var deployment: Deployment {
         Deployment(
@@ -40,7 +42,7 @@ struct FunctionSpec: Codable, Sendable {
 
     private enum CodingKeys: String, CodingKey {
         case name, description, version, namespace, labels, tags, streaming, invocable, mcp, worker, source, seen,
-            pinned
+            pinned, team
         case defaultVersion = "default_version"
         case onNewVersion = "on_new_version"
         case inputSchema = "input_schema"
@@ -120,13 +122,35 @@ public struct WorkerRegistry: Sendable {
     /// Serves one worker until its connection ends.
     public func serve(_ socket: any WorkerSocket, as caller: Caller) async {
         let (registered, continuation) = AsyncStream.makeStream(of: [FunctionSpec].self)
-        await withDiscardingTaskGroup { group in
+        let (keys, claimed) = AsyncStream.makeStream(of: [String].self)
+        await withTaskGroup(of: Void.self) { group in
             group.addTask { for await specs in registered { await self.keepContracts(specs) } }
-            await self.hub.serve(socket, isRestricted: caller.role != .admin) {
-                try Self.check($0, against: caller)
-                continuation.yield(try await self.register($0))
+            if let namespace = caller.namespace {
+                group.addTask { for await keys in keys { return await self.untilTaken(keys, from: namespace) } }
             }
+            group.addTask {
+                await self.hub.serve(socket, isRestricted: !caller.isMeshAdmin, namespace: caller.namespace) {
+                    hello in
+                    try Self.check(hello, against: caller)
+                    let (specs, keys) = try await AuditLog.$caller.withValue(caller) {
+                        try await self.register(hello, in: caller.namespace)
+                    }
+                    continuation.yield(specs)
+                    claimed.yield(keys)
+                }
+            }
+            await group.next()
             group.cancelAll()
+        }
+    }
+
+    /// Returns once one of the definitions is another's, which ends the worker's connection. Two teams may register a
+    /// name at the same time on different nodes, and an admin may delete a name and use it again.
+    private func untilTaken(_ keys: [String], from namespace: String) async {
+        var version = self.hub.rosterChanges.version
+        while (try? await self.hub.rosterChanges.wait(after: version)) != nil {
+            version = self.hub.rosterChanges.version
+            if keys.compactMap(self.mesh.definition).contains(where: { $0.team != namespace }) { return }
         }
     }
 
@@ -155,23 +179,32 @@ public struct WorkerRegistry: Sendable {
             isKnown: !agents.isEmpty || !actors.isEmpty)
     }
 
-    private func register(_ hello: WorkerHello) async throws -> [FunctionSpec] {
+    /// Returns the agents' contracts, and the keys of all its definitions.
+    private func register(_ hello: WorkerHello, in namespace: String?) async throws -> ([FunctionSpec], [String]) {
+        if let namespace, let worker = hello.worker,
+            Namespaces(self.mesh).namespace(of: "worker/" + worker) != namespace
+        {
+            throw MeshError(
+                .unauthenticated, "the namespace \(namespace) has no definition '\(worker.prefix(64))' of kind: Worker",
+                hint: "give that definition metadata.namespace, or unset MESHNODE_WORKER")
+        }
         let (agents, actors) = (hello.agents ?? [], hello.actors ?? [])
         guard agents.count + actors.count <= Self.contractsMax else {
             throw MeshError(
                 .tooLarge, "a worker has at most \(Self.contractsMax) agents and actors",
                 hint: "spread them over several workers")
         }
-        let specs = try agents.map { try self.spec(from: $0, worker: hello.worker) }
+        let specs = try agents.map { try self.spec(from: $0, worker: hello.worker, in: namespace) }
         let definitions =
             try specs.map { try Self.definition(of: self.specToStore(for: $0, isNew: true)) }
-            + actors.map { try self.definition(ofActor: $0, worker: hello.worker) }
+            + actors.map { try self.definition(ofActor: $0, worker: hello.worker, in: namespace) }
         var changed: [ActorDefinition] = []
         for definition in definitions {
             let name = ActorDefinition.name(inKey: definition.name)
             guard definitions.count(where: { $0.name == definition.name }) == 1 else {
                 throw MeshError(.invalidArgument, "the worker registers '\(name)' twice", hint: "rename one of the two")
             }
+            if let namespace { try await Namespaces(self.mesh).checkMayDefine(definition, in: namespace) }
             let existing = self.mesh.definition(named: definition.name)
             if let existing, StoredAgent(existing)?.kind != StoredAgent(definition)?.kind {
                 throw MeshError(
@@ -181,15 +214,21 @@ public struct WorkerRegistry: Sendable {
             if existing != definition { changed.append(definition) }
         }
         if !changed.isEmpty { try await self.apply(changed) }
-        return specs
+        return (specs, definitions.map(\.name))
     }
 
-    private func spec(from json: JSONValue, worker: String?) throws -> FunctionSpec {
+    private func spec(from json: JSONValue, worker: String?, in namespace: String?) throws -> FunctionSpec {
         var spec = try Self.decode(FunctionSpec.self, from: json)
         guard spec.source == nil || [spec.version, spec.source].allSatisfy({ 1...128 ~= $0?.utf8.count ?? 1 }) else {
             throw MeshError(.invalidArgument, "the version of '\(spec.name.prefix(64))' must have 1 to 128 bytes")
         }
-        (spec.seen, spec.pinned) = (nil, nil)
+        if let namespace, let stated = spec.namespace, stated != namespace {
+            throw MeshError(
+                .unauthenticated,
+                "a key of the namespace \(namespace) may not serve an agent of '\(stated.prefix(64))'",
+                hint: "leave out the namespace of '\(spec.name.prefix(64))'; it gets that of the key")
+        }
+        (spec.seen, spec.pinned, spec.team) = (nil, nil, namespace)
         spec.worker = worker ?? self.owner(of: AgentCatalog.key(of: spec.name))
         return spec
     }
@@ -201,12 +240,16 @@ public struct WorkerRegistry: Sendable {
                 .invalidArgument, "'\(spec.name.prefix(64))' is not a valid name for an agent",
                 hint: "use up to 63 letters, digits and '_.-', beginning with a letter or a digit")
         }
-        return ActorDefinition(
+        var spec = spec
+        spec.namespace = spec.team ?? spec.namespace
+        var definition = ActorDefinition(
             name: key, path: path, handler: .named(kind: Self.kind, spec: JSON.encode(spec)),
             source: Self.source(Self.kind, spec.name))
+        if let team = spec.team { try definition.assign(to: team) }
+        return definition
     }
 
-    private func definition(ofActor json: JSONValue, worker: String?) throws -> ActorDefinition {
+    private func definition(ofActor json: JSONValue, worker: String?, in namespace: String?) throws -> ActorDefinition {
         let contract = try Self.decode(ActorContract.self, from: json)
         let key = contract.name.lowercased().split { !$0.isASCII || !$0.isLetter && !$0.isNumber }.joined(
             separator: "-")
@@ -214,7 +257,8 @@ public struct WorkerRegistry: Sendable {
         do { path = try PathPattern(contract.path) } catch {
             throw MeshError(.invalidArgument, "the path of the actor \(key): \(error)")
         }
-        let spec = WorkerActorSpec(name: contract.name, worker: worker ?? self.owner(of: key))
+        var spec = WorkerActorSpec(name: contract.name, worker: worker ?? self.owner(of: key))
+        spec.namespace = namespace ?? self.mesh.definition(named: key)?.team
         return ActorDefinition(
             name: key, path: path, handler: .named(kind: WorkerActorSpec.kind, spec: JSON.encode(spec)),
             mailboxLimit: contract.mailboxLimit ?? ActorDefinition.mailboxLimitDefault,

@@ -9,19 +9,24 @@ public struct APIKeyRequest: Codable, Sendable {
 
     public var name: String
     public var role: Caller.Role
+    public var namespace: String?
     public var agents: [String]?
     public var requestsPerMinute: Int?
+    public var meshRequestsPerMinute: Int?
     public var tokensPerDay: Int?
+    public var userTokensPerDay: Int?
     public var expiresInSeconds: Int?
-    /// Gives an active key of this name a new secret and new settings.
+    /// Gives the key of this name a new secret and new settings. It keeps its runs and sessions.
     public var replace: Bool?
 
     public init(name: String, role: Caller.Role) { (self.name, self.role) = (name, role) }
 
     private enum CodingKeys: String, CodingKey, CaseIterable {
-        case name, role, agents, replace
+        case name, role, namespace, agents, replace
         case requestsPerMinute = "requests_per_minute"
+        case meshRequestsPerMinute = "mesh_requests_per_minute"
         case tokensPerDay = "tokens_per_day"
+        case userTokensPerDay = "user_tokens_per_day"
         case expiresInSeconds = "expires_in_seconds"
     }
 
@@ -34,7 +39,8 @@ public struct APIKeyRequest: Codable, Sendable {
             let request = try? JSON.decode(Self.self, from: body)
         else {
             throw MeshError(
-                .invalidArgument, "the body needs a 'name' and a 'role' of observer, invoker, worker or admin",
+                .invalidArgument,
+                "the body needs a 'name' and a 'role' of approver, observer, invoker, worker or admin",
                 hint:
                     #"send JSON such as {"name": "shop", "role": "invoker", "agents": ["a.*"], "tokens_per_day": 9000}"#
             )
@@ -58,6 +64,9 @@ public struct APIKeyRequest: Codable, Sendable {
             request.role != .admin || request.agents == nil, "an admin cannot be limited to agents",
             hint: "it applies definitions, which can call any agent; use the role invoker")
         try check(request.requestsPerMinute ?? 1 >= 1, "requests_per_minute must be at least 1")
+        try check(request.meshRequestsPerMinute ?? 1 >= 1, "mesh_requests_per_minute must be at least 1")
+        try check(request.userTokensPerDay ?? 1 >= 1, "user_tokens_per_day must be at least 1")
+        if let namespace = request.namespace { try Namespaces.check(name: namespace) }
         try check(request.tokensPerDay ?? 1 >= 1, "tokens_per_day must be at least 1")
         try check(1...Self.secondsMax ~= request.expiresInSeconds ?? 1, "a key expires after 1 second to 100 years")
         self = request
@@ -69,11 +78,16 @@ public struct APIKeyView: Codable, Sendable {
     public enum Status: String, Codable, Sendable { case active, expired, revoked }
 
     public var name: String
+    /// The `owner` of its runs: its name, with a suffix if an earlier key had that name.
+    public var owner: String?
     public var role: Caller.Role
+    public var namespace: String?
     public var status: Status
     @Nullable public var agents: [String]?
     @Nullable public var requestsPerMinute: Int?
+    public var meshRequestsPerMinute: Int?
     @Nullable public var tokensPerDay: Int?
+    public var userTokensPerDay: Int?
     /// RFC 3339.
     public var created: String
     @Nullable public var expires: String?
@@ -81,19 +95,26 @@ public struct APIKeyView: Codable, Sendable {
     public var key: String?
 
     private enum CodingKeys: String, CodingKey {
-        case name, role, status, agents, created, expires, key
+        case name, owner, role, namespace, status, agents, created, expires, key
         case requestsPerMinute = "requests_per_minute"
+        case meshRequestsPerMinute = "mesh_requests_per_minute"
         case tokensPerDay = "tokens_per_day"
+        case userTokensPerDay = "user_tokens_per_day"
     }
 }
 
 /// An API key, as the mesh stores it. Add only optional fields.
 struct APIKey: Codable, Sendable {
     var name: String
+    /// `Caller.id`, if that is not the name.
+    var owner: String?
     var role: Caller.Role
+    var namespace: String?
     var agents: [String]?
     var requestsPerMinute: Int?
+    var meshRequestsPerMinute: Int?
     var tokensPerDay: Int?
+    var userTokensPerDay: Int?
     /// Milliseconds since 1970.
     var created: UInt64
     var expires: UInt64?
@@ -101,14 +122,37 @@ struct APIKey: Codable, Sendable {
     /// The SHA-256 of the secret, in hexadecimal. The secret has 256 random bits, so it needs no salt or slow hash.
     var hash: String
 
+    private enum CodingKeys: String, CodingKey {
+        case name, owner, role, namespace, agents, requestsPerMinute, meshRequestsPerMinute, tokensPerDay
+        case userTokensPerDay, created, expires, revoked, hash
+    }
+
+    var caller: Caller {
+        var caller = Caller(
+            id: self.owner ?? self.name, role: self.role, agents: self.agents, tokensPerDay: self.tokensPerDay)
+        (caller.namespace, caller.userTokensPerDay) = (self.namespace, self.userTokensPerDay)
+        return caller
+    }
+
+    /// The owner of the next key with this name, which gets none of this one's data.
+    var nextOwner: String { "\(self.name)~\((self.owner?.split(separator: "~").last.flatMap { Int($0) } ?? 1) + 1)" }
+
+    /// An older member would ignore these fields, and so give the key more than it should have.
+    var needsUpgrade: Bool {
+        self.owner != nil || self.namespace != nil || self.role == .approver || self.meshRequestsPerMinute != nil
+            || self.userTokensPerDay != nil
+    }
+
     var status: APIKeyView.Status {
         self.revoked != nil ? .revoked : systemWallClock() < self.expires ?? .max ? .active : .expired
     }
 
     var view: APIKeyView {
         APIKeyView(
-            name: self.name, role: self.role, status: self.status, agents: self.agents,
-            requestsPerMinute: self.requestsPerMinute, tokensPerDay: self.tokensPerDay, created: wallTime(self.created),
+            name: self.name, owner: self.caller.id, role: self.role, namespace: self.namespace, status: self.status,
+            agents: self.agents,
+            requestsPerMinute: self.requestsPerMinute, meshRequestsPerMinute: self.meshRequestsPerMinute,
+            tokensPerDay: self.tokensPerDay, userTokensPerDay: self.userTokensPerDay, created: wallTime(self.created),
             expires: self.expires.map(wallTime))
     }
 }

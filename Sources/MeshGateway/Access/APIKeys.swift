@@ -18,6 +18,8 @@ public struct APIKeys: Sendable {
 
     public init(mesh: any MeshClient, apply: @escaping Apply) { (self.mesh, self.apply) = (mesh, apply) }
 
+    var namespaces: Namespaces { Namespaces(self.mesh) }
+
     /// Sorted by name.
     var all: [APIKey] { self.mesh.definitions(ofKind: Self.kind).compactMap { Self.key(in: $0.handler) } }
 
@@ -37,9 +39,15 @@ public struct APIKeys: Sendable {
         let secret = Self.prefix + request.name + "_" + Self.text((0..<32).map { _ in .random(in: 0 ... .max) })
         let now = systemWallClock()
         let key = APIKey(
-            name: request.name, role: request.role, agents: request.agents,
-            requestsPerMinute: request.requestsPerMinute, tokensPerDay: request.tokensPerDay, created: now,
+            name: request.name, owner: request.replace == true ? existing?.owner : existing?.nextOwner,
+            role: request.role, namespace: request.namespace, agents: request.agents,
+            requestsPerMinute: request.requestsPerMinute, meshRequestsPerMinute: request.meshRequestsPerMinute,
+            tokensPerDay: request.tokensPerDay, userTokensPerDay: request.userTokensPerDay, created: now,
             expires: request.expiresInSeconds.map { now + UInt64($0) * 1_000 }, hash: Self.hash(secret))
+        if key.needsUpgrade {
+            try await self.namespaces.checkUpgraded(
+                for: "keys with a namespace, the role approver, a new kind of limit or the name of an earlier key")
+        }
         try await self.store(key)
         var view = key.view
         view.key = secret
@@ -68,8 +76,8 @@ public struct APIKeys: Sendable {
                 hint: "ask an admin for a new one")
         }
         return Credential(
-            caller: Caller(id: name, role: key.role, agents: key.agents, tokensPerDay: key.tokensPerDay),
-            requestsPerMinute: key.requestsPerMinute, expires: key.expires
+            caller: key.caller, requestsPerMinute: key.requestsPerMinute,
+            meshRequestsPerMinute: key.meshRequestsPerMinute, expires: key.expires
         ) { key.status == .active && self.handler(of: name) == handler }
     }
 

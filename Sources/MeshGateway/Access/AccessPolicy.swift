@@ -1,3 +1,6 @@
+internal import MeshAgents
+internal import MeshCore
+
 /// Who may use the gateway besides the holder of a listener's token, and from where.
 public struct AccessPolicy: Sendable {
     public var keys: APIKeys?
@@ -9,6 +12,24 @@ public struct AccessPolicy: Sendable {
 
     /// Shared by the listeners.
     let rates = RateLimiter()
+    private let fallbackRates = RateLimiter()
+
+    /// Nil for a gateway without a mesh, which has no keys either.
+    var namespaces: Namespaces? { self.keys?.namespaces }
 
     public init() {}
+
+    /// Counts a request against the caller's limits. While the mesh's count cannot be reached, this node keeps its own.
+    func count(_ credential: Credential) async throws(MeshError) {
+        try self.rates.admit(credential)
+        guard let id = credential.caller.id, let limit = credential.meshRequestsPerMinute else { return }
+        let wait = await self.namespaces.map(MeshRates.init)?.wait(for: id, perMinute: limit)
+        guard let wait else {
+            return try self.fallbackRates.admit(Credential(caller: credential.caller, requestsPerMinute: limit))
+        }
+        guard wait > .zero else { return }
+        throw MeshError(
+            .overloaded, "\(id) is limited to \(limit) requests per minute in the whole mesh", hint: "retry later",
+            retryAfter: wait)
+    }
 }

@@ -34,7 +34,12 @@ public struct AccessRoutes: RouteGroup {
             "tokens_per_day": caller.tokensPerDay.map(JSONValue.integer),
             "tokens_used_today": try await request.agents(self.engine).tokensUsedToday().map(JSONValue.integer),
         ]
-        return .json(fields.mapValues { $0 ?? .null })
+        let optional: [String: JSONValue?] = [
+            "namespace": caller.namespace.map(JSONValue.string),
+            "mesh_requests_per_minute": credential.meshRequestsPerMinute.map(JSONValue.integer),
+            "user_tokens_per_day": caller.userTokensPerDay.map(JSONValue.integer),
+        ]
+        return .json(fields.mapValues { $0 ?? .null }.merging(optional.compactMapValues(\.self)) { $1 })
     }
 }
 

@@ -22,9 +22,9 @@ struct Authenticator: Sendable {
         }
     }
 
-    func admit(_ credential: Credential, to route: Route) throws {
+    func admit(_ credential: Credential, to route: Route) async throws {
         guard route.access != .anyone else { return }
-        try self.policy.rates.admit(credential)
+        try await self.policy.count(credential)
         try NamespacedRoutes.admit(credential.caller, to: route)
         let (roles, role) = (route.roles, credential.caller.role)
         guard !roles.contains(role) else { return }
@@ -55,7 +55,11 @@ struct Authenticator: Sendable {
             if let keys = self.policy.keys, offered.hasPrefix(APIKeys.prefix) {
                 return try keys.credential(for: offered)
             }
-            if let jwt = self.policy.jwt, offered.contains(".") { return try await jwt.credential(for: offered) }
+            if let jwt = self.policy.jwt, offered.contains(".") {
+                let credential = try await jwt.credential(for: offered)
+                if credential.caller.namespace != nil { try await self.policy.namespaces?.checkUpgraded() }
+                return credential
+            }
         }
         throw MeshError(
             .unauthenticated, "the token is not valid for this node",

@@ -6,7 +6,9 @@ struct Credential: Sendable {
     static let admin = Credential(caller: .admin)
 
     var caller: Caller
+    /// On each node, and in the whole mesh.
     var requestsPerMinute: Int?
+    var meshRequestsPerMinute: Int?
     /// Milliseconds since 1970.
     var expires: UInt64?
     /// Asked every second while a request is open. Nil if the credential holds for as long as the node runs.

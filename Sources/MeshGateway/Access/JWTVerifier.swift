@@ -59,11 +59,20 @@ public struct JWTVerifier: Sendable {
             }
             return number
         }
-        let caller = Caller(
+        var caller = Caller(
             id: "jwt:" + subject, role: role, agents: role == .admin ? nil : claims["meshnode_agents"].map(Self.list),
             tokensPerDay: try limit("meshnode_tokens_per_day"))
+        caller.userTokensPerDay = try limit("meshnode_user_tokens_per_day")
+        // A claim of another form must not leave the caller without a namespace.
+        if let claim = claims["meshnode_namespace"] {
+            guard let name = claim.string, ActorDefinition.isDottedName(name) else {
+                throw Self.refusal("needs the name of one namespace in 'meshnode_namespace'")
+            }
+            caller.namespace = name
+        }
         return Credential(
             caller: caller, requestsPerMinute: try limit("meshnode_requests_per_minute"),
+            meshRequestsPerMinute: try limit("meshnode_mesh_requests_per_minute"),
             expires: UInt64(expires * 1_000)
         ) { Double(systemWallClock()) / 1_000 < expires + Self.leeway }
     }

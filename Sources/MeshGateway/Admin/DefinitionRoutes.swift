@@ -11,7 +11,7 @@ struct DefinitionRoutes: RouteGroup {
 
     func register(in routes: inout Routes) {
         routes.add(.get, "/v1/definitions", label: "definitions", query: ["kind"]) {
-            .json(["definitions": await self.definitions(ofKind: $0.kind)])
+            .json(["definitions": await CallerDefinitions(self.control, for: $0).list(kind: $0.kind)])
         }
         routes.add(.post, "/v1/definitions", label: "apply", query: ["dry_run"], options: [.body, .uninterrupted]) {
             try await self.apply($0)
@@ -24,13 +24,9 @@ struct DefinitionRoutes: RouteGroup {
         routes.add(.delete, "/v1/definitions/{name}", label: "delete", query: ["kind"], options: .uninterrupted) {
             let isActor = DefinitionView.word($0.kind, names: ActorDefinition.actorKind)
             let key = isActor ? nil : try await self.definition($0).key
-            try await self.control.delete(definition: key ?? $0["name"])
+            try await CallerDefinitions(self.control, for: $0).delete(key ?? $0["name"])
             return Response(status: .noContent)
         }
-    }
-
-    private func definitions(ofKind kind: String) async -> [DefinitionView] {
-        await self.control.definitions().filter { $0.hasKind(kind) }
     }
 
     private func apply(_ request: RoutedRequest) async throws -> Response {
@@ -44,14 +40,16 @@ struct DefinitionRoutes: RouteGroup {
                 .flatMap { percentDecoded($0) }
             files = DefinitionFiles([file])
         }
-        let definitions = try self.decode(files)
-        let views = isDryRun ? try await self.control.preview(definitions) : try await self.control.apply(definitions)
+        let views = try await CallerDefinitions(self.control, for: request).apply(
+            self.decode(files), isDryRun: isDryRun)
         return .json(["definitions": views])
     }
 
     private func definition(_ request: RoutedRequest) async throws(MeshError) -> DefinitionView {
         let name = request["name"]
-        let found = await self.definitions(ofKind: request.kind).filter { $0.name == name }
+        let found = await CallerDefinitions(self.control, for: request).list(kind: request.kind).filter {
+            $0.name == name
+        }
         guard found.count <= 1 else {
             throw MeshError(.invalidArgument, "definitions of several kinds are named '\(name)'", hint: "give one kind")
         }

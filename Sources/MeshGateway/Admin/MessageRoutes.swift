@@ -36,7 +36,7 @@ extension RoutedRequest {
     /// System actors hold the runs and sessions of all callers.
     fileprivate func actor(at text: String) throws -> ActorPath {
         let path = try ActorPath(text)
-        guard self.caller.role == .admin || !path.isReserved else {
+        guard self.caller.isMeshAdmin || !path.isReserved else {
             throw AccessError(.forbidden, "only an admin may send to a path below /meshnode/")
         }
         guard self.caller.agents == nil else {

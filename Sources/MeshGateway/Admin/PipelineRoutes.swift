@@ -13,25 +13,25 @@ struct PipelineRoutes: RouteGroup {
         let writes: Route.Options = [.body, .uninterrupted]
         routes.add(.post, "/v1/rag/pipelines", label: "rag", options: writes) {
             let (name, file) = try Self.document(of: $0)
-            guard await !self.exists(name) else {
+            guard await !self.exists(name, for: $0) else {
                 throw MeshError(
                     .conflict, "the RAG pipeline '\(name)' exists", hint: "replace it with PUT /v1/rag/pipelines/NAME")
             }
-            _ = try await self.control.apply(self.decode(DefinitionFiles([file])))
+            try await CallerDefinitions(self.control, for: $0).apply(self.decode(DefinitionFiles([file])))
             return .json(["name": name, "status": "created"], status: .created)
         }
         routes.add(.put, "/v1/rag/pipelines/{name}", label: "rag", options: writes) {
-            try await self.require($0["name"])
+            try await self.require($0["name"], for: $0)
             let (name, file) = try Self.document(of: $0)
             guard name == $0["name"] else {
                 throw MeshError(.invalidArgument, "metadata.name differs from the name in the path")
             }
-            _ = try await self.control.apply(self.decode(DefinitionFiles([file])))
+            try await CallerDefinitions(self.control, for: $0).apply(self.decode(DefinitionFiles([file])))
             return .json(["name": name, "status": "updated"])
         }
         routes.add(.delete, "/v1/rag/pipelines/{name}", label: "rag", options: .uninterrupted) {
-            try await self.require($0["name"])
-            try await self.control.delete(definition: RAGSpec.key(of: $0["name"]))
+            try await self.require($0["name"], for: $0)
+            try await CallerDefinitions(self.control, for: $0).delete(RAGSpec.key(of: $0["name"]))
             return .json(["name": $0["name"], "status": "deleted"])
         }
     }
@@ -48,12 +48,12 @@ struct PipelineRoutes: RouteGroup {
         return (name, DefinitionFiles.File(name: "", text: JSONValue.object(document).json))
     }
 
-    private func exists(_ name: String) async -> Bool {
-        await self.control.definitions().contains { $0.name == name && $0.hasKind(RAGSpec.kind) }
+    private func exists(_ name: String, for request: RoutedRequest) async -> Bool {
+        await CallerDefinitions(self.control, for: request).list(kind: RAGSpec.kind).contains { $0.name == name }
     }
 
-    private func require(_ name: String) async throws {
-        guard await self.exists(name) else {
+    private func require(_ name: String, for request: RoutedRequest) async throws {
+        guard await self.exists(name, for: request) else {
             throw MeshError(
                 .notFound, "there is no RAG pipeline '\(name.prefix(64))'", hint: "GET /v1/rag/pipelines lists them")
         }

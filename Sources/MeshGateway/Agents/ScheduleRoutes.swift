@@ -5,6 +5,7 @@ package import MeshAgents
 internal import MeshCore
 
 /// Schedules: list, read, set and cancel. Only admins use them, since a scheduled run has no owner.
+/// The admin of a namespace reads those that it has applied as definitions.
 package struct ScheduleRoutes: RouteGroup {
     let schedules: ScheduleService
 
@@ -12,8 +13,12 @@ package struct ScheduleRoutes: RouteGroup {
 
     package func register(in routes: inout Routes) {
         let (path, engine) = ("/v1/schedules/{name}", self.schedules.engine)
-        routes.add(.get, "/v1/schedules", label: "schedules", access: .admin, on: engine) { _ in
-            .json(["schedules": try await self.schedules.views()])
+        routes.add(.get, "/v1/schedules", label: "schedules", access: .admin, on: engine) { request in
+            let namespaces = request.agents(engine).namespaces
+            let views = try await self.schedules.views().filter { view in
+                request.caller.sees(namespace: namespaces.namespace(of: "schedule/" + (view["name"]?.text ?? "")))
+            }
+            return .json(["schedules": views])
         }
         routes.add(.get, path, label: "schedules", access: .admin, on: engine) {
             .json(try await self.schedules.view(of: $0["name"]))

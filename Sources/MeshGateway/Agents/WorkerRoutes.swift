@@ -16,8 +16,8 @@ public struct WorkerRoutes: RouteGroup {
     }
 
     public func register(in routes: inout Routes) {
-        routes.add(.get, "/v1/workers", label: "workers", access: .observe, on: self.engine) { _ in
-            .json(["workers": self.registry.hub.workers])
+        routes.add(.get, "/v1/workers", label: "workers", access: .observe, on: self.engine) { request in
+            .json(["workers": self.registry.hub.workers.filter { request.caller.sees(namespace: $0.namespace) }])
         }
         routes.add(.get, "/v1/workers/connect", label: "worker", access: .work, on: self.engine) { request in
             try await .webSocket(for: request) { await self.registry.serve($0, as: request.caller) }
@@ -25,8 +25,12 @@ public struct WorkerRoutes: RouteGroup {
         routes.add(.get, "/v1/workers/check", label: "worker", access: .observe, on: self.engine) { request in
             try await .webSocket(for: request) { await request.agents(self.engine).check(workerOn: $0) }
         }
-        routes.add(.get, "/v1/versions", label: "versions", access: .observe, on: self.engine) {
-            .json(["versions": try await $0.agents(self.engine).versions()])
+        routes.add(.get, "/v1/versions", label: "versions", access: .observe, on: self.engine) { request in
+            let service = request.agents(self.engine)
+            let versions = try await service.versions()
+            return .json([
+                "versions": versions.filter { request.caller.sees(namespace: service.namespace(of: $0.agent)) }
+            ])
         }
         routes.add(
             .put, "/v1/agents/{name}/version", label: "versions", options: [.body, .uninterrupted], on: self.engine

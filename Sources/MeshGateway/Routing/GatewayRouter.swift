@@ -41,7 +41,8 @@ struct GatewayRouter: Sendable {
     /// Throws only if the body is not valid HTTP.
     @concurrent
     func respond(to request: Request, _ exchange: Exchange) async throws -> Response {
-        try await self.responder.respond(to: request.markingEmptySegments(), context: GatewayContext(source: exchange))
+        try await self.responder.respond(
+            to: request.withProtocolSpellings().markingEmptySegments(), context: GatewayContext(source: exchange))
     }
 }
 
@@ -68,12 +69,13 @@ private struct RouteResponder: HTTPResponder {
         }
         let parameters = try context.pathParameters(of: self.route.path)
         exchange.label = self.route.label
-        try self.authenticator.admit(credential, to: self.route)
+        try await self.authenticator.admit(credential, to: self.route)
         exchange.connection?.close(unless: credential.isValid)
         var routed = try RoutedRequest(
             parameters: parameters, headers: request.headers, query: request.uri.query, accepted: self.route.query)
         routed.connection = exchange.connection
-        (routed.credential, routed.rates) = (credential, self.authenticator.policy.rates)
+        (routed.credential, routed.policy) = (credential, self.authenticator.policy)
+        try NamespacedRoutes.checkTarget(of: routed, self.route)
         routed.makeBaseURL = { self.authenticator.baseURL(of: request) }
         if !self.route.options.isDisjoint(with: [.body, .largeBody]) {
             if let coding = request.headers[.contentEncoding], Self.isCompression(coding) {
@@ -89,7 +91,7 @@ private struct RouteResponder: HTTPResponder {
             routed.upload = { try await exchange.body.piece(within: self.limits.bodyTimeout) }
         }
         if !self.route.options.contains(.uninterrupted) { exchange.connection?.cancelsOnHangUp = true }
-        return try await self.route.handler(routed)
+        return try await AuditLog.$caller.withValue(routed.caller) { try await self.route.handler(routed) }
     }
 }
 

@@ -47,7 +47,7 @@ struct ErrorResponses: RouterMiddleware {
                 context.logger.error(
                     "request failed", metadata: ["route": "\(context.exchange.label)", "error": "\(error)"])
             }
-            if let response = RPCError.response(to: failure, at: context.exchange.path) { return response }
+            if let response = await RPCError.response(to: failure, for: request, context.exchange) { return response }
             return OpenAIRoutes.covers(context.exchange.path) ? failure.openAIResponse : failure.response
         }
     }

@@ -26,6 +26,8 @@ struct RoutedRequest: Sendable {
     /// A year: of a message that nobody waits for.
     static let waitMax: Int64 = 366 * 86_400_000
 
+    private static let noPolicy = AccessPolicy()
+
     private let parameters: [String: String]
     var headers: HTTPFields
     var query: [String: Substring]
@@ -33,8 +35,7 @@ struct RoutedRequest: Sendable {
     var repeated: [String: [String]] = [:]
     var body: [UInt8] = []
     var credential = Credential.admin
-    /// For a WebSocket whose messages count as requests.
-    var rates: RateLimiter?
+    var policy = RoutedRequest.noPolicy
     var makeBaseURL: @Sendable () -> String = { "http://localhost" }
     /// Nil for a request that did not come over a connection.
     var connection: Connection?
@@ -62,6 +63,7 @@ struct RoutedRequest: Sendable {
         }
     }
 
+    var rates: RateLimiter? { self.policy.rates }
     var caller: Caller { self.credential.caller }
     /// The node's URL, without a path, as this request's client reaches it.
     var origin: String { self.makeBaseURL() }

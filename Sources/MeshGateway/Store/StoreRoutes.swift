@@ -17,27 +17,29 @@ public struct StoreRoutes: RouteGroup {
     public func register(in routes: inout Routes) {
         for space in Store.Space.allCases {
             let (label, root) = (space.rawValue, "/v1/\(space.rawValue)")
-            let query = ["prefix", "match", "from", "limit"] + (space == .kv ? ["watch"] : [])
+            let query = ["prefix", "match", "from", "limit", "namespace"] + (space == .kv ? ["watch"] : [])
             routes.add(.get, root, label: label, access: .work, query: query) {
                 try await self.store.checkAvailable()
                 return try await self.list($0, in: space)
             }
-            routes.add(.get, root + "/**", label: label, access: .work) {
+            routes.add(.get, root + "/**", label: label, access: .work, query: ["namespace"]) {
                 try await self.store.checkAvailable()
-                return self.value(of: try await self.store.get($0.name(), in: space))
+                return self.value(of: try await self.store.get($0.name(), in: space, of: $0.storeNamespace()))
             }
-            routes.add(.put, root + "/**", label: label, access: .work, query: ["revision"], options: .upload) {
+            routes.add(
+                .put, root + "/**", label: label, access: .work, query: ["revision", "namespace"], options: .upload
+            ) {
                 request in
                 try await self.store.checkAvailable()
                 let revision = try await self.store.put(
-                    request.name(), in: space, request.writeOptions(),
+                    request.name(), in: space, of: request.storeNamespace(), request.writeOptions(),
                     size: request.headers[.contentLength].flatMap { Int($0) }
                 ) { try await request.upload() }
                 return .json(["revision": revision])
             }
-            routes.add(.delete, root + "/**", label: label, access: .work, query: ["revision"]) {
+            routes.add(.delete, root + "/**", label: label, access: .work, query: ["revision", "namespace"]) {
                 try await self.store.checkAvailable()
-                try await self.store.delete($0.name(), in: space, $0.writeOptions())
+                try await self.store.delete($0.name(), in: space, of: $0.storeNamespace(), $0.writeOptions())
                 return Response(status: .noContent)
             }
         }
@@ -62,18 +64,20 @@ public struct StoreRoutes: RouteGroup {
     private func list(_ request: RoutedRequest, in space: Store.Space) async throws -> Response {
         let filter = KeyFilter(
             prefix: try request.prefix(), pattern: try request.query["match"].map { try NamePattern(String($0)) })
-        if try request.flag("watch") { return self.watch(filter) }
+        let namespace = try await request.storeNamespace()
+        if try request.flag("watch") { return self.watch(filter, of: namespace) }
         guard let limit = Int(request.query["limit"] ?? "100"), Self.limits.contains(limit) else {
             throw MeshError(.invalidArgument, "limit is a whole number from 1 to \(Self.limits.upperBound)")
         }
         return .json(
-            try await self.store.list(filter, in: space, from: String(request.query["from"] ?? ""), limit: limit))
+            try await self.store.list(
+                filter, in: space, of: namespace, from: String(request.query["from"] ?? ""), limit: limit))
     }
 
-    private func watch(_ filter: KeyFilter) -> Response {
+    private func watch(_ filter: KeyFilter, of namespace: String?) -> Response {
         .eventStream { stream in
             try await stream.send("start", json: true)
-            try await self.store.watch(filter) { event in
+            try await self.store.watch(filter, of: namespace) { event in
                 switch event {
                 case .ready: try await stream.send("ready", json: true)
                 case .entries(let entries):

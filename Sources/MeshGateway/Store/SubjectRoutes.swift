@@ -11,19 +11,28 @@ public struct SubjectRoutes: RouteGroup {
     public init(_ subjects: Subjects) { self.subjects = subjects }
 
     public func register(in routes: inout Routes) {
-        routes.add(.post, "/v1/subjects/**", label: "publish", access: .work, options: [.body, .uninterrupted]) {
+        routes.add(
+            .post, "/v1/subjects/**", label: "publish", access: .work, query: ["namespace"],
+            options: [.body, .uninterrupted]
+        ) {
             request in
             let json = request.headers[.messageHeaders] ?? "{}"
             guard let headers = try? JSON.decode([String: String].self, from: json.utf8) else {
                 throw MeshError(.invalidArgument, "Meshnode-Headers must be a JSON object of strings")
             }
-            try await self.subjects.publish(request.name(), request.body, headers: headers)
+            for namespace in try await Self.audiences(of: request) {
+                try await self.subjects.publish(request.name(), request.body, headers: headers, in: namespace)
+            }
             return Response(status: .noContent)
         }
-        routes.add(.get, "/v1/subjects/**", label: "subscribe", access: .work, query: ["group"]) { request in
+        routes.add(.get, "/v1/subjects/**", label: "subscribe", access: .work, query: ["group", "namespace"]) {
+            request in
+            let namespace = try await request.storeNamespace()
             let (pattern, group) = (try NamePattern(request.name()), request.query["group"].map(String.init))
             return .eventStream { stream in
-                try await self.subjects.subscribe(to: pattern, group: group?.isEmpty == true ? nil : group) {
+                try await self.subjects.subscribe(
+                    to: pattern, group: group?.isEmpty == true ? nil : group, in: namespace
+                ) {
                     delivery in
                     switch delivery {
                     case .ready: try await stream.send("ready", json: true)
@@ -33,6 +42,16 @@ public struct SubjectRoutes: RouteGroup {
                 }
             }
         }
+    }
+
+    /// An agent's errors reach its namespace and the subscribers without one, if either of the two has published them.
+    private static func audiences(of request: RoutedRequest) async throws -> [String?] {
+        let (subject, namespace, errors) = (try request.name(), try await request.storeNamespace(), "mesh.errors.")
+        guard subject.hasPrefix(errors), let namespaces = request.policy.namespaces,
+            let home = namespaces.namespace(of: AgentCatalog.key(of: String(subject.dropFirst(errors.count)))),
+            namespace ?? home == home, (namespaces.mesh as? any PartitionedMesh)?.usesPartitionKeys == true
+        else { return [namespace] }
+        return [home, nil]
     }
 }
 

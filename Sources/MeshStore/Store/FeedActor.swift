@@ -1,7 +1,7 @@
 internal import MeshAPI
 internal import MeshCore
 
-/// Keeps the latest changes of the key-value store while a node watches it.
+/// Keeps the latest changes of one namespace's key-value store while a node watches it.
 struct FeedActor: CommandActor {
     enum Command: Codable, Sendable {
         /// The changed `StoreEntry` follows.
@@ -19,7 +19,6 @@ struct FeedActor: CommandActor {
         var watchers: [String: UInt64] = [:]
     }
 
-    static let path = SystemPath.feed("kv")
     static let lease = Duration.seconds(90)
     private static let changesMax = 1_000
     private static let key = "feed"

@@ -22,6 +22,8 @@ public final class Subjects: MeshService {
         var headers: [String: String]
         /// Nil for the plain subscribers.
         var group: String?
+        /// Only the subscribers of this namespace get it; nil stands for those without one.
+        var namespace: String?
     }
 
     private struct MessageView: Encodable {
@@ -34,10 +36,12 @@ public final class Subjects: MeshService {
     private final class Subscriber: Sendable {
         let pattern: NamePattern
         let group: String?
+        let namespace: String?
         let queue: MessageQueue
         let dropped = Atomic(0)
 
-        init(pattern: NamePattern, group: String?, bytesMax: Int) {
+        init(pattern: NamePattern, group: String?, namespace: String?, bytesMax: Int) {
+            self.namespace = namespace
             self.pattern = pattern
             self.group = group
             self.queue = MessageQueue(bytesMax: bytesMax)
@@ -58,32 +62,37 @@ public final class Subjects: MeshService {
     }
 
     /// Returns when the message is in the subscribers' buffers, so one publisher's messages keep their order.
-    public func publish(_ subject: String, _ payload: [UInt8], headers: [String: String] = [:]) async throws {
+    public func publish(
+        _ subject: String, _ payload: [UInt8], headers: [String: String] = [:], in namespace: String? = nil
+    ) async throws {
         try NamePattern.checkName(subject, as: "subject")
         try await self.mesh.requireExtensions()
-        let head = Head(subject: subject, headers: headers)
+        let head = Head(subject: subject, headers: headers, namespace: namespace)
         var candidates: [String: [NodeID]] = [:]
         for (node, groups) in await self.offer(payload, self.mesh.members.map { ($0, head) }) {
             for (group, count) in groups { candidates[group, default: []] += repeatElement(node, count: count) }
         }
         let chosen = candidates.compactMap { group, nodes in
-            nodes.randomElement().map { ($0, Head(subject: subject, headers: headers, group: group)) }
+            nodes.randomElement().map {
+                ($0, Head(subject: subject, headers: headers, group: group, namespace: namespace))
+            }
         }
         _ = await self.offer(payload, chosen)
     }
 
     /// Publishes to this node's subscribers only, for news that every node learns by itself.
-    public func publishLocally(_ subject: String, _ payload: [UInt8]) {
-        for group in self.deliver(Head(subject: subject, headers: [:]), payload).keys {
-            _ = self.deliver(Head(subject: subject, headers: [:], group: group), payload)
+    public func publishLocally(_ subject: String, _ payload: [UInt8], in namespace: String? = nil) {
+        for group in self.deliver(Head(subject: subject, headers: [:], namespace: namespace), payload).keys {
+            _ = self.deliver(Head(subject: subject, headers: [:], group: group, namespace: namespace), payload)
         }
     }
 
     /// Delivers until the task is cancelled. Of the subscribers with the same `group`, one gets each message.
     public func subscribe(
-        to pattern: NamePattern, group: String? = nil, _ deliver: (Delivery) async throws -> Void
+        to pattern: NamePattern, group: String? = nil, in namespace: String? = nil,
+        _ deliver: (Delivery) async throws -> Void
     ) async throws {
-        let subscriber = Subscriber(pattern: pattern, group: group, bytesMax: self.bufferBytesMax)
+        let subscriber = Subscriber(pattern: pattern, group: group, namespace: namespace, bytesMax: self.bufferBytesMax)
         self.subscribers.withLock { $0.append(subscriber) }
         defer { self.subscribers.withLock { $0.removeAll { $0 === subscriber } } }
         try await deliver(.ready)
@@ -123,7 +132,9 @@ public final class Subjects: MeshService {
 
     /// Returns how many matching subscribers each queue group has on this node.
     private func deliver(_ head: Head, _ payload: [UInt8]) -> [String: Int] {
-        let matching = self.subscribers.withLock { $0 }.filter { $0.pattern.matches(head.subject) }
+        let matching = self.subscribers.withLock { $0 }.filter {
+            $0.namespace == head.namespace && $0.pattern.matches(head.subject)
+        }
         var receivers = matching.filter { $0.group == head.group }
         if head.group != nil { receivers = receivers.randomElement().map { [$0] } ?? [] }
         if !receivers.isEmpty {

@@ -11,10 +11,21 @@ public struct WorkerActorSpec: Codable, Sendable {
     public var name: String
     /// The `kind: Worker` that registered it.
     public var worker: String?
+    /// Of the key that registered it. Only callers and actors of this namespace, or without one, reach it.
+    public var namespace: String?
 
     public init(name: String, worker: String?) {
         self.name = name
         self.worker = worker
+    }
+}
+
+extension WorkerActorSpec {
+    fileprivate init?(_ definition: ActorDefinition) {
+        guard case .named(Self.kind, let bytes) = definition.handler,
+            let spec = try? JSON.decode(Self.self, from: bytes)
+        else { return nil }
+        self = spec
     }
 }
 
@@ -28,14 +39,16 @@ struct WorkerActors: ActorHandlers {
     func withHandler(
         for path: ActorPath, definition: ActorDefinition, _ turns: (any ActorHandler) async -> Void
     ) async throws(HandlerStartError) {
-        guard case .named(_, let bytes) = definition.handler,
-            let spec = try? JSON.decode(WorkerActorSpec.self, from: bytes)
-        else { throw HandlerStartError("no worker has defined \(path)") }
+        guard let spec = WorkerActorSpec(definition) else { throw HandlerStartError("no worker has defined \(path)") }
         let keepsWaiting: (Duration) -> Bool = { $0 < Self.waitMax }
         do {
             try await self.hub.withChannel(to: .actor(spec.name), keepsWaiting: keepsWaiting) { channel in
                 try await channel.send(JSON.encode(["type": "activate", "actor": spec.name, "path": path.description]))
-                let activation = WorkerActivation(channel)
+                let activation = WorkerActivation(channel) { [mesh = self.hub.mesh] path in
+                    guard let namespace = spec.namespace else { return true }
+                    return mesh.allDefinitions.resolve(path)?.definition.flatMap(WorkerActorSpec.init)?.namespace
+                        == namespace
+                }
                 let reader = Task { await activation.read() }
                 defer { reader.cancel() }
                 await turns(activation)
@@ -63,11 +76,15 @@ private final class WorkerActivation: ActorHandler {
     }
 
     private let channel: WorkerChannel
+    /// Whether the actor's namespace lets it send to a path.
+    private let reaches: @Sendable (ActorPath) -> Bool
     private let state = Mutex(State())
     private let answers = MessageQueue()
     private let ended = MessageQueue()
 
-    init(_ channel: WorkerChannel) { self.channel = channel }
+    init(_ channel: WorkerChannel, reaches: @escaping @Sendable (ActorPath) -> Bool) {
+        (self.channel, self.reaches) = (channel, reaches)
+    }
 
     func read() async {
         while let frame = try? await self.channel.incoming.receive(countMax: 1).first {
@@ -116,6 +133,11 @@ private final class WorkerActivation: ActorHandler {
             self.state.withLock { $0.known = nil }
             throw .refused(
                 MeshError(.handlerFailed, "only an admin's worker may send to \(sending.path)", accepted: .yes))
+        }
+        if let sending = answer.turn.sendings.first(where: { !self.reaches($0.path) }) {
+            self.state.withLock { $0.known = nil }
+            throw .refused(
+                MeshError(.handlerFailed, "the namespace of \(path) has no actor at \(sending.path)", accepted: .yes))
         }
         for (key, value) in changes { (state[key], values[key]) = (value, value) }
         self.state.withLock { $0.known = values }

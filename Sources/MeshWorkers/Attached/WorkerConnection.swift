@@ -33,13 +33,14 @@ final class WorkerConnection: Sendable {
     private let hub: WorkerHub
     private let socket: any WorkerSocket
     private let isRestricted: Bool
+    private let namespace: String?
     private let number: Int
     private let state = Mutex(State())
     private let closing = MessageQueue()
     private let greeting = AsyncStream.makeStream(of: WorkerHello.self)
 
-    init(hub: WorkerHub, socket: any WorkerSocket, isRestricted: Bool) {
-        self.isRestricted = isRestricted
+    init(hub: WorkerHub, socket: any WorkerSocket, isRestricted: Bool, namespace: String? = nil) {
+        (self.isRestricted, self.namespace) = (isRestricted, namespace)
         self.hub = hub
         self.socket = socket
         self.number = hub.nextNumber()
@@ -243,7 +244,7 @@ final class WorkerConnection: Sendable {
             instance: hello.instance, worker: hello.worker.map { String($0.prefix(64)) }, node: self.node,
             slots: hello.slots ?? 64, agents: agents, actors: actors,
             inactive: agents.filter((hello.inactive ?? []).contains))
-        view.versions = self.versions
+        (view.versions, view.namespace) = (self.versions, self.namespace)
         // Other nodes hear first, so that a call through any of them finds the worker once it was welcomed.
         var announced = view
         announced.busy = view.slots

@@ -56,12 +56,14 @@ extension WorkerHub {
     ///
     /// - Parameters:
     ///   - isRestricted: the worker's actors may send no message to a path below `/meshnode/`.
+    ///   - namespace: that of the worker's key.
     ///   - register: checks and stores the contracts.
     public func serve(
-        _ socket: any WorkerSocket, isRestricted: Bool = false,
+        _ socket: any WorkerSocket, isRestricted: Bool = false, namespace: String? = nil,
         register: @escaping @Sendable (WorkerHello) async throws -> Void
     ) async {
-        await WorkerConnection(hub: self, socket: socket, isRestricted: isRestricted).run(.attach(register))
+        await WorkerConnection(hub: self, socket: socket, isRestricted: isRestricted, namespace: namespace).run(
+            .attach(register))
     }
 
     /// Calls `check` once the worker has greeted, and then closes the connection.

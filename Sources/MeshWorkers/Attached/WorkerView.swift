@@ -24,6 +24,8 @@ public struct WorkerView: Codable, Hashable, Sendable {
     public var worker: String?
     /// The name of the node that it is attached to.
     public var node: String
+    /// That of its key.
+    public var namespace: String?
     public var slots: Int
     /// Slots in use.
     public var busy = 0

@@ -16,29 +16,36 @@ struct APIKeyCreateCommand: FolderCommand {
         commandName: "create", abstract: "Create a key, and print its secret once.",
         discussion: """
             An observer reads the mesh and all runs. An invoker calls agents, and sees its own runs. A worker also \
-            serves agents, and uses actors and shared state. An admin may do everything.
+            serves agents, and uses actors and shared state. An admin may do everything. An approver only answers \
+            questions. With --namespace, each role reaches only what is in that namespace.
             """)
 
     @Argument(help: "The key's name, which owns its runs and sessions.") var name: String
-    @Option(help: "observer, invoker, worker or admin.") var role = "invoker"
+    @Option(help: "approver, observer, invoker, worker or admin.") var role = "invoker"
+    @Option(help: ArgumentHelp("The only namespace that the key reaches.", valueName: "NAME")) var namespace: String?
     @Option(
         help: ArgumentHelp("Only these agents and models, with * for any text; may be repeated.", valueName: "PATTERN"))
     var agents: [String] = []
     @Option(help: ArgumentHelp("On each node.", valueName: "COUNT")) var requestsPerMinute: Int?
+    @Option(help: ArgumentHelp("On all nodes together.", valueName: "COUNT")) var meshRequestsPerMinute: Int?
     @Option(help: ArgumentHelp("Model tokens, in the whole mesh.", valueName: "COUNT")) var tokensPerDay: Int?
+    @Option(help: ArgumentHelp("The same for each end user.", valueName: "COUNT")) var userTokensPerDay: Int?
     @Option(help: ArgumentHelp("The key's lifetime, such as 90d.", valueName: "DURATION")) var expires: String?
-    @Flag(help: "Replace the secret and all settings of an existing key.") var replace = false
+    @Flag(help: "Replace the secret and all settings of an existing key, and keep its runs and sessions.") var replace =
+        false
     @OptionGroup var client: ClientOptions
     @OptionGroup var folder: FolderOptions
 
     func run() async throws {
         guard let role = Caller.Role(rawValue: self.role) else {
-            throw CommandFailure("--role: '\(self.role)' is not observer, invoker, worker or admin", status: .usage)
+            throw CommandFailure(
+                "--role: '\(self.role)' is not approver, observer, invoker, worker or admin", status: .usage)
         }
         var request = APIKeyRequest(name: self.name, role: role)
         request.agents = self.agents.isEmpty ? nil : self.agents.flatMap { $0.split(separator: ",").map(String.init) }
         (request.requestsPerMinute, request.tokensPerDay) = (self.requestsPerMinute, self.tokensPerDay)
-        request.replace = self.replace
+        (request.meshRequestsPerMinute, request.userTokensPerDay) = (self.meshRequestsPerMinute, self.userTokensPerDay)
+        (request.namespace, request.replace) = (self.namespace, self.replace)
         do {
             request.expiresInSeconds = try self.expires.map { Int(try Duration(parsing: $0).components.seconds) }
         } catch { throw CommandFailure("--expires: \(error)", status: .usage) }
@@ -47,13 +54,25 @@ struct APIKeyCreateCommand: FolderCommand {
         }
         try self.output.show(bytes) {
             printLine(printable(key.key ?? ""))
+            let rates = [
+                key.requestsPerMinute.map { "\($0) requests per minute" },
+                key.meshRequestsPerMinute.map { "\($0) requests per minute in the mesh" },
+            ].compactMap(\.self)
+            let budgets = [
+                key.tokensPerDay.map { "\($0) tokens per day" },
+                key.userTokensPerDay.map { "\($0) tokens per day for each end user" },
+            ].compactMap(\.self)
+            let agents = key.agents?.joined(separator: ", ") ?? "all agents"
             let terms = [
-                key.agents?.joined(separator: ", ") ?? "all agents",
-                key.requestsPerMinute.map { "\($0) requests per minute" } ?? "no rate limit",
-                key.tokensPerDay.map { "\($0) tokens per day" } ?? "no budget",
+                agents + (key.namespace.map { " in the namespace \($0)" } ?? ""),
+                rates.isEmpty ? "no rate limit" : rates.joined(separator: ", "),
+                budgets.isEmpty ? "no budget" : budgets.joined(separator: ", "),
                 key.expires.map { "expires \($0)" } ?? "no expiry",
             ]
             warn(raw: printable("Created the \(role.rawValue) key \(key.name): \(terms.joined(separator: "; "))."))
+            if let owner = key.owner, owner != key.name, !self.replace {
+                warn(raw: printable("It has none of the earlier key's runs or sessions, and owns its own as \(owner)."))
+            }
             warn(raw: "Its secret cannot be shown again.")
         }
     }
@@ -73,16 +92,22 @@ struct APIKeyListCommand: FolderCommand {
             guard !list.keys.isEmpty else {
                 return warn(raw: "There are no API keys; 'meshnode apikey create NAME' adds one.")
             }
-            var table = Table([
-                .left("NAME"), .left("ROLE"), .left("STATUS"), .flexible("AGENTS", min: 8), .right("REQUESTS/MIN"),
-                .right("TOKENS/DAY"), .left("EXPIRES"),
-            ])
+            let hasNamespaces = list.keys.contains { $0.namespace != nil }
+            var table = Table(
+                [
+                    .left("NAME"), .left("ROLE"), .left("STATUS"), .flexible("AGENTS", min: 8), .right("REQUESTS/MIN"),
+                    .right("TOKENS/DAY"), .left("EXPIRES"),
+                ] + (hasNamespaces ? [.left("NAMESPACE")] : []))
             for key in list.keys {
-                let limits = [key.requestsPerMinute, key.tokensPerDay].map { $0.map { String($0) } ?? "-" }
-                table.add([
-                    key.name, key.role.rawValue, key.status.rawValue, key.agents?.joined(separator: ",") ?? "*",
-                    limits[0], limits[1], key.expires.map { "\($0.prefix(16))Z" } ?? "never",
-                ])
+                let limits = [
+                    [key.requestsPerMinute.map { "\($0)" }, key.meshRequestsPerMinute.map { "\($0)/mesh" }],
+                    [key.tokensPerDay.map { "\($0)" }, key.userTokensPerDay.map { "\($0)/user" }],
+                ].map { $0.compactMap(\.self).joined(separator: ",") }.map { $0.isEmpty ? "-" : $0 }
+                table.add(
+                    [
+                        key.name, key.role.rawValue, key.status.rawValue, key.agents?.joined(separator: ",") ?? "*",
+                        limits[0], limits[1], key.expires.map { "\($0.prefix(16))Z" } ?? "never",
+                    ] + (hasNamespaces ? [key.namespace ?? "-"] : []))
             }
             printLine(table.text(width: Terminal.width, color: Terminal.hasColor))
         }

@@ -1,0 +1,126 @@
+internal import MeshAPI
+package import MeshCore
+internal import MeshModels
+
+/// Checks the definitions that a caller with a namespace applies, and makes them that namespace's.
+package struct TeamDefinitions: Sendable {
+    private let namespace: String
+    private let namespaces: Namespaces
+
+    package init(of namespace: String, _ namespaces: Namespaces) {
+        (self.namespace, self.namespaces) = (namespace, namespaces)
+    }
+
+    package func adopting(_ definitions: [ActorDefinition]) async throws -> [ActorDefinition] {
+        var adopted: [ActorDefinition] = []
+        for definition in definitions {
+            adopted.append(try self.adopting(definition))
+            try await self.namespaces.checkMayDefine(definition, in: self.namespace)
+            try self.checkReferences(of: definition)
+        }
+        return adopted
+    }
+
+    /// About the agents that it calls in vain. The general warnings cover those that do not exist.
+    package func warnings(for definition: ActorDefinition) -> [String] {
+        let functions = (AgentSpec(definition)?.tools ?? []).compactMap { tool -> String? in
+            if case .function(let name, _) = tool.action { name } else { nil }
+        }
+        let callees = (AgentSpec(definition)?.callees ?? FlowSpec(definition)?.callees ?? []) + functions
+        return Set(callees).sorted().filter { self.isClosed(AgentCatalog.key(of: $0)) }.map {
+            "it calls the agent '\($0)', which is outside the namespace; such a call fails until an admin shares it"
+        }
+    }
+
+    private func adopting(_ definition: ActorDefinition) throws -> ActorDefinition {
+        guard let fields = TeamFields.kinds[definition.kind], var document = definition.json?.object else {
+            throw self.refusal(of: definition, "the kind \(definition.kind)")
+        }
+        if let field = fields.violation(in: .object(document)) { throw self.refusal(of: definition, field) }
+        if let tool = Self.builtins(of: definition).first(where: { !TeamFields.builtins.contains($0) }) {
+            throw self.refusal(of: definition, "the built-in tool \(tool)")
+        }
+        // Some providers have a default variable for their key.
+        if let key = try Self.models(of: definition).flatMap(\.keys).first {
+            throw self.refusal(of: definition, "a model whose key is in \(key)")
+        }
+        if var metadata = document["metadata"]?.object {
+            if let stated = metadata["namespace"]?.string, stated != self.namespace {
+                throw self.refusal(of: definition, "metadata.namespace: \(stated)", hint: "leave it out")
+            }
+            metadata["namespace"] = .string(self.namespace)
+            document["metadata"] = .object(metadata)
+        }
+        var adopted = definition
+        adopted.handler = .named(kind: definition.kind, spec: JSON.encode(JSONValue.object(document)))
+        try adopted.assign(to: self.namespace)
+        return adopted
+    }
+
+    /// Runs check these again, since shares and pipelines change.
+    private func checkReferences(of definition: ActorDefinition) throws {
+        for model in try Self.models(of: definition).flatMap(\.served)
+        where !self.namespaces.isOpen(Namespaces.key(ofModel: model), to: self.namespace) {
+            throw self.refusal(
+                of: definition, "the served model '\(model)'",
+                hint: "an admin shares one with a definition of kind: Share")
+        }
+        let scheduled = definition.json?["agent"]?.string.map { [AgentCatalog.key(of: $0)] } ?? []
+        for key in (AgentSpec(definition)?.needs ?? []) + scheduled where self.isClosed(key) {
+            throw self.refusal(of: definition, key, hint: "it is outside the namespace")
+        }
+    }
+
+    private func isClosed(_ key: String) -> Bool {
+        self.namespaces.mesh.definition(named: key) != nil && !self.namespaces.isOpen(key, to: self.namespace)
+    }
+
+    private static func models(of definition: ActorDefinition) throws -> [ModelReferences] {
+        try AgentSpec(definition)?.modelReferences ?? RAGSpec.read(definition).map { [$0.embeddings.references] } ?? []
+    }
+
+    private static func builtins(of definition: ActorDefinition) -> [String] {
+        let tools = (definition.json?["spec"]?["tools"]?.array ?? []).filter { $0["type"] == "builtin" }
+        let named = tools.compactMap { $0["builtin"]?.string ?? $0["name"]?.string }
+        var steps = AgentSpec(definition)?.chain?.workflow.calls.map(\.callee) ?? []
+        switch FlowSpec(definition)?.body {
+        case .flow(let flow): steps.append(flow)
+        case .workflow(let workflow): steps += workflow.calls.map(\.callee)
+        case nil: break
+        }
+        return named + steps.flatMap(\.builtins)
+    }
+
+    private func refusal(
+        of definition: ActorDefinition, _ what: String,
+        hint: String =
+            "a team's definitions run no programs on a node and read neither its environment nor its files; ask an admin to apply it"
+    ) -> AccessError {
+        let name = ActorDefinition.name(inKey: definition.name)
+        return AccessError(
+            .forbidden, "\(name): the namespace \(self.namespace) may not use \(printable(String(what.prefix(200))))",
+            hint: hint)
+    }
+}
+
+extension Flow {
+    fileprivate var builtins: [String] {
+        guard case .tool(let name) = self else { return self.parts.flatMap(\.builtins) }
+        return ToolSpec.builtin(named: name) == nil ? [] : [name]
+    }
+}
+
+extension AgentSpec {
+    fileprivate var modelReferences: [ModelReferences] {
+        [self.model.references] + [self.memory.semantic?.embeddings.references].compactMap(\.self)
+    }
+
+    /// See `Agent.needs`.
+    var needs: [String] {
+        let ofTools = self.tools.map { tool -> String? in
+            if case .builtin(let builtin) = tool.action { builtin.pipeline } else { nil }
+        }
+        let pipelines = (ofTools + [self.memory.knowledge?.pipeline]).compactMap { $0.map(RAGSpec.key) }
+        return pipelines + self.modelReferences.flatMap(\.served).map(Namespaces.key)
+    }
+}

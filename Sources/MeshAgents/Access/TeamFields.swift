@@ -1,0 +1,119 @@
+internal import MeshAPI
+
+/// The fields that a definition may have if a caller with a namespace applies it.
+///
+/// A field is listed only if it runs no program on a node, and reads neither the node's environment nor its files. What
+/// is not listed is refused, so a new field is closed to teams until somebody has looked at it.
+indirect enum TeamFields: Sendable {
+    /// Any value: it is data, such as a schema or a template.
+    case any
+    /// Texts in which no variable of the daemon is named.
+    case withoutVariables
+    case oneOf([String])
+    case object([String: TeamFields])
+    /// A list, or a mapping whose keys are the author's.
+    case each(TeamFields)
+
+    static let builtins = [
+        "cache_store", "datetime_now", "graphql_query", "http_request", "json_transform", "rag_ingest", "rag_query",
+        "send_webhook", "text_summarize", "web_scrape", "wikipedia",
+    ]
+
+    /// By kind. A schedule is stored without its `apiVersion`, `kind` and `metadata`.
+    static let kinds: [String: TeamFields] = [
+        AgentDefinitions.kind: .document(.agent), FlowSpec.kind: .document(.flow),
+        FlowSpec.workflowKind: .document(.flow), RAGSpec.kind: .document(.pipeline),
+        "Schedule": .fields(
+            "agent input context session labels priority user budget cron every_ms timezone catch_up_ms overlap"),
+    ]
+
+    /// The path of the first field that is not allowed.
+    func violation(in value: JSONValue, at path: String = "") -> String? {
+        guard value != .null else { return nil }
+        func below(_ key: String) -> String { path.isEmpty ? key : path + "." + key }
+        switch self {
+        case .any: return nil
+        case .withoutVariables:
+            return (value.object?.values ?? [value]).contains { $0.text.contains("${") }
+                ? path + " with a variable" : nil
+        case .oneOf(let allowed): return allowed.contains(value.text) ? nil : "\(path): \(value.text)"
+        case .object(let fields):
+            // The type says more than any of the fields that come with it.
+            let members = Array(value.object ?? [:])
+            let ordered = members.filter { $0.key == "type" } + members.filter { $0.key != "type" }
+            return ordered.compactMap { key, member -> String? in
+                guard let rule = fields[key] else { return member == .null ? nil : below(key) }
+                return rule.violation(in: member, at: below(key))
+            }.first
+        case .each(let rule):
+            let elements = (value.array ?? []).enumerated().map { ("\(path)[\($0)]", $1) }
+            let members = (value.object ?? [:]).map { (below($0.key), $0.value) }
+            return (elements + members).compactMap { rule.violation(in: $1, at: $0) }.first
+        }
+    }
+
+    /// `plain` names the fields that take any value.
+    private static func fields(_ plain: String, _ others: [String: TeamFields] = [:]) -> TeamFields {
+        .object(plain.split(separator: " ").reduce(into: others) { $0[String($1)] = .any })
+    }
+
+    private static func document(_ spec: TeamFields) -> TeamFields {
+        .fields("apiVersion kind", ["metadata": .fields("name namespace labels version description"), "spec": spec])
+    }
+
+    private static let contract = "input_schema output_schema max_concurrency hold_slot mcp requires prefers"
+
+    /// Steps only call agents and tools, and `TeamDefinitions` checks the tools.
+    private static let flow = fields(contract + " description timeout_seconds flow steps trigger")
+
+    private static let agent = fields(
+        contract + " chain",
+        [
+            "identity": .fields("description display_name avatar"), "prompts": .fields("system"),
+            "orchestration": .fields("pattern stages role_map max_iterations max_repairs timeout_seconds"),
+            "model": .object([
+                "primary": .model, "fallback": .model, "routing": .fields("strategy health_check_interval"),
+                "default": .models, "roles": .each(.models),
+            ]),
+            "tools": .each(.tool), "permissions": .fields("allowed_actions denied_actions"),
+            "guardrails": .object(["input": .each(.guardrail), "output": .each(.guardrail)]),
+            "knowledge": .fields("pipeline top_k"),
+            "memory": .object([
+                "conversational": .fields("backend max_turns ttl strategy keep_turns summarize_after max_tokens"),
+                "episodic": .fields("backend recall scope"),
+                "semantic": .fields(
+                    "similarity_threshold max_results scope", ["backend": .store, "embeddings": .embeddings]),
+            ]),
+        ])
+
+    private static let pipeline = object([
+        "chunking": .fields("strategy chunk_size overlap separators"), "embeddings": .embeddings,
+        "vector_store": .fields("collection", ["backend": .store]), "retrieval": .fields("top_k similarity_threshold"),
+    ])
+
+    /// An external store has collections that the mesh cannot keep apart.
+    private static let store = oneOf(["mesh"])
+
+    private static let models = fields("strategy", ["candidates": .each(.model)])
+
+    private static let model = fields(
+        "provider source model parameters temperature max_tokens timeout max_retries price capabilities circuit_breaker",
+        ["endpoint": .withoutVariables])
+
+    private static let embeddings = fields(
+        "provider model dimension timeout max_retries", ["endpoint": .withoutVariables])
+
+    private static let tool = fields(
+        "name description parameters timeout once rate_limit requires_approval approval_timeout approvers exclude_owner "
+            + "agent context_transform function pipeline tools",
+        [
+            "type": .oneOf(["a2a", "agent", "builtin", "client", "function", "mcp_http", "mcp_sse", "rag", "webhook"]),
+            "builtin": .oneOf(builtins), "url": .withoutVariables, "headers": .withoutVariables,
+            "config": .fields("pipeline ttl max_response_bytes"),
+        ])
+
+    private static let guardrail = fields(
+        "type action message classifier entities names blocked_topics forbidden_topics allowed_topics blocked_patterns "
+            + "forbidden_keywords max_chars max_characters max_tokens_per_turn max_cost_per_turn max_cost_per_session "
+            + "max_tokens_per_session")
+}

@@ -1,0 +1,120 @@
+internal import MeshAPI
+internal import MeshCore
+
+// What a caller with a namespace reaches, and what its runs reach.
+//
+// A run is limited to a namespace (`RunTags.reach`) if its caller has one, or if a team has written its code. An agent
+// that an admin has written and shared also reaches its own namespace, since it could not work otherwise.
+extension AgentService {
+    /// The variable that marks a call as a hop of an Asya route, which the run's input can name.
+    private static let routeVariable = "asya"
+
+    /// Of the node's mesh, also in an ephemeral run.
+    package var namespaces: Namespaces { Namespaces(self.budgets.actors.mesh) }
+
+    /// Whether the caller's patterns and namespace admit the agent or flow.
+    public func mayUse(_ agent: String) -> Bool {
+        guard self.caller.mayUse(agent) else { return false }
+        guard let namespace = self.caller.namespace else { return true }
+        let key = AgentCatalog.key(of: agent)
+        if self.namespaces.isOpen(key, to: namespace) { return true }
+        return self.adminsAgent.map { self.isOpen(key, besides: $0) } ?? false
+    }
+
+    /// The same for a served model.
+    public func mayUse(model: String) -> Bool {
+        guard self.caller.mayUse(model) else { return false }
+        guard let namespace = self.caller.namespace else { return true }
+        return self.mayUse(resource: Namespaces.key(ofModel: model), in: namespace, from: self.adminsAgent)
+    }
+
+    /// Nil if the agent has none, or does not exist.
+    public func namespace(of agent: String) -> String? { self.namespaces.namespace(of: AgentCatalog.key(of: agent)) }
+
+    /// The service for the runs of a schedule, which is limited if a team has applied the schedule.
+    package func forSchedule(_ name: String) -> AgentService {
+        var service = self
+        service.caller.namespace = self.namespaces.mesh.definition(named: "schedule/" + name)?.team
+        return service
+    }
+
+    /// A row of usage is in the namespace of its API key, or else in that of its agent.
+    func maySee(usageOf agent: String, owner: String?) -> Bool {
+        guard self.caller.maySee(runOf: agent, owner: owner) else { return false }
+        guard let namespace = self.caller.namespace, self.caller.seesOthers else { return true }
+        return owner.flatMap(self.namespaces.namespace(ofOwner:)) ?? self.namespace(of: agent) == namespace
+    }
+
+    /// Adds what the caller and the agent determine. Throws if the run would leave its namespace.
+    func completing(_ given: RunTags?, of start: RunStart, for agent: Agent) throws -> RunTags? {
+        let key = AgentCatalog.key(of: start.agent)
+        let definition = start.spec == nil ? self.namespaces.mesh.definition(named: key) : nil
+        var tags = given ?? RunTags()
+        tags.userTokensPerDay = self.caller.userTokensPerDay
+        tags.namespace = self.caller.namespace ?? agent.contract.namespace
+        tags.reach = definition?.team ?? self.caller.namespace
+        if let origin = self.caller.run?.namespace, start.variables[Self.routeVariable] != nil,
+            !self.namespaces.isOpen(key, to: origin)
+        {
+            throw MeshError.noAgent(start.agent)
+        }
+        if let reach = tags.reach {
+            let author = definition?.team == nil ? definition : nil
+            for need in agent.needs where !self.mayUse(resource: need, in: reach, from: author) {
+                throw AccessError(
+                    .forbidden, "\(start.agent) uses \(need), which the namespace \(reach) does not have",
+                    hint: "apply a pipeline in that namespace; an admin shares a model with a definition of kind: Share"
+                )
+            }
+        }
+        return tags == RunTags() ? nil : tags
+    }
+
+    /// The agent whose run is calling, unless a team has written it.
+    var adminsAgent: ActorDefinition? {
+        let definition = self.caller.run.flatMap {
+            self.namespaces.mesh.definition(named: AgentCatalog.key(of: $0.agent))
+        }
+        return definition?.team == nil ? definition : nil
+    }
+
+    private func isOpen(_ key: String, besides agent: ActorDefinition) -> Bool {
+        agent.namespace.map { self.namespaces.isOpen(key, to: $0) } ?? (self.namespaces.namespace(of: key) == nil)
+    }
+
+    /// For a model or a pipeline. An admin's agent may also use those without a namespace.
+    private func mayUse(resource key: String, in namespace: String, from adminsAgent: ActorDefinition?) -> Bool {
+        if self.namespaces.isOpen(key, to: namespace) { return true }
+        return adminsAgent.map { self.namespaces.namespace(of: key) == nil || self.isOpen(key, besides: $0) } ?? false
+    }
+}
+
+extension Engine {
+    /// For what a run starts: it has the run's owner and limits, but not that owner's patterns.
+    func caller(ownerOf record: RunRecord) -> Caller {
+        var caller = Caller(id: record.owner, role: .admin, tokensPerDay: record.tokensPerDay)
+        caller.userTokensPerDay = record.tags?.userTokensPerDay
+        // A team's worker may have begun to serve the agent after the run started.
+        caller.namespace = self.mesh.definition(named: AgentCatalog.key(of: record.agent))?.team ?? record.tags?.reach
+        if caller.namespace != nil { caller.run = (record.agent, record.tags?.namespace) }
+        return caller
+    }
+}
+
+extension RunRequest {
+    /// Takes the tags of the run that this one descends from, retries or continues, but keeps its own reach.
+    mutating func inherit(_ earlier: RunTags?) {
+        var tags = earlier ?? RunTags()
+        if tags.reach == nil { tags.namespace = self.tags?.reach ?? tags.namespace ?? self.tags?.namespace }
+        tags.reach = self.tags?.reach
+        self.tags = tags == RunTags() ? nil : tags
+    }
+}
+
+extension MeshError {
+    /// For an agent that the caller may not use, whether or not it exists.
+    static func noAgent(_ name: String) -> MeshError {
+        MeshError(
+            .notFound, "there is no agent '\(name.prefix(64))'", hint: "'meshnode agents' lists those that you may use")
+    }
+}

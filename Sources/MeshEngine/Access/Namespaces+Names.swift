@@ -1,0 +1,101 @@
+internal import MeshAPI
+package import MeshCore
+
+// Names are unique in the mesh, and data outlives its definition: documents, files, open runs and the state of actors.
+// So a namespace gets only a name that was never used, or that it has had last.
+extension Namespaces {
+    /// Of the definitions that record which namespace had a name when it was deleted.
+    package static let reservationKind = "Reservation"
+    private static let actorPagesMax = 16
+
+    private struct Reservation: Codable {
+        var namespace: String
+        var path: String
+        /// Of the deletion.
+        var version: UInt64
+
+        private enum CodingKeys: String, CodingKey { case namespace, path, version }
+
+        static func key(for key: String) -> String { "reserved-" + (key.contains("/") ? key : "actor/" + key) }
+    }
+
+    /// Throws unless the definition's name, and an actor's path, are free or the namespace's own.
+    package func checkMayDefine(_ definition: ActorDefinition, in namespace: String) async throws {
+        let (table, name) = (self.mesh.allDefinitions, ActorDefinition.name(inKey: definition.name))
+        let known = table[definition.name]
+        if let existing = known?.definition, existing.namespace != namespace {
+            throw MeshError(
+                .conflict, "the name '\(name)' is taken outside the namespace \(namespace)",
+                hint: "names are unique in the mesh; choose another, such as \(namespace)-\(name)")
+        }
+        if let known, known.definition == nil, self.reservation(of: known)?.namespace != namespace {
+            throw MeshError(
+                .conflict, "the name '\(name)' was used outside the namespace \(namespace), and its data may remain",
+                hint: "choose another, or ask an admin to apply it once with metadata.namespace: \(namespace)")
+        }
+        if definition.name.hasPrefix("schedule/") {
+            if known == nil { try await self.checkHasNoData(PathPattern("/meshnode/" + definition.name)) }
+        } else if !definition.name.contains("/"), known?.definition?.path != definition.path {
+            try self.checkIsFree(definition.path, in: namespace, table)
+            let isReturning = known.flatMap(self.reservation(of:))?.path == definition.path.description
+            if !isReturning { try await self.checkHasNoData(definition.path) }
+        }
+    }
+
+    /// What to apply before a definition is deleted, so that its namespace can use the name again.
+    package func reservation(for key: String, deletedBy caller: Caller) throws -> ActorDefinition? {
+        guard let applied = self.mesh.allDefinitions[key], let definition = applied.definition,
+            let namespace = definition.team ?? caller.namespace
+        else { return nil }
+        let name = Reservation.key(for: key)
+        let spec = Reservation(namespace: namespace, path: definition.path.description, version: applied.version + 1)
+        return ActorDefinition(
+            name: name, path: try PathPattern("/meshnode/" + name),
+            handler: .named(kind: Self.reservationKind, spec: JSON.encode(spec)), source: "")
+    }
+
+    private func reservation(of deleted: AppliedDefinition) -> Reservation? {
+        guard case .named(_, let spec)? = self.mesh.definition(named: Reservation.key(for: deleted.name))?.handler,
+            let reservation = try? JSON.decode(Reservation.self, from: spec), reservation.version == deleted.version
+        else { return nil }
+        return reservation
+    }
+
+    /// The more specific of two patterns would get the other's messages.
+    private func checkIsFree(_ path: PathPattern, in namespace: String, _ table: DefinitionTable) throws(MeshError) {
+        guard path.literalPrefix > 0 else {
+            throw MeshError(
+                .invalidArgument, "in a namespace, the path \(path) cannot begin with a placeholder",
+                hint: "put a word before it, such as /\(namespace)")
+        }
+        for other in table.entries.compactMap(\.definition) where other.path.overlaps(path) && other.team != namespace {
+            throw MeshError(
+                .conflict, "the path \(path) overlaps that of an actor outside the namespace \(namespace)",
+                hint: "choose another, such as /\(namespace)\(path)")
+        }
+    }
+
+    private func checkHasNoData(_ pattern: PathPattern) async throws {
+        guard let actors = self.mesh as? any ActorAdministration else { return }
+        var cursor: String?
+        for _ in 0..<Self.actorPagesMax {
+            let page = try await actors.storedActors(prefix: pattern.prefix, after: cursor)
+            if page.actors.contains(where: { (try? ActorPath($0.path)).map(pattern.matches) != false }) { break }
+            guard page.next != nil else { return }
+            cursor = page.next
+        }
+        throw MeshError(
+            .conflict, "data of an earlier definition may be stored at \(pattern)",
+            hint: "choose another name or path, or ask an admin to delete that data")
+    }
+}
+
+extension PathPattern {
+    /// Whether a path matches both.
+    fileprivate func overlaps(_ other: PathPattern) -> Bool {
+        self.segments.count == other.segments.count
+            && zip(self.segments, other.segments).allSatisfy { pair in
+                if case (.literal(let left), .literal(let right)) = pair { left == right } else { true }
+            }
+    }
+}

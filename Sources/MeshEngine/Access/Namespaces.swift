@@ -1,0 +1,88 @@
+package import MeshAPI
+package import MeshCore
+internal import MeshWorkers
+
+/// Which namespace has which definition, and what is shared with whom. It answers from this node's memory.
+package struct Namespaces: Sendable {
+    package let mesh: any MeshClient
+
+    package init(_ mesh: any MeshClient) { self.mesh = mesh }
+
+    package static func key(ofModel name: String) -> String { "model/" + name }
+
+    package static func check(name: String) throws(MeshError) {
+        guard !ActorDefinition.isDottedName(name) else { return }
+        throw MeshError(
+            .invalidArgument, "'\(printable(String(name.prefix(64))))' is not a valid name for a namespace",
+            hint: "use up to 63 letters, digits and '_.-', beginning with a letter or a digit")
+    }
+
+    /// Nil if the definition has none, or does not exist.
+    package func namespace(of key: String) -> String? { self.mesh.definition(named: key)?.namespace }
+
+    /// Whether the definition is in the namespace, or shared with it.
+    package func isOpen(_ key: String, to namespace: String) -> Bool {
+        self.namespace(of: key) == namespace || self.isShared(key, with: namespace)
+    }
+
+    func isShared(_ key: String, with namespace: String) -> Bool {
+        self.mesh.definitions(ofKind: Share.kind).compactMap(Share.init).contains { $0.opens(key, to: namespace) }
+    }
+
+    /// That of the API key with this `Caller.id`.
+    package func namespace(ofOwner id: String) -> String? {
+        guard let key = self.mesh.definition(named: "apikey/" + id.prefix { $0 != "~" })?.json,
+            (key["owner"] ?? key["name"])?.string == id
+        else { return nil }
+        return key["namespace"]?.string
+    }
+
+    package func namespace(ofActor path: ActorPath) -> String? {
+        self.mesh.allDefinitions.resolve(path)?.definition?.team
+    }
+
+    /// An older member would ignore a namespace, and give its keys the whole mesh.
+    package func checkUpgraded(for feature: String = "namespaces") async throws {
+        // A node that has just started learns the mesh's version in a moment.
+        var backoff = PollBackoff(for: .seconds(3))
+        while (self.mesh as? any PartitionedMesh)?.usesPartitionKeys == false {
+            guard try await backoff.wait() else {
+                throw MeshError(
+                    .conflict, "\(feature) need every member at this release",
+                    hint: "finish the upgrade; 'meshnode members' shows the versions")
+            }
+        }
+    }
+}
+
+extension ActorDefinition {
+    private static let teamsPath = "/meshnode/namespace/"
+
+    /// The namespace of the caller that has applied or registered it. Such code never reaches beyond that namespace.
+    ///
+    /// The path holds it, because the path of a definition other than an actor's has no other use.
+    package var team: String? {
+        if case .named(WorkerActorSpec.kind, _) = self.handler { return self.json?["namespace"]?.string }
+        guard self.path.segments.count == 5,
+            self.path.segments.starts(with: [.literal("meshnode"), .literal("namespace")]),
+            case .literal(let name) = self.path.segments[2]
+        else { return nil }
+        return name
+    }
+
+    /// Its team's, or else the one that it states.
+    package var namespace: String? {
+        if let team = self.team { return team }
+        return (self.kind == WorkerRegistry.kind ? self.json : self.json?["metadata"])?["namespace"]?.string
+    }
+
+    /// The compiled spec. Nil for an actor that runs a program.
+    package var json: JSONValue? {
+        guard case .named(_, let spec) = self.handler else { return nil }
+        return try? JSON.decode(JSONValue.self, from: spec)
+    }
+
+    package mutating func assign(to team: String) throws {
+        self.path = try PathPattern(Self.teamsPath + team + "/" + self.name)
+    }
+}

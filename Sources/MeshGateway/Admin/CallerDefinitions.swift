@@ -1,0 +1,55 @@
+internal import MeshAPI
+internal import MeshAgents
+internal import MeshCore
+
+/// The definitions as one caller lists, applies and deletes them. With a namespace, it has only that namespace's.
+struct CallerDefinitions {
+    private let control: any NodeControl
+    private let caller: Caller
+    private let namespaces: Namespaces?
+
+    init(_ control: any NodeControl, for request: RoutedRequest) {
+        (self.control, self.caller, self.namespaces) = (control, request.caller, request.policy.namespaces)
+    }
+
+    func list(kind: String) async -> [DefinitionView] {
+        await self.control.definitions().filter {
+            $0.hasKind(kind) && $0.kind != Namespaces.reservationKind && self.sees($0.key ?? $0.name)
+        }
+    }
+
+    @discardableResult
+    func apply(_ given: [ActorDefinition], isDryRun: Bool = false) async throws -> [DefinitionView] {
+        func apply(_ definitions: [ActorDefinition]) async throws -> [DefinitionView] {
+            isDryRun ? try await self.control.preview(definitions) : try await self.control.apply(definitions)
+        }
+        guard let namespace = self.caller.namespace else { return try await apply(given) }
+        guard let namespaces = self.namespaces else { throw AccessError(.forbidden, "this node has no namespaces") }
+        let team = TeamDefinitions(of: namespace, namespaces)
+        let definitions = try await team.adopting(given)
+        return zip(try await apply(definitions), definitions).map { view, definition in
+            var view = view
+            let warnings = (view.warnings ?? []) + team.warnings(for: definition)
+            view.warnings = warnings.isEmpty ? nil : warnings
+            return view
+        }
+    }
+
+    func delete(_ key: String) async throws {
+        guard self.sees(key) else {
+            throw MeshError(.notFound, "no definition is named \(key.prefix(64))", hint: "'meshnode get' lists them")
+        }
+        if let reservation = try self.namespaces?.reservation(for: key, deletedBy: self.caller) {
+            _ = try await self.control.apply([reservation])
+        }
+        try await self.control.delete(definition: key)
+    }
+
+    /// A served model or a worker's program takes a node's resources, so it stays the admin's.
+    private func sees(_ key: String) -> Bool {
+        guard self.caller.namespace != nil else { return true }
+        guard let definition = self.namespaces?.mesh.definition(named: key) else { return false }
+        let isTeams = definition.team != nil || (AgentDefinitions.kinds + [RAGSpec.kind]).contains(definition.kind)
+        return isTeams && self.caller.sees(namespace: definition.namespace)
+    }
+}
