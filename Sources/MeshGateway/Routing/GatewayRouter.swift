@@ -142,7 +142,7 @@ extension GatewayContext {
     /// The decoded values of `{name}`, and the undecoded value of `**`. A path with an invalid value is not found.
     fileprivate func pathParameters(of pattern: String) throws(HTTPFailure) -> [String: String] {
         var values: [String: String] = [:]
-        for (name, value) in self.parameters where name != Parameters.recursiveCaptureKey {
+        for (name, value) in self.parameters where name != Hummingbird.Parameters.recursiveCaptureKey {
             guard let decoded = percentDecoded(value) else { throw self.notFound }
             values[String(name)] = decoded
         }

@@ -7,9 +7,6 @@ internal import SystemPackage
 
 /// Runs actors as programs: one process per activation, one line of JSON per message and per answer (`docs/guides/actors.md`).
 public struct ExecHandlers: ActorHandlers {
-    /// What the daemon knows and a program must not.
-    private static let secretVariables = ["MESHNODE_TOKEN", "MESHNODE_ADMIN_TOKEN"]
-
     private let logger: Logger
     private let guardian: OrphanGuard?
     private let node: String?
@@ -75,8 +72,13 @@ public struct ExecHandlers: ActorHandlers {
         // as one.
         options.createSession = true
         var variables: [Environment.Key: String?] = [:]
-        for secret in self.secretVariables { variables[Environment.Key(stringLiteral: secret)] = .some(nil) }
-        for variable in exec.environment { variables[Environment.Key(stringLiteral: variable.key)] = variable.value }
+        let inheritance = Inheritance(text: exec.environment.last { $0.key == Inheritance.variable }?.value)
+        for name in Secrets.environment.keys where !inheritance.includes(name) {
+            variables[Environment.Key(stringLiteral: name)] = .some(nil)
+        }
+        for variable in exec.environment where variable.key != Inheritance.variable {
+            variables[Environment.Key(stringLiteral: variable.key)] = variable.value
+        }
         return Configuration(
             executable: program.contains("/") ? .path(FilePath(program)) : .name(program),
             arguments: Arguments(Array(exec.command.dropFirst())), environment: .inherit.updating(variables),

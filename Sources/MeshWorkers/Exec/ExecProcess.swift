@@ -43,10 +43,16 @@ struct ExecProcess: ActorHandler, Sendable {
             if let after = answer.state, after != before {
                 state[Self.stateKey] = after == Array("null".utf8) ? nil : after
             }
-            return answer.turn
+            var turn = answer.turn
+            turn.reply = Secrets.redactor.redact(turn.reply)
+            return turn
         } catch {
             // Only one that says no can be trusted with the next message.
-            if case .refused = error { throw error }
+            if case .refused(var refusal, let failure) = error {
+                refusal.message = Secrets.redactor.redact(refusal.message)
+                refusal.hint = Secrets.redactor.redact(refusal.hint)
+                throw .refused(refusal, as: failure)
+            }
             // Asked before it is killed here, which would be all that its status tells.
             let status =
                 error == .crashed(Self.endOfOutput)

@@ -51,16 +51,18 @@ final class ProgramLog: Sendable {
     }
 
     private func add(_ line: LineSplitter.Line) {
+        let bytes = Secrets.redactor.redact(line.bytes)
         self.state.withLock { state in
-            let text = line.bytes.drop { $0 == UInt8(ascii: " ") }.prefix(Self.tailBytesMax - 1)
+            let text = bytes.drop { $0 == UInt8(ascii: " ") }.prefix(Self.tailBytesMax - 1)
             state.errorTail = (state.errorTail + [UInt8(ascii: "\n")] + text).suffix(Self.tailBytesMax)
         }
         guard self.admitLine() else { return }
-        self.logger.info("\(String(decoding: line.bytes, as: UTF8.self))\(line.isCut ? " …" : "")")
+        self.logger.info("\(String(decoding: bytes, as: UTF8.self))\(line.isCut ? " …" : "")")
     }
 
     /// A line on standard output that is no answer.
     func stray(_ line: [UInt8]) {
+        let line = Secrets.redactor.redact(line)
         self.state.withLock { $0.strayLine = ExecLine.quoted(line) }
         guard self.admitLine() else { return }
         self.logger.warning(
