@@ -10,6 +10,8 @@ public struct MemoryService: Sendable {
     let indexes = VectorIndexCache()
     /// Each caller has its own semantic and episodic memory. RAG pipelines are shared.
     private(set) var owner: String?
+    /// Limits the RAG pipelines to those of one namespace.
+    private(set) var namespace: String?
 
     public init(mesh: any MeshClient, models: ModelClient) {
         self.actors = ActorClient(mesh: mesh)
@@ -19,6 +21,12 @@ public struct MemoryService: Sendable {
     public func owned(by owner: String?) -> MemoryService {
         var service = self
         service.owner = owner
+        return service
+    }
+
+    public func limited(to namespace: String?) -> MemoryService {
+        var service = self
+        service.namespace = namespace
         return service
     }
 

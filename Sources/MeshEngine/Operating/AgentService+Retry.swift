@@ -148,10 +148,13 @@ extension AgentService {
                     ? "run \(history.id) is a side branch of a flow, which keeps no definition to retry"
                     : "run \(history.id) used its caller's provider key, which is not stored", hint: "start a new run")
         }
+        // The agent may no longer be shared.
+        if self.caller.namespace != nil { try self.checkMayUse(record.agent) }
         let start = RunStart(
             agent: record.agent, input: history.input, variables: history.variables, session: record.session)
         var request = try self.engine.service(forOwnerOf: record).request(for: start)
-        (request.tags, request.budget) = (record.tags, record.budget ?? record.open?.budget)
+        request.inherit(record.tags)
+        request.budget = record.budget ?? record.open?.budget
         (request.spent, request.watchers) = (record.open?.spent, record.open?.watchers ?? [])
         request.attachments = try await self.copy(record.attachments)
         return request

@@ -46,18 +46,6 @@ extension AgentService {
         }
     }
 
-    func checkSessionTakesMessages(at path: ActorPath, from id: String, onBusy: RunStart.OnBusy) async throws {
-        var start = RunStart(agent: "", input: .null)
-        start.onBusy = onBusy
-        try await self.checkSessionTakes(start, as: id, at: path)
-    }
-
-    func enter(_ session: ActorPath, as id: String, onBusy: RunStart.OnBusy) async throws {
-        var start = RunStart(agent: "", input: .null)
-        start.onBusy = onBusy
-        try await self.enter(session, with: start, as: id)
-    }
-
     /// The gate decides between two messages that have both found the session free.
     private func awaitAdmission(of id: String) async throws {
         var backoff = PollBackoff(for: .seconds(10))

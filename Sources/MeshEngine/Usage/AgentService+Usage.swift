@@ -110,7 +110,7 @@ extension AgentService {
 
     /// A caller sees the usage of the runs that it may see.
     private func maySee(_ row: UsageRow) -> Bool {
-        self.caller.maySee(runOf: row.agent ?? "", owner: row.key)
+        self.maySee(usageOf: row.agent ?? "", owner: row.key)
     }
 
     private func read(_ pages: [(day: Int, page: String)], hours: Range<Int>) async throws -> [(Int, UsageActor.Page)] {

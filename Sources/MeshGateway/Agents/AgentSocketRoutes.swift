@@ -62,7 +62,7 @@ private struct AgentSocket: Sendable {
         guard bytes.count <= Self.queuedBytesMax, let message = try? JSON.decode(JSONValue.self, from: bytes),
             let query = message["query"]
         else { throw MeshError(.invalidArgument, #"invalid JSON: send {"query": "Hello"}, with at most 1 MiB"#) }
-        try self.request.rates?.admit(self.request.credential)
+        try await self.request.policy.count(self.request.credential)
         let start = try self.start(query, message)
         // These tasks are not canceled by a disconnect, which must not leave a run behind.
         let id = try await Task { try await self.service.start(start) }.value

@@ -27,7 +27,10 @@ public struct MemoryRoutes: RouteGroup {
             ) {
                 let service = try $0.sessions(self.engine)
                 if label == "memory" { try service.checkMayUse($0["name"]) }
-                do { return try await handler($0, self.tools.memory().owned(by: service.caller.id)) } catch let error
+                do {
+                    return try await handler(
+                        $0, self.tools.memory().owned(by: service.caller.id).limited(to: service.caller.namespace))
+                } catch let error
                     as AgentError
                 {
                     throw HTTPFailure(.badGateway, error.code, error.message, hint: error.hint)
