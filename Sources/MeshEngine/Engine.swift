@@ -58,10 +58,8 @@ public final class Engine: Sendable {
     /// What this caller may see and do.
     public func service(for caller: Caller) -> AgentService { AgentService(engine: self, caller: caller) }
 
-    /// For what a run starts: it has the run's owner, but is not limited to that owner's agents.
-    func service(forOwnerOf record: RunRecord) -> AgentService {
-        self.service(for: Caller(id: record.owner, role: .admin, tokensPerDay: record.tokensPerDay))
-    }
+    /// For what a run starts.
+    func service(forOwnerOf record: RunRecord) -> AgentService { self.service(for: self.caller(ownerOf: record)) }
 
     /// A member of protocol 7 would drop what it does not know from a run.
     func checkUpgraded(for feature: String) throws(MeshError) {
@@ -93,7 +91,8 @@ public final class Engine: Sendable {
                 inline(.limit, GateActor.limit(mayUsePages: mayUsePages)),
                 inline(.files, GateActor.session(mayUsePages: mayUsePages)), self.settings.chunks.kind,
                 inline(.segment, SegmentActor()), inline(.usage, UsageActor()), inline(.budget, BudgetActor()),
-                inline(.index, IndexActor()), inline(.indexPage, IndexPageActor()), AttemptActor(engine: self).kind,
+                inline(.rate, RateActor()), inline(.index, IndexActor()), inline(.indexPage, IndexPageActor()),
+                AttemptActor(engine: self).kind,
                 inline(.audit, AuditActor()),
             ], services: services)
         installed.workInProgress = { self.tokens.withLock { $0.count } }

@@ -13,10 +13,11 @@ extension Agent {
         ) { original in
             try await spec.channels.replying(to: original, using: tools.http) {
                 let run = try await spec.guardrails.input(of: original)
+                let guarded = try await spec.guardrails.guardingFiles(of: run, for: model, guardian: tools.guardian)
                 let output: JSONValue
                 do {
                     output = try await memory.around(run) {
-                        let model = FileLoader(model: model, run: run, guardian: tools.guardian)
+                        let model = FileLoader(model: guarded, run: run, guardian: tools.guardian)
                         return try await Pattern(spec: spec, model: model, toolbox: toolbox.listed(in: run)).run(run)
                     }
                 } catch let calls as ClientCalls { return calls.output }
@@ -24,7 +25,7 @@ extension Agent {
                 return output
             }
         }
-        self.model = model
+        (self.model, self.needs) = (model, spec.needs)
     }
 
     /// A flow whose `tool` nodes call built-in tools, and otherwise agents.

@@ -36,7 +36,8 @@ extension AgentService {
     public func chain(of name: String) throws -> JSONValue {
         try self.checkMayUse(name)
         func chain(of name: String) -> Chain? {
-            self.actors.mesh.definition(named: AgentCatalog.key(of: name)).flatMap { AgentSpec($0) }?.chain
+            guard self.caller.namespace == nil || self.mayUse(name) else { return nil }
+            return self.actors.mesh.definition(named: AgentCatalog.key(of: name)).flatMap { AgentSpec($0) }?.chain
         }
         guard let root = chain(of: name) else {
             throw MeshError(.notFound, "there is no agent '\(name.prefix(64))' with a chain")

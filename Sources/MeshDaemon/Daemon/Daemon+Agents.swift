@@ -1,5 +1,6 @@
 internal import FoundationEssentials
 internal import Logging
+internal import MeshAPI
 internal import MeshAgents
 internal import MeshGateway
 internal import MeshModels
@@ -10,6 +11,8 @@ internal import MeshWorkers
 extension Daemon {
     /// Installs the agent layer in the runtime, and lends it to `body`.
     func withAgents(_ body: (Engine, WorkerRegistry, ToolEnvironment) async throws -> Void) async throws {
+        self.followSecrets()
+        self.runtime.install(MeshExtension(services: [self.sealing]))
         var settings = AgentSettings()
         settings.retention = self.configuration.runRetention
         settings.backlogMax = self.configuration.maxBacklog

@@ -16,6 +16,9 @@ extension Daemon {
                 "reason": death.wasGraceful ? "graceful_shutdown" : "disconnect",
             ]
             subjects.publishLocally("mesh.death.\(death.agent)", JSON.encode(notice))
+            if let namespace = Namespaces(self.runtime).namespace(of: AgentCatalog.key(of: death.agent)) {
+                subjects.publishLocally("mesh.death.\(death.agent)", JSON.encode(notice), in: namespace)
+            }
         }
         return [StoreRoutes(store), SubjectRoutes(subjects)]
     }

@@ -176,6 +176,7 @@ package struct Daemon: Sendable {
             self.part("the runtime", isEssential: true) { await self.runtime.run() },
             self.part("runs") { await agents.run() },
             self.part("the audit log") { await self.audit.run() },
+            self.part("sealing keys") { try await self.sealing.catchUp() },
             self.part("the data format") { try await self.raiseFormat() },
             self.part("the gateway", isEssential: true) { try await gateway.run { whenBound.yield($0) } },
             self.part("serving") { await self.keepServing(workers) },

@@ -30,6 +30,7 @@ extension DataFolder {
 
     /// The keyring first: of two files that disagree after a crash it is right, and the next start mends the token.
     func save(_ keys: MeshKeys, of cluster: ClusterID) throws {
+        try self.retire((try? self.keys(of: cluster))?.sealing ?? [], besides: keys.sealing)
         var writer = WireWriter(capacity: 32 + KeyTable.bytesMax)
         writer.write(cluster)
         keys.table().write(to: &writer)

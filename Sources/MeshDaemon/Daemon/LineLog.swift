@@ -48,8 +48,10 @@ struct LineLog: LogHandler {
         let merged = self.metadata.merging(event.metadata ?? [:]) { $1 }.sorted { $0.key < $1.key }
         var fields = merged.map { Label($0.key, $0.value.description) }
         if let error = event.error { fields.append(Label("error", String(describing: error))) }
+        let redactor = Secrets.lastRedactor
         let record = LogRecord(
-            level: event.level, part: self.label, message: event.message.description, fields: fields)
+            level: event.level, part: self.label, message: redactor.redact(event.message.description),
+            fields: fields.map { Label($0.key, redactor.redact($0.value)) })
         // The journal's time, so that a line is the same wherever it is read.
         let time = wallTime(self.journal.publish(.log(record)))
         let line =

@@ -36,9 +36,7 @@ struct DefinitionTable: Sendable {
     private static func subject(_ key: String) -> String { key.contains("/") ? key : "actor/" + key }
 
     private static func namespace(of definition: ActorDefinition) -> String? {
-        guard case .named(_, let spec) = definition.handler, let json = try? JSON.decode(JSONValue.self, from: spec)
-        else { return nil }
-        return (json["metadata"] ?? json["contract"] ?? json)["namespace"]?.string
+        definition.namespace ?? definition.json?["namespace"]?.string
     }
 
     private static func entry(for definition: ActorDefinition, old: ActorDefinition?) -> AuditEntry {

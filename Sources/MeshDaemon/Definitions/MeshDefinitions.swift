@@ -15,7 +15,9 @@ struct MeshDefinitions: Sendable {
 
     /// Of the kinds that are not about agents.
     static func readers(zones: TimeZones?) -> [String: DefinitionReader.KindReader] {
-        ServingDefinitions.readers.merging([ScheduleSpec.kind: ScheduleSpec.reader(zones: zones)]) { $1 }
+        ServingDefinitions.readers.merging([
+            ScheduleSpec.kind: ScheduleSpec.reader(zones: zones), Share.kind: Share.definition,
+        ]) { $1 }
     }
 
     private var agents: [ActorDefinition] { AgentDefinitions.kinds.flatMap { self.runtime.definitions(ofKind: $0) } }
@@ -54,7 +56,8 @@ struct MeshDefinitions: Sendable {
         async -> [DefinitionView]
     {
         let unplaceable = await self.serving.warnings(for: definitions)
-        let others = ([RAGSpec.kind] + ServingDefinitions.readers.keys).flatMap { self.runtime.definitions(ofKind: $0) }
+        let kinds = [RAGSpec.kind, ScheduleSpec.kind] + ServingDefinitions.readers.keys
+        let others = kinds.flatMap { self.runtime.definitions(ofKind: $0) }
         let ofAgents = AgentDefinitions.warnings(for: definitions, beside: self.agents + others)
         let ofActors = definitions.map { $0.pathWarnings + $0.commandWarnings }
         let all = definitions.indices.map { ofAgents[$0] + unplaceable[$0] + ofActors[$0] + more[$0] }

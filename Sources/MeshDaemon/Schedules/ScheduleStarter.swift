@@ -68,9 +68,9 @@ struct ScheduleStarter: ActorHandlers, ActorHandler {
             if request.overlap == .skip { return .skipped(open: open) }
             guard request.overlap == .replace else { return .blocked(open: open) }
             // A run is not canceled for one that cannot start.
-            try self.service.check(run, of: name)
+            try self.service.forSchedule(name).check(run, of: name)
             guard try await self.service.cancel(open, within: Self.cancelTimeout) else { return .blocked(open: open) }
         }
-        return .started(run: try await self.service.start(run, of: name, created: created, due: due))
+        return .started(run: try await self.service.forSchedule(name).start(run, of: name, created: created, due: due))
     }
 }

@@ -26,7 +26,7 @@ extension Attempt: RunHost {
             var request = try self.service.engine.service(forOwnerOf: self.record).request(
                 for: RunStart(
                     agent: child.agent, input: child.input, variables: child.variables, session: child.session))
-            request.tags = self.record.tags
+            request.inherit(self.record.tags)
             request.parent = try self.parent(of: request, step: start.key)
             request.budget = child.budget
             request.attachments = self.attachments(forChildWith: child.input)
@@ -45,6 +45,7 @@ extension Attempt: RunHost {
         async throws -> Answer
     {
         let approvers = approvers == Approvers() ? nil : approvers
+        let prompt = Secrets.redactor.redact(prompt)
         let end = try await self.wait(StepStart(step), prompt: prompt) {
             guard !self.service.settings.isEphemeral else {
                 throw AgentError(
@@ -101,7 +102,7 @@ extension Attempt: RunHost {
         let start = RunStart(agent: self.agent, input: input, variables: self.variables, session: self.session)
         // The contract may be that of other code by now. If the input does not fit that code, the new run stalls.
         var next = try self.service.engine.service(forOwnerOf: record).request(for: start, checksInput: false)
-        next.tags = record.tags
+        next.inherit(record.tags)
         if (try? self.service.check(start)) == nil { next.code = record.open?.claim?.code ?? record.code }
         self.state.withLock { [next] in $0.next = next }
     }

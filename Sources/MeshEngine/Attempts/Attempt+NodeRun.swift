@@ -43,7 +43,7 @@ extension Attempt: NodeRun {
     }
 
     func signature(of agent: String) throws -> (description: String, input: JSONValue) {
-        let contract = try self.service.agent(agent)
+        let contract = try self.service.engine.service(forOwnerOf: self.record).agent(agent)
         return (contract.description, contract.inputSchema)
     }
 

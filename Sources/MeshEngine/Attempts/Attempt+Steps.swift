@@ -94,11 +94,16 @@ extension Attempt {
             keepsContent: self.service.telemetry?.capturesContent == true)
         let began = wallClock()
         var end = await StepActivity.$current.withValue(activity) { await body() }
+        if activity.notes.isUnpriced, self.record.open?.budget?.cost != nil {
+            activity.warn("budget.cost does not count this step, since its model has no price")
+        }
         let notes = activity.notes
         if end.usage != nil { end.model = notes.model?.clipped(to: 128) }
         if start.undo == true, end.error == nil { end.undo = true }
         if notes.finishReason == "length" { end.isTruncated = true }
-        if !notes.warnings.isEmpty { end.warnings = notes.warnings.map { $0.clipped(to: 512) } }
+        if !notes.warnings.isEmpty {
+            end.warnings = notes.warnings.map { Secrets.redactor.redact($0).clipped(to: 512) }
+        }
         return Telemetry.Step(start: start, end: end, notes: notes, began: began, ended: wallClock())
     }
 
@@ -230,11 +235,16 @@ extension Attempt {
         do {
             let result = try await body(step)
             try result.checkSize(as: "the result of step \(step.key)")
-            end.result = result == .null ? nil : RawJSON(result)
+            let redactor = Secrets.redactor
+            let shown = redactor.redact(result)
+            if !redactor.isEmpty, shown != result {
+                StepActivity.current?.warn("a secret in the result is recorded as [redacted], which a replay will get")
+            }
+            end.result = result == .null ? nil : RawJSON(shown)
             end.findings = self.state.withLock { $0.findings[step.key] }
         } catch {
             self.abandon(ifMeshFailed: error)
-            end.error = Task.isCancelled ? .canceled : AgentError(wrapping: error)
+            end.error = Task.isCancelled ? .canceled : Secrets.redactor.redact(AgentError(wrapping: error))
         }
         end.usage = step.usage
         end.files = step.files.withLock { $0 }

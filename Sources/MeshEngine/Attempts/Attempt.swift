@@ -256,10 +256,10 @@ final class Attempt: Sendable {
         do {
             let output = try await function(RunContext(self))
             try output.checkSize(as: "the run's output")
-            return .success(output)
+            return .success(Secrets.redactor.redact(output))
         } catch {
             self.abandon(ifMeshFailed: error)
-            return .failure(AgentError(wrapping: error))
+            return .failure(Secrets.redactor.redact(AgentError(wrapping: error)))
         }
     }
 

@@ -68,7 +68,8 @@ struct DefinitionCatalog {
 
     private func isKind(_ word: String) -> Bool {
         word == "all" || self.definitions.contains { $0.hasKind(word) }
-            || ([ActorDefinition.actorKind, AgentDefinitions.kind, ScheduleSpec.kind] + ServingDefinitions.kinds)
+            || ([ActorDefinition.actorKind, AgentDefinitions.kind, ScheduleSpec.kind, Share.kind]
+                + ServingDefinitions.kinds)
                 .contains {
                     DefinitionView.word(word, names: $0)
                 }
