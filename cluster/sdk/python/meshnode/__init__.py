@@ -3,6 +3,7 @@
 from ._client._artifacts import ArtifactInfo, Artifacts
 from ._client._entries import KVEntry
 from ._client._kv import CASEntry, KVKeyExists, KVStore
+from ._client._observe import LogEvent, Observe, ObserveConfig
 from ._client._operations import AgentVersion, BulkResult
 from ._client._runs import Question, Run, RunEvent, RunInfo, Stall
 from ._client._schedules import ScheduleInfo
@@ -42,6 +43,7 @@ from ._values._input_files import InputFile
 from ._values._usage import Budget, Usage
 from ._worker._actor import ActorContext, AfterIdle, AfterMessage, OneTime, RestartBudget
 from ._worker._handler import Condition, Handler, Source
+from ._worker._reports import report_usage
 
 _keep_former_names()
 
@@ -82,11 +84,14 @@ __all__ = [
     "KVEntry",
     "KVKeyExists",
     "KVStore",
+    "LogEvent",
     "MeshError",
     "MeshMessage",
     "MeshTimeout",
     "NotAvailable",
     "NotFound",
+    "Observe",
+    "ObserveConfig",
     "OneTime",
     "OutcomeUnknown",
     "Question",
@@ -108,4 +113,5 @@ __all__ = [
     "SyncRun",
     "TooLarge",
     "Usage",
+    "report_usage",
 ]

@@ -11,12 +11,14 @@ import os
 import signal
 import sys
 from pathlib import Path
+from types import ModuleType
 from typing import Any
 
 from . import asya
 from ._errors import MeshError
 from ._mesh import _check
 from ._mesh._mesh import AgentMesh
+from ._state._system import STATE_MODES
 from ._worker._loading import UsageError, import_module, load_file, split_target
 from .asya._markers import markers_provided
 
@@ -32,6 +34,7 @@ def main(arguments: list[str] | None = None) -> int:
         help="FILE.py or MODULE[:ATTRIBUTE] that holds an AgentMesh, or MODULE:FUNCTION for an Asya handler",
     )
     worker.add_argument("--slots", type=int, help="how many runs to execute at once")
+    worker.add_argument("--state", choices=STATE_MODES, help="the files below /state; off leaves open and os alone")
     worker.add_argument(
         "--check",
         action="store_true",
@@ -62,7 +65,7 @@ def main(arguments: list[str] | None = None) -> int:
             concurrency=options.concurrency,
             flow_only=options.flow_only,
         )
-        mesh.slots = options.slots or mesh.slots
+        mesh.slots, mesh.state = options.slots or mesh.slots, options.state or mesh.state
         if options.check:
             return 1 if asyncio.run(_check.report(mesh)) else 0
         mesh.run()
@@ -88,7 +91,8 @@ def _combine(targets: list[str], **asya_options: Any) -> AgentMesh:
     meshes: list[AgentMesh] = []
     others = []
     # A file may end with `mesh.run()`, which must not keep the other targets from loading.
-    run, AgentMesh.run = AgentMesh.run, lambda self: None  # type: ignore[method-assign]
+    run, run_mcp = AgentMesh.run, AgentMesh.run_mcp
+    AgentMesh.run = AgentMesh.run_mcp = lambda self, **_: None  # type: ignore[method-assign]
     try:
         for target in targets:
             with markers_provided():
@@ -97,7 +101,7 @@ def _combine(targets: list[str], **asya_options: Any) -> AgentMesh:
             if not found:
                 others.append(target)
     finally:
-        AgentMesh.run = run  # type: ignore[method-assign]
+        AgentMesh.run, AgentMesh.run_mcp = run, run_mcp  # type: ignore[method-assign]
     first = meshes[0] if meshes else AgentMesh()
     for mesh in meshes[1:]:
         # Its handlers may use it as a client.
@@ -125,7 +129,16 @@ def _meshes(target: str) -> list[AgentMesh]:
     if module is None:
         return []
     values = [getattr(module, attribute, None)] if attribute else vars(module).values()
-    return [value for value in values if isinstance(value, AgentMesh)]
+    if (meshes := [value for value in values if isinstance(value, AgentMesh)]) or attribute:
+        return meshes
+    # `import shop`, and then `@shop.mesh.agent`.
+    imported = [value for each in values if isinstance(each, ModuleType) for value in vars(each).values()]
+    return [
+        mesh
+        for mesh in imported
+        if type(mesh) is AgentMesh
+        and any(getattr(each.function, "__module__", "") == module.__name__ for each in mesh._agents.values())
+    ]
 
 
 if __name__ == "__main__":

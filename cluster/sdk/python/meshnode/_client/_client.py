@@ -43,6 +43,12 @@ class Client(Schedules):
         self._transport = Transport(lambda: find_nodes(url, data, token, ca_file))
         self._contracts: dict[str, tuple[float, AgentContract]] = {}
 
+    @property
+    def url(self) -> str:
+        """The node in use, as `AgentMesh(url)` takes it."""
+        node = self._transport.nodes[0]
+        return f"unix:{node.socket}" if node.socket else node.url
+
     async def call(
         self,
         name: Target,

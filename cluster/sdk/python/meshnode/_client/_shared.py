@@ -20,6 +20,7 @@ from ._artifacts import Artifacts
 from ._entries import has_wildcard, to_bytes
 from ._kv import KVStore
 from ._listening import Listening
+from ._observe import Observe
 from ._subjects import MeshMessage
 
 _PAYLOAD_BYTES_MAX = 1 << 20
@@ -35,6 +36,10 @@ class SharedState(Listening):
     @functools.cached_property
     def artifacts(self) -> Artifacts:
         return Artifacts(self)
+
+    @functools.cached_property
+    def observe(self) -> Observe:
+        return Observe(self)
 
     @property
     def workspace(self) -> Artifacts:

@@ -12,7 +12,7 @@ import aiohttp
 from .._errors import ConnectionDenied, ConnectionFailed, MeshError, MeshTimeout, from_wire, node_too_old
 from .._network._connection import Connection, Frame
 from .._network._http import NETWORK_ERRORS, Transport, unreachable
-from .._state._files import Files
+from .._state._system import FileSystem, StateMode
 from .._worker._handler import Handler
 from .._worker._runner import Runner
 from .._worker._worker import PROTOCOL, prepare_loop
@@ -27,7 +27,8 @@ async def report(mesh: AgentMesh) -> int:
     logging.getLogger("meshnode").setLevel(logging.ERROR)
     count = stalled = 0
     try:
-        async with contextlib.aclosing(_check(mesh._transport, mesh._agents, mesh.instance_id, mesh.slots)) as results:
+        checks = _check(mesh._transport, mesh._agents, mesh.instance_id, mesh.slots, mesh.state)
+        async with contextlib.aclosing(checks) as results:
             async for result in results:
                 count += 1
                 if result.get("stalled"):
@@ -50,7 +51,7 @@ def _describe(result: Frame) -> str:
 
 
 async def _check(
-    transport: Transport, agents: Mapping[str, Handler], instance: str, slots: int
+    transport: Transport, agents: Mapping[str, Handler], instance: str, slots: int, state: StateMode
 ) -> AsyncGenerator[Frame]:
     """The `checked` frames."""
     prepare_loop(asyncio.get_running_loop())
@@ -58,14 +59,15 @@ async def _check(
     contracts = [handler.declaration for handler in agents.values()]
     connection.send({"type": "hello", "protocol": PROTOCOL, "instance": instance, "slots": slots, "agents": contracts})
     executions: dict[int, Runner] = {}
-    frames = connection.frames()
+    # A check must not write.
+    frames, file_system = connection.frames(), FileSystem(transport, state, may_share=False)
     try:
         while (frame := await asyncio.wait_for(anext(frames, None), _SILENCE_SECONDS)) is not None:
             kind = frame["type"]
             if (execution := executions.get(frame.get("id", -1))) is not None:
                 execution.receive(frame)
             elif kind == "run":
-                handler, files = agents[frame["agent"]], Files(transport, frame)
+                handler, files = agents[frame["agent"]], file_system.files(frame, ())
                 executions[frame["id"]] = Runner(connection, frame, handler, files, executions.pop, lambda *_: None)
             elif kind == "welcome":
                 connection.features = frame.get("features", [])
@@ -81,6 +83,7 @@ async def _check(
     finally:
         for execution in list(executions.values()):
             execution.stop()
+        file_system.close()
         await connection.close()
 
 

@@ -16,9 +16,11 @@ from collections.abc import Callable, Coroutine, Sequence
 from typing import Any, TypeVar, overload
 
 from .. import _threads
+from .._client._observe import LogLevel
 from .._client._runs import Run
 from .._client._subjects import FAILED
 from .._errors import ConnectionFailed, MeshError
+from .._state._system import StateMode, state_mode
 from .._values._contract import AgentSpec
 from .._values._targets import Target, agent_name
 from .._worker._actor import ActorDefinition, Middleware, RestartBudget, StopPolicy
@@ -26,6 +28,8 @@ from .._worker._handler import Condition, Handler, Source
 from .._worker._worker import Worker
 from ._background import run_in_background
 from ._local import LocalNode
+from ._logs import LogPublisher
+from ._mcp import Bridge, exclusive_output
 from ._sources import Host
 
 F = TypeVar("F", bound=Callable[..., Any])
@@ -50,7 +54,8 @@ class AgentMesh(Host):
     `url` names one or more nodes, as `http://HOST:PORT`, `https://HOST:PORT` or `unix:PATH`. Without it and `data`, the
     node is found as the command line finds it. `token` is an API key, a JWT or the admin token, and `ca_file` has the
     certificates to trust. `slots` is how many runs this process executes at once. With `keep_types`, a step returns
-    the type that its function returned, and `ctx.call(function)` the type of the function's annotation.
+    the type that its function returned, and `ctx.call(function)` the type of the function's annotation. `state` says
+    which files agents find below `/state`: `auto`, `shared`, `global`, or `off`, which leaves `open` and `os` alone.
     """
 
     local = LocalNode()
@@ -65,18 +70,21 @@ class AgentMesh(Host):
         slots: int = 64,
         drain_timeout: float = 30,
         keep_types: bool = False,
+        state: StateMode | None = None,
     ) -> None:
         super().__init__(url, data=data, token=token, ca_file=ca_file)
         if slots < 1:
             raise ValueError(f"slots must be at least 1, not {slots}")
         self.slots, self.drain_timeout = slots, drain_timeout
         self.keep_types = keep_types
+        self.state = state_mode(state)
         self.instance_id, self._process = _new_instance_id(), os.getpid()
         self._agents: dict[str, Handler] = {}
         self._actors: dict[str, ActorDefinition] = {}
         self._workers: list[Worker] = []
         self._tasks: set[asyncio.Task[Any]] = set()
         self._loop: asyncio.AbstractEventLoop | None = None
+        self._logs: LogPublisher | None = None
         self._is_attached = True
         self._failure: asyncio.Future[BaseException] | None = None
 
@@ -108,7 +116,7 @@ class AgentMesh(Host):
 
         def register(function: F) -> F:
             if isinstance(spec, AgentSpec):
-                given = spec.model_dump(exclude={"version"} - spec.model_fields_set)
+                given = spec.model_dump(exclude={"version", "mcp"} - spec.model_fields_set)
             else:
                 name = spec if isinstance(spec, str) else getattr(function, "__name__", type(function).__name__)
                 given = {"name": name, "description": inspect.getdoc(function) or ""}
@@ -204,10 +212,15 @@ class AgentMesh(Host):
         workers, self._workers, self._loop, self._is_attached = self._workers, [], None, True
         try:
             await asyncio.gather(*(worker.drain(self.drain_timeout) for worker in workers))
+            for name in (name for worker in workers if worker.attached.is_set() for name in worker.agents):
+                self._note(name, "info", "agent_deregistered", "", f"'{name}' has left {self.instance_id}", {})
         finally:
             for task in self._tasks:
                 task.cancel()
             await asyncio.gather(*self._tasks, return_exceptions=True)
+            logs, self._logs = self._logs, None
+            if logs is not None:
+                await logs.close()
             self._contracts.clear()
             await self._transport.close()
 
@@ -244,10 +257,26 @@ class AgentMesh(Host):
 
         asyncio.run(main())
 
+    async def serve_mcp(self, *, default_mcp: bool = True) -> None:
+        """Serves this mesh's agents, and offers all agents as tools to the MCP client on the standard input and output.
+
+        Without `default_mcp`, only agents with `mcp=True` are offered. It returns when the client disconnects.
+        """
+        with exclusive_output() as output:
+            async with contextlib.nullcontext() if self._loop is asyncio.get_running_loop() else self:
+                await Bridge(self._transport, output, default_mcp=default_mcp).run()
+
+    def run_mcp(self, *, default_mcp: bool = True) -> None:
+        """`serve_mcp` for a script that an MCP client starts."""
+        with contextlib.suppress(KeyboardInterrupt):
+            asyncio.run(self.serve_mcp(default_mcp=default_mcp))
+
     def _register(self, registry: dict[str, Any], name: str, definition: Handler | ActorDefinition) -> None:
         if name in registry:
             raise ValueError(f"'{name}' is already registered; give one of the two another name")
         registry[name] = definition
+        if isinstance(definition, Handler):
+            definition.note = self._note
         if self._loop is not None:
             self._is_attached = False
             self._loop.call_soon_threadsafe(self._start_worker, context=contextvars.Context())
@@ -259,6 +288,7 @@ class AgentMesh(Host):
             self.instance_id, self._process = _new_instance_id(), os.getpid()
         self._loop = asyncio.get_running_loop()
         self._failure = self._loop.create_future()
+        self._logs = LogPublisher(self.observe, self._transport)
         self._is_attached = False
         self._start_worker()
         return self._failure
@@ -271,14 +301,35 @@ class AgentMesh(Host):
             return
         instance = f"{self.instance_id}-{len(self._workers)}" if self._workers else self.instance_id
         worker = Worker(
-            self._transport, agents, actors, instance=instance, slots=self.slots, on_error=self._report_error
+            self._transport,
+            agents,
+            actors,
+            instance=instance,
+            slots=self.slots,
+            on_error=self._report_error,
+            state=self.state,
         )
         worker.task.add_done_callback(self._worker_ended)
         self._workers.append(worker)
+        self._spawn(self._announce(worker))
         for handler in agents.values():
             if handler.sources or handler.active_when or not handler.invocable:
-                on_change = functools.partial(worker.set_active, handler.name)
+                on_change = functools.partial(self._set_active, worker, handler.name)
                 self._spawn(run_in_background(self, handler, worker.attached, on_change))
+
+    async def _announce(self, worker: Worker) -> None:
+        await worker.attached.wait()
+        for name in worker.agents:
+            self._note(name, "info", "agent_registered", "", f"'{name}' is served by {self.instance_id}", {})
+
+    def _set_active(self, worker: Worker, name: str, is_active: bool) -> None:
+        if is_active == (name in worker._inactive):
+            self._note(name, "info", "agent_activated" if is_active else "agent_deactivated", "", "", {})
+        worker.set_active(name, is_active)
+
+    def _note(self, agent: str, level: LogLevel, event: str, run: str, message: str, data: dict[str, Any]) -> None:
+        if self._logs is not None:
+            self._logs.note(agent, level, event, run, message, data)
 
     def _worker_ended(self, task: asyncio.Task[None]) -> None:
         if not task.cancelled() and (error := task.exception()) and self._failure and not self._failure.done():
@@ -322,6 +373,8 @@ class AgentMesh(Host):
             with contextlib.suppress(MeshError):
                 await self.publish(f"mesh.errors.{handler.name}", error.to_json(), headers=FAILED)
 
+        event = "validation_error" if error.code == "invalid_input" else "request_failed"
+        self._note(handler.name, "warn", event, error.request_id, error.message, {"code": error.code})
         if self._loop is not None and len(self._tasks) < _TASKS_MAX:
             self._spawn(publish())
 

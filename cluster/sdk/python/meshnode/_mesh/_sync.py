@@ -107,6 +107,10 @@ class SyncClient:
         return self._iterate(lambda: self._mesh.subscribe(**options))
 
     @property
+    def url(self) -> str:
+        return self._mesh.url
+
+    @property
     def kv(self) -> Any:
         """The methods of `KVStore`, except the `cas` blocks."""
         return _Blocking(self, self._mesh.kv)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import collections.abc
+import contextlib
 import functools
 import inspect
 import typing
@@ -20,6 +21,7 @@ from .._values import _json
 from .._values._coercions import input_schema
 from .._values._contract import AgentSpec
 from . import _code
+from ._reports import Note, observed
 
 Shape = Literal["responder", "streamer", "trigger", "publisher", "watcher"]
 _EMPTY = inspect.Parameter.empty
@@ -61,6 +63,8 @@ class Handler:
         """
         self.function, self.spec, self.name = function, spec, spec.name
         self.keep_types = keep_types
+        self.note: Note = lambda *_: None
+        """Takes the log events of its runs."""
         self._source = functools.cache(functools.partial(_code.source_digest, origin or function, declared_in))
         # A file may change after it was imported. In a notebook, helpers may be defined after the agent.
         if _code.has_file(origin or function):
@@ -115,12 +119,20 @@ class Handler:
     async def __call__(self, value: Any = None, context: Context | None = None) -> Any:
         """Calls a function that is no generator, with an argument that already has its type."""
         arguments, keywords = self._arguments(value, context)
-        return await _threads.invoke(self.function, *arguments, **keywords)
+        with contextlib.nullcontext() if context is None else observed(context, self.note):
+            return await _threads.invoke(self.function, *arguments, **keywords)
 
     def iterate(self, value: Any = None, context: Context | None = None) -> AsyncGenerator[Any]:
         arguments, keywords = self._arguments(value, context)
         generator = self.function(*arguments, **keywords)
-        return typing.cast("AsyncGenerator[Any]", generator) if self.is_async else _threads.iterate_in_thread(generator)
+        chunks: AsyncGenerator[Any] = generator if self.is_async else _threads.iterate_in_thread(generator)
+        return chunks if context is None else self._observing(chunks, context)
+
+    async def _observing(self, chunks: AsyncGenerator[Any], context: Context) -> AsyncGenerator[Any]:
+        with observed(context, self.note):
+            async with contextlib.aclosing(chunks):
+                async for chunk in chunks:
+                    yield chunk
 
     def _arguments(self, value: Any, context: Context | None) -> tuple[list[Any], dict[str, Any]]:
         arguments, keywords = [], {}
@@ -170,8 +182,8 @@ class Handler:
             del contract["version"]  # The default is not a given version.
         if self.spec.hold_slot:
             contract["hold_slot"] = True
-        if not self.spec.mcp:
-            contract["mcp"] = False
+        if "mcp" in self.spec.model_fields_set:
+            contract["mcp"] = self.spec.mcp
         if self.spec.timeout is not None:
             contract["timeout_ms"] = max(1, round(self.spec.timeout * 1000))
         if self._input is not None:
