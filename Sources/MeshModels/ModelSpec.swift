@@ -9,15 +9,7 @@ public struct ModelSpec: Sendable, Decodable {
     let standard: ModelGroup
     let roles: [String: ModelGroup]
 
-    private var candidates: [ModelCandidate] { self.standard.candidates + self.roles.values.flatMap(\.candidates) }
-
     public func hasRole(_ role: String) -> Bool { role == "default" || self.roles[role] != nil }
-
-    /// Replaces the keys of these models in a text. Placeholders such as "none" are too short to count as keys.
-    public func redactingKeys(in text: String) -> String {
-        let keys = self.candidates.compactMap { try? $0.keySource?.read() }.filter { $0.value.utf8.count >= 12 }
-        return keys.reduce(text) { String(decoding: $1.redact(Array($0.utf8), parts: false), as: UTF8.self) }
-    }
 
     public init(from decoder: any Decoder) throws {
         let fields = try FieldReader(decoder)

@@ -144,7 +144,7 @@ class OutsideServices(MemoryCase):
             tool = {"name": "show", "type": "exec", "command": command, "environment": {"GIVEN": value}}
             return self.use(self.agent_with(tool), "show")
 
-        self.assertEqual(result("${MODEL_KEY} ${UNSET_ONE:-none} $${A} ${b}"), f"{API_KEY} none ${{A}} ${{b}}")
+        self.assertEqual(result("${MODEL_KEY} ${UNSET_ONE:-none} $${A} ${b}"), "[redacted] none ${A} ${b}")
         self.assertEqual(result("${UNSET_ONE} ${MESHNODE_TOKEN}"), "${UNSET_ONE} ${MESHNODE_TOKEN}")
 
     def test_headers_get_their_variables_and_an_echo_of_them_is_redacted(self) -> None:

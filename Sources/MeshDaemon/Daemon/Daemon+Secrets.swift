@@ -1,4 +1,5 @@
 internal import MeshAPI
+internal import MeshAgents
 internal import MeshCore
 internal import MeshModels
 internal import MeshRuntime
@@ -11,7 +12,9 @@ extension Daemon {
         Secrets.follow(
             Secrets.Source(
                 version: { [runtime] in runtime.definitionsDigest },
-                named: { [runtime] in reader.secrets(of: runtime.allDefinitions) },
+                // A team could otherwise remove any text from the runs of others, by writing it into a header. Its
+                // credentials are still removed from the responses of the servers that get them.
+                named: { [runtime] in reader.secrets(of: runtime.allDefinitions.filter { $0.team == nil }) },
                 read: { APIKey.Source.file($0).peek() }))
     }
 }
@@ -38,19 +41,7 @@ private final class SecretsReader: Sendable {
                 "command": .array(exec.command.map(JSONValue.string)), "environment": .object(variables),
             ])
         case .named(_, let spec):
-            guard let json = try? JSON.decode(JSONValue.self, from: spec) else { return NamedSecrets() }
-            var secrets = NamedSecrets(in: json)
-            // A team could otherwise remove any text from the runs of others, by writing it into a header. Its
-            // credentials are still removed from the responses of the servers that get them.
-            if json["metadata"]?["namespace"]?.string != nil, !Self.runsPrograms(json) { secrets.values = [] }
-            return secrets
+            return NamedSecrets(in: (try? JSON.decode(JSONValue.self, from: spec)) ?? .null)
         }
-    }
-
-    /// Only an admin can apply such a definition.
-    private static func runsPrograms(_ definition: JSONValue) -> Bool {
-        let spec = definition["spec"]
-        return spec?["command"] != nil
-            || (spec?["tools"]?.array ?? []).contains { $0["type"] == "exec" || $0["type"] == "mcp_stdio" }
     }
 }
