@@ -144,8 +144,9 @@ class Members(MeshCase):
         alpha = self.mesh.create("alpha")
         self.mesh.wait_replicas()
         # More than the log's own actor holds.
-        documents = "\n---\n".join(json.dumps(flow(f"f{number}", [])) for number in range(520))
-        self.succeed(alpha.command("apply", "-f", "-", input=documents))
+        documents = [json.dumps(flow(f"f{number}", [])) for number in range(520)]
+        for first in range(0, 520, 250):
+            self.succeed(alpha.command("apply", "-f", "-", input="\n---\n".join(documents[first : first + 250])))
 
         def subjects(action):
             result = alpha.command("audit", "--action", action, "--limit", "2000", "--json")
