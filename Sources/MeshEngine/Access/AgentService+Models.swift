@@ -10,7 +10,12 @@ extension AgentService {
         {
             return model
         }
-        if let model = (try? self.definition(of: name))?.agent.model { return model }
+        // Sharing an agent does not share its models, which may have an admin's keys.
+        if let agent = (try? self.definition(of: name))?.agent, let model = agent.model,
+            self.caller.sees(namespace: agent.contract.namespace) || self.adminsAgent != nil
+        {
+            return model
+        }
         throw AgentError(
             .modelNotFound, "there is no model '\(name.prefix(64))'",
             hint: "name a 'kind: Model', a 'kind: Agent' whose models to use, or PROVIDER:MODEL with one of "

@@ -101,6 +101,8 @@ extension WorkerExecution {
                 ToolDescription(name: $0.name, description: $0.description ?? "", parameters: $0.parameters)
             },
             responseSchema: tools.isEmpty ? frame.schema : nil)
+        request.parameters["temperature"] = frame.temperature.map(JSONValue.number)
+        request.parameters["max_tokens"] = frame.tokensMax.map(JSONValue.integer)
         request.providerKey = try await self.run.providerKey()
         return request
     }

@@ -100,6 +100,17 @@ def block(loop: asyncio.AbstractEventLoop, start: Callable[[], Awaitable[T]]) ->
         future.cancel()
 
 
+async def on_loop(loop: asyncio.AbstractEventLoop, start: Callable[[], Awaitable[T]]) -> T:
+    """Calls `start` on that loop, which need not be this one, and waits for its result."""
+    if asyncio.get_running_loop() is loop:
+        return await start()
+
+    async def run() -> T:
+        return await start()
+
+    return await asyncio.wrap_future(asyncio.run_coroutine_threadsafe(run(), loop))
+
+
 def outside_run(function: Callable[[], T]) -> T:
     """Calls a function in a thread that has no event loop and belongs to no run, and waits for it."""
     return _pool().submit(contextvars.Context().run, function).result()

@@ -1,4 +1,4 @@
-"""A LangGraph checkpointer that keeps its threads in the mesh. It needs `pip install meshnode[langgraph]`."""
+"""A LangGraph checkpointer that keeps its threads in the mesh. It needs `pip install langgraph`."""
 
 from __future__ import annotations
 
@@ -46,16 +46,28 @@ class MeshSaver(BaseCheckpointSaver[str]):
         with MeshSaver(mesh) as saver:
             graph = builder.compile(checkpointer=saver)
 
+    Inside a run, a call of the graph continues from its last checkpoint after a crash.
+
     Below `PREFIX/THREAD/`, the key `c/NAMESPACE/ID` has a checkpoint without its values. The artifacts
     `v/NAMESPACE/...` have one version of a channel each, and `w/NAMESPACE/ID/...` the pending writes. If nodes take
     steps of a run, the artifact `steps` has the prefixes of their keys.
     """
 
     def __init__(
-        self, mesh: AgentMesh | None = None, *, prefix: str = "langgraph", serde: SerializerProtocol | None = None
+        self,
+        mesh: AgentMesh | None = None,
+        *,
+        prefix: str = "langgraph",
+        serde: SerializerProtocol | None = None,
+        ask: bool | None = None,
     ) -> None:
-        """`mesh` says which nodes to use; by default they are found as `AgentMesh()` finds them."""
+        """`mesh` says which nodes to use; by default they are found as `AgentMesh()` finds them.
+
+        `ask` says whether an `interrupt` inside a run becomes a question. By default it does, unless the code that
+        calls the graph has a `Command(resume=...)` of its own.
+        """
         super().__init__(serde=serde)
+        self.ask = ask
         self._prefix = prefix + "/"
         # A client and a loop of its own, because LangGraph calls from any thread and any loop.
         self._mesh = AgentMesh()
@@ -311,6 +323,13 @@ class MeshSaver(BaseCheckpointSaver[str]):
 
     def _load_text(self, text: str) -> Any:
         return self._load(base64.b64decode(text))
+
+
+# The checkpointer also serves versions of LangGraph that lack what the hooks need.
+with contextlib.suppress(ImportError):
+    from ._run._graph_hooks import install
+
+    install(MeshSaver)
 
 
 async def _each(items: Iterable[T], action: Callable[[T], Awaitable[object]]) -> None:

@@ -1,7 +1,8 @@
-"""Makes a pydantic-ai agent durable. It needs the extra `meshnode[pydantic-ai]`."""
+"""Makes a pydantic-ai agent durable. It needs `pip install pydantic-ai-slim`."""
 
 from __future__ import annotations
 
+import asyncio
 import contextlib
 from collections.abc import AsyncIterable, AsyncIterator, Awaitable, Callable, Iterator, Mapping
 from typing import Any, ClassVar
@@ -35,6 +36,7 @@ from pydantic_ai.models import Model
 
 from ._run._context import Context, current_context
 from ._run._scope import current_scope
+from ._threads import on_loop
 
 __all__ = ["MeshDurability", "ask_for_approval"]
 
@@ -96,7 +98,8 @@ class MeshDurability(BaseDurabilityCapability[Any]):
             return await super().wrap_tool_execute(ctx, call=call, **arguments)
 
     async def durable_sleep(self, seconds: float) -> None:
-        await _required_context().sleep(seconds)
+        ctx = _required_context()
+        await on_loop(ctx._execution.loop, lambda: ctx.sleep(seconds))
 
 
 async def ask_for_approval(_: RunContext[Any], requests: DeferredToolRequests) -> DeferredToolResults:
@@ -105,9 +108,10 @@ async def ask_for_approval(_: RunContext[Any], requests: DeferredToolRequests) -
     Agent(model, name="clerk", capabilities=[HandleDeferredToolCalls(ask_for_approval), MeshDurability()])
     """
     ctx = _required_context()
-    answers = await ctx.sequence(
+    questions = (
         ctx.ask(f"Allow {call.tool_name} with {call.args_as_json_str()}?", bool) for call in requests.approvals
     )
+    answers = await on_loop(ctx._execution.loop, lambda: ctx.sequence(questions))
     return requests.build_results(
         approvals={
             call.tool_call_id: answer.value or ToolDenied(answer.comment or "A person rejected this call.")
@@ -138,16 +142,19 @@ class _Steps(JournalCallableOperationBackend[None]):
         if ctx is None or (isinstance(operation_id, EventStreamHandlerId) and not self._records_events):
             return await body()
         has_executed = False
+        # `run_sync` has a loop of its own. Steps execute on the worker's, but an MCP session belongs to its loop.
+        is_mcp = getattr(operation_id, "toolset_kind", None) == "mcp"
+        loop = asyncio.get_running_loop() if is_mcp else ctx._execution.loop
 
         async def step() -> object:
             nonlocal has_executed
             has_executed = True
-            result = await body()
+            result = await on_loop(loop, body)
             if isinstance(operation_id, ModelRequestId | ModelCompactMessagesId) and isinstance(result, dict):
                 _report_usage(ctx, JSON_CODEC.load(ModelResponse, result.get("response", result)))
             return result
 
-        result = await ctx.step(name.removeprefix(f"{self._agent}__"), step)
+        result = await on_loop(ctx._execution.loop, lambda: ctx.step(name.removeprefix(f"{self._agent}__"), step))
         record_durable_unit(executed=has_executed)
         return result
 

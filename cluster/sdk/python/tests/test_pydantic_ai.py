@@ -181,3 +181,29 @@ async def test_a_person_approves_one_call_and_rejects_the_other(mesh: AgentMesh)
 async def test_outside_a_run_the_agent_works_as_before() -> None:
     model = FunctionModel(lambda messages, _: ModelResponse([TextPart("hello")]))
     assert (await Agent(model, name="plain", capabilities=[MeshDurability()]).run("Hi")).output == "hello"
+
+
+async def test_run_sync_records_streams_and_asks(mesh: AgentMesh) -> None:
+    effects: list[str] = []
+    capabilities = [HandleDeferredToolCalls(ask_for_approval), MeshDurability()]
+    agent = Agent(weather_model(effects), name="guide", capabilities=capabilities)
+
+    @agent.tool_plain(requires_approval=True)
+    def weather(city: str) -> str:
+        effects.append(city)
+        return f"{city} is dry"
+
+    @mesh.agent
+    def ask(question: str) -> str:
+        return agent.run_sync(question).output
+
+    trials = await crash_at_every_step(mesh, ask, "Where?", effects=effects, answer=lambda _: True)
+    assert len(trials) == 1 + 4 * 3 + 2 * 2
+    for trial in trials:
+        assert trial.output == "Oslo is dry. Rome is dry. ", trial
+        assert not any(each.startswith("model") for each in trial.repeated_effects) or "model" in str(trial.crash)
+    async with FakeNode(mesh):
+        run = await mesh.start(ask, "Where?")
+        while questions := (await run.wait()).questions:
+            await run.resume(True, question=questions[0])
+        assert "".join([chunk async for chunk in run.stream()]) == "Oslo is dry. Rome is dry. "

@@ -103,3 +103,11 @@ def blocking(ctx: BlockingContext) -> None:
     assert_type(ctx.call(title, Page("")), str)
     ctx.step("a", count, 1)  # type: ignore[call-overload]
     ctx.call(double, "wrong")  # type: ignore[arg-type]
+
+
+async def chats(ctx: Context, blocking: BlockingContext) -> None:
+    assert_type(await ctx.chat("small", "Hi", tools=[fetch, count], history=True), str)
+    assert_type(await ctx.chat("small", [{"role": "user", "content": "Hi"}], returns=Page), Page)
+    assert_type(blocking.chat("small", "Hi", returns=list[Page]), list[Page])
+    await ctx.chat("small", 7)  # type: ignore[call-overload]
+    await ctx.chat("small", "Hi", tool=fetch)  # type: ignore[call-overload]

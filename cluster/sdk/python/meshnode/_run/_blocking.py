@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import functools
 import uuid
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from datetime import datetime
 from typing import Any, NoReturn, TypeVar, overload
 
@@ -106,11 +106,28 @@ class BlockingMethods(BlockingSteps):
         starts = _starts(branches)
         return block(self._loop, lambda: self._context.race(starts))
 
-    def ask_human(self, prompt: str, schema: Any = str, *, timeout: Seconds | None = None) -> Any:
-        return self.ask(prompt, schema, timeout=timeout).value
+    def ask_human(
+        self,
+        prompt: str,
+        schema: Any = str,
+        *,
+        timeout: Seconds | None = None,
+        approvers: Sequence[str] | None = None,
+        exclude_owner: bool = False,
+    ) -> Any:
+        return self.ask(prompt, schema, timeout=timeout, approvers=approvers, exclude_owner=exclude_owner).value
 
-    def ask(self, prompt: str, schema: Any = str, *, timeout: Seconds | None = None) -> Answer[Any]:
-        return block(self._loop, lambda: self._context.ask(prompt, schema, timeout=timeout))
+    def ask(
+        self,
+        prompt: str,
+        schema: Any = str,
+        *,
+        timeout: Seconds | None = None,
+        approvers: Sequence[str] | None = None,
+        exclude_owner: bool = False,
+    ) -> Answer[Any]:
+        options: dict[str, Any] = {"timeout": timeout, "approvers": approvers, "exclude_owner": exclude_owner}
+        return block(self._loop, lambda: self._context.ask(prompt, schema, **options))
 
     def history(self, count: int = 50) -> list[dict[str, Any]]:
         return block(self._loop, lambda: self._context.history(count))

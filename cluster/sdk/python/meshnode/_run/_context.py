@@ -12,6 +12,7 @@ from .._values._durations import Seconds
 from .._values._targets import Target
 from .._values._usage import Budget
 from ._blocking import BlockingMethods
+from ._chat import Chat, ChatOptions, Prompt
 from ._methods import Methods, Pending
 
 if TYPE_CHECKING:
@@ -54,6 +55,23 @@ class Context(Methods):
     def blocking(self) -> BlockingContext:
         """The same methods for use in a thread, such as in a step's plain `def` function."""
         return BlockingContext(self, self._execution.loop)
+
+    @overload
+    def chat(self, model: str, prompt: Prompt, **options: Unpack[ChatOptions]) -> Pending[str]: ...
+    @overload
+    def chat(self, model: str, prompt: Prompt, *, returns: type[T], **options: Unpack[ChatOptions]) -> Pending[T]: ...
+    @overload
+    def chat(self, model: str, prompt: Prompt, *, returns: object, **options: Unpack[ChatOptions]) -> Pending[Any]: ...
+    def chat(self, model: str, prompt: Prompt, *, returns: Any = str, **options: Unpack[ChatOptions]) -> Pending[Any]:
+        """Has the node call a model, and returns its answer: text, or an instance of `returns`.
+
+            reply = await ctx.chat("small", question, system="Be brief.", tools=[lookup], history=True)
+
+        `model` is a served model, an agent whose `spec.model` to use, or a name such as "openai:gpt-5". `prompt` is a
+        string or a list of messages, and `history` puts the session's last exchanges before it. `tools` are functions,
+        which may take a context. Each model call and each tool call is a step, and text streams to the run's readers.
+        """
+        return self._watch("chat", _chat(self, self.blocking, model, prompt, returns, options))
 
     @overload
     def call(
@@ -120,6 +138,15 @@ class BlockingContext(BlockingMethods):
     """
 
     @overload
+    def chat(self, model: str, prompt: Prompt, **options: Unpack[ChatOptions]) -> str: ...
+    @overload
+    def chat(self, model: str, prompt: Prompt, *, returns: type[T], **options: Unpack[ChatOptions]) -> T: ...
+    @overload
+    def chat(self, model: str, prompt: Prompt, *, returns: object, **options: Unpack[ChatOptions]) -> Any: ...
+    def chat(self, model: str, prompt: Prompt, *, returns: Any = str, **options: Unpack[ChatOptions]) -> Any:
+        return block(self._loop, lambda: _chat(self._context, self, model, prompt, returns, options))
+
+    @overload
     def call(self, agent: str, input: Any = None, *, returns: type[T], **options: Unpack[ChildOptions]) -> T: ...
     @overload
     def call(self, agent: str, input: Any = None, *, returns: Any = None, **options: Unpack[ChildOptions]) -> Any: ...
@@ -149,6 +176,14 @@ class BlockingContext(BlockingMethods):
     ) -> Any: ...
     def call(self, agent: Target, input: Any = None, **options: Any) -> Any:
         return block(self._loop, lambda: self._context._call_agent(agent, input, **options))
+
+
+def _chat(
+    context: Methods, blocking: BlockingMethods, model: str, prompt: Prompt, returns: Any, options: ChatOptions
+) -> Pending[Any]:
+    context._execution.require("chat", "ctx.chat")
+    chat, scope = Chat(context, blocking, model, prompt, returns, **options), context._scope()
+    return chat.run(scope.below(scope.key("chat")))
 
 
 Chunks: TypeAlias = AsyncIterator[Any] | Iterator[Any]

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import abc
 import asyncio
+import copy
 import threading
 import weakref
 from collections.abc import Callable
@@ -39,6 +40,8 @@ class ExecutedAgent(Protocol):
     package: str
     keep_types: bool
     has_text_chunks: bool
+    streaming: bool
+    function: Callable[..., Any]
 
     def parse_input(self, value: Any) -> Any: ...
 
@@ -79,6 +82,9 @@ class Execution(abc.ABC):
         self.continuation: Frame | None = None
         """The `continue` of the `finish` frame."""
         self.requests: dict[str, Request] = {}
+        self.repeatable: tuple[str, ...] = ()
+        """The prefixes of keys that the handler may ask for again, which the node allows only in another execution."""
+        self._results: dict[str, Frame] = {}
         self._suspended: list[asyncio.Future[NoReturn]] = []
         self._is_stalled = False
 
@@ -113,6 +119,8 @@ class Execution(abc.ABC):
         scope = current_scope.get()
         if (self._is_stalled and kind != "end") or (self.undo is not None and self.undo.suspends(scope)):
             await self.suspend()
+        if key in self._results:
+            return copy.deepcopy(self._results[key])
         self.send(kind, key, fields, field, value)
         answer: asyncio.Future[Frame] = self.loop.create_future()
         self.requests[key] = Request(kind, answer, scope)
@@ -124,14 +132,19 @@ class Execution(abc.ABC):
         else:
             self.last_receives.pop(task, None)
         try:
-            return await answer
+            frame = await answer
         except asyncio.CancelledError:
             self.requests.pop(key, None)
             is_over = not answer.cancelled() and answer.done() and answer.result()["type"] == "result"
             # A signal that has come too late returns to the run's queue.
-            if kind == "receive" or (kind in ("step", "call", "sleep", "ask") and not is_over):
+            if kind == "receive" or (kind in ("step", "call", "chat", "sleep", "ask") and not is_over):
                 self.cancel(key)
             raise
+        if key.startswith(self.repeatable) and frame["type"] in ("result", "recorded") and kind != "peek":
+            outcome = fields if frame["type"] == "recorded" else frame
+            kept: Frame = {name: outcome[name] for name in ("value", "error") if name in outcome}
+            self._results[key] = {"type": "result", **copy.deepcopy(kept)}
+        return frame
 
     async def stall(self, key: str, reason: str) -> NoReturn:
         """Reports that the journal does not fit this code. The node then stops the execution."""
@@ -163,6 +176,10 @@ class Execution(abc.ABC):
     def require_deploys(self, feature: str) -> None:
         if not self.has_deploys:
             raise node_too_old(feature)
+
+    def require(self, feature: str, what: str) -> None:
+        if feature not in self.connection.features:
+            raise node_too_old(what)
 
     async def has_begun(self, key: str) -> bool:
         """Whether an earlier execution has begun the step or the child."""

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import weakref
+from contextvars import ContextVar
 
 from langchain_core.runnables.config import var_child_runnable_config
 
@@ -11,6 +12,9 @@ from ._scope import Scope, key_observers
 
 _FRAMEWORKS = ("langgraph", "langchain")
 _PREFIXES_MAX = 1000
+
+managed_scope: ContextVar[tuple[Scope, str] | None] = ContextVar("meshnode_graph", default=None)
+"""Inside a `GraphCall`: its scope, and the name of the current node. `GraphSteps` serve runs of earlier SDKs."""
 
 
 class GraphSteps:
@@ -39,7 +43,7 @@ def steps_of(context: Context) -> GraphSteps:
 
 def _observe(scope: Scope, key: str) -> None:
     config, context = var_child_runnable_config.get(), current_context.get()
-    if context is None or "langgraph_node" not in ((config or {}).get("metadata") or {}):
+    if context is None or managed_scope.get() or "langgraph_node" not in ((config or {}).get("metadata") or {}):
         return
     # LangGraph's tasks are numbered from the start of an execution, so their numbers change after a checkpoint.
     tasks = [each for each in scope.chain() if each.created_by and each.created_by[0].startswith(_FRAMEWORKS)]

@@ -8,7 +8,7 @@ import functools
 import math
 import random
 import uuid
-from collections.abc import AsyncGenerator, Awaitable, Callable, Coroutine, Iterable
+from collections.abc import AsyncGenerator, Awaitable, Callable, Coroutine, Iterable, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime, timezone
 from typing import Any, Generic, NoReturn, TypeVar, overload
@@ -43,6 +43,8 @@ class Answer(Generic[T]):
     value: T
     by: str | None = None
     comment: str | None = None
+    credential: str | None = None
+    """The API key or JWT subject that answered. `by` is only what that caller has said."""
 
 
 @dataclass(frozen=True)
@@ -276,13 +278,35 @@ class Methods(Steps):
             raise ValueError("a race needs at least one branch")
         return self._branches("race", listed)
 
-    def ask_human(self, prompt: str, schema: Any = str, *, timeout: Seconds | None = None) -> Pending[Any]:
-        """Waits for a person's answer. `schema` is a type or a JSON Schema. Raises `QuestionExpired` at the timeout."""
-        return self._watch("ask_human", self._ask(prompt, schema, timeout, lambda answer: answer.value))
+    def ask_human(
+        self,
+        prompt: str,
+        schema: Any = str,
+        *,
+        timeout: Seconds | None = None,
+        approvers: Sequence[str] | None = None,
+        exclude_owner: bool = False,
+    ) -> Pending[Any]:
+        """Waits for a person's answer. `schema` is a type or a JSON Schema. Raises `QuestionExpired` at the timeout.
 
-    def ask(self, prompt: str, schema: Any = str, *, timeout: Seconds | None = None) -> Pending[Answer[Any]]:
+        Only callers whose names match one of `approvers`, such as "ops-*", may answer. With `exclude_owner`, the caller
+        that started the run may not.
+        """
+        rule = self._approvers(approvers, exclude_owner)
+        return self._watch("ask_human", self._ask(prompt, schema, timeout, rule, lambda answer: answer.value))
+
+    def ask(
+        self,
+        prompt: str,
+        schema: Any = str,
+        *,
+        timeout: Seconds | None = None,
+        approvers: Sequence[str] | None = None,
+        exclude_owner: bool = False,
+    ) -> Pending[Answer[Any]]:
         """Like `ask_human`, and also tells who answered and why."""
-        return self._watch("ask", self._ask(prompt, schema, timeout, lambda answer: answer))
+        rule = self._approvers(approvers, exclude_owner)
+        return self._watch("ask", self._ask(prompt, schema, timeout, rule, lambda answer: answer))
 
     def history(self, count: int = 50) -> Pending[list[dict[str, Any]]]:
         """The messages of the session's last `count` exchanges, each with `role` and `content`."""
@@ -355,18 +379,30 @@ class Methods(Steps):
         scope, adapter = self._scope(), _json.adapter_for(returns)
         return self._watch(kind, run_step(self._execution, scope, scope.key(kind), {"kind": kind}, body, adapter))
 
-    def _ask(self, prompt: str, schema: Any, timeout: Seconds | None, pick: Callable[[Answer[Any]], T]) -> Pending[T]:
+    def _approvers(self, names: Sequence[str] | None, exclude_owner: bool) -> dict[str, Any]:
+        rule: dict[str, Any] = {"exclude_owner": True} if exclude_owner else {}
+        if names is not None:
+            rule["approvers"] = [] if isinstance(names, str) else list(names)
+            if not rule["approvers"] or not all(isinstance(name, str) and name for name in rule["approvers"]):
+                raise TypeError(f'approvers are a list of names or patterns, such as ["ops-*"], not {names!r}')
+        if rule:
+            self._execution.require("approvers", "questions that name who may answer")
+        return rule
+
+    def _ask(
+        self, prompt: str, schema: Any, timeout: Seconds | None, rule: dict[str, Any], pick: Callable[[Answer[Any]], T]
+    ) -> Pending[T]:
         if not isinstance(prompt, str):
             raise TypeError(f"a prompt is a string, not {type(prompt).__name__}")
         adapter = None if isinstance(schema, dict) else _json.adapter_for(schema)
         if not isinstance(schema, dict):
             schema = adapter.json_schema() if adapter else {}
-        fields = {"prompt": prompt, "schema": schema, **_timeout(timeout)}
+        fields = {"prompt": prompt, "schema": schema, **_timeout(timeout), **rule}
         _json.encode_lossy(fields, "the question", InvalidInput)
 
         def answer(given: dict[str, Any]) -> T:
             value = _json.convert(given.get("input"), adapter, "the answer", InvalidInput)
-            return pick(Answer(value, given.get("by"), given.get("comment")))
+            return pick(Answer(value, given.get("by"), given.get("comment"), given.get("credential")))
 
         return self._wait("ask", self._scope().key("ask"), fields, answer)
 

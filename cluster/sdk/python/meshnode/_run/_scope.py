@@ -24,7 +24,7 @@ _ESCAPES = str.maketrans({"%": "%25", "/": "%2F", "#": "%23"})
 # Coroutines of these modules have their keys before they start.
 _KEYED_MODULES = frozenset(
     ["meshnode._threads"]
-    + [f"{__package__}.{name}" for name in ("_context", "_methods", "_steps", "_step_options", "_branches")]
+    + [f"{__package__}.{name}" for name in ("_context", "_methods", "_steps", "_step_options", "_branches", "_chat")]
 )
 
 

@@ -84,6 +84,16 @@ async def run_step(
     return value
 
 
+def run_tool(
+    execution: Execution, scope: Scope, key: str, name: str, body: Callable[[], Awaitable[Any]]
+) -> Awaitable[Any]:
+    """A model's call of a tool, as a step that keeps its result's type. The run parks while the tool only waits."""
+    fields = {"kind": "tool", "name": name[:128], "parks": True}
+    if not execution.handler.has_text_chunks:
+        fields["values"] = True
+    return run_step(execution, scope, key, fields, body, keep_types=True)
+
+
 async def _execute(
     execution: Execution, scope: Scope, step: ActiveStep, body: Callable[[], Awaitable[Any]], retry: Retry | None
 ) -> Any:
@@ -95,16 +105,26 @@ async def _execute(
     outer_view = current_view.get(None) or View(execution.files)
     current_view.set(View(execution.files, (*outer_view.steps, step.changed_files)))
     execution.busy_tasks.append(task)
+
+    async def attempt() -> Any:
+        try:
+            result = await body()
+            execution.files.flush(step.changed_files)
+            return result
+        except BaseException:
+            execution.files.discard(step.changed_files)
+            raise
+
     try:
         if retry is not None:
             pauses = retry.pauses()
             for _ in range(retry.attempts - 1):
                 with contextlib.suppress(retry.on):  # type: ignore[arg-type]  # `suppress` takes a tuple too
-                    return await body()
+                    return await attempt()
                 if step.has_chunks:
                     execution.send("reset", step.key, {})
                 await asyncio.sleep(next(pauses))
-        return await body()
+        return await attempt()
     finally:
         step.has_ended = True
         execution.busy_tasks.remove(task)

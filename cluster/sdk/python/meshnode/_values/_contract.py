@@ -146,12 +146,15 @@ class AgentContract(CatalogEntry):
             problem = f"does not publish events; use {'stream' if self.streaming else 'call'}()"
         elif self.kind != "Function" or verb == "send" or self.streaming == (verb == "stream"):
             problem = ""
-        else:
-            problem = "is streaming-only; use stream()" if self.streaming else "does not support streaming; use call()"
+        elif self.streaming:
+            problem = "is streaming-only; use stream()"
+        else:  # With a chunk schema, its steps may stream.
+            problem = _CANNOT_STREAM if self.chunk_schema is None else ""
         if problem:
             raise InvocationMismatch(f"Agent '{self.name}' {problem}", agent=self.name)
 
 
+_CANNOT_STREAM = "does not support streaming; use call(), or give its function a parameter `ctx: Context`"
 _NOT_STRICT = re.compile(r"format|pattern|default|title|(exclusiveM|m)(in|ax).*")
 
 

@@ -9,12 +9,47 @@ from typing import Any, Literal
 OnBusy = Literal["queue", "interrupt", "reject"]
 
 
-@dataclass
+@dataclass(init=False)
 class Usage:
+    """Tokens and cost. It also takes OpenAgentMesh's names; any rest of `total_tokens` counts as input."""
+
     tokens_in: int = 0
     tokens_out: int = 0
     cost: float = 0.0
     model: str | None = None
+
+    def __init__(
+        self,
+        tokens_in: int = 0,
+        tokens_out: int = 0,
+        cost: float = 0.0,
+        model: str | None = None,
+        *,
+        input_tokens: int | None = None,
+        output_tokens: int | None = None,
+        total_tokens: int | None = None,
+        estimated_cost_usd: float | None = None,
+    ) -> None:
+        self.tokens_in, self.tokens_out = input_tokens or tokens_in, output_tokens or tokens_out
+        self.cost, self.model = estimated_cost_usd or cost, model
+        if total_tokens is not None:
+            self.tokens_in = max(self.tokens_in, total_tokens - self.tokens_out)
+
+    @property
+    def input_tokens(self) -> int:
+        return self.tokens_in
+
+    @property
+    def output_tokens(self) -> int:
+        return self.tokens_out
+
+    @property
+    def total_tokens(self) -> int:
+        return self.tokens_in + self.tokens_out
+
+    @property
+    def estimated_cost_usd(self) -> float:
+        return self.cost
 
     def fields(self) -> dict[str, Any]:
         """The `usage` of a frame, if there is any."""

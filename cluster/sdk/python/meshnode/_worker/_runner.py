@@ -14,7 +14,6 @@ from .._run._execution import Execution
 from .._run._scope import Scope, current_scope
 from .._run._timeouts import Timeouts
 from .._run._undo import Undo
-from .._state import _intercept
 from .._state._files import Files, View, current_view
 from .._values import _exceptions, _json, _results
 from ._handler import Handler
@@ -52,11 +51,11 @@ class Runner(Execution):
         output, failure = None, None
         try:
             with _tracing.continuing(self.frame.get("traceparent")):
-                _intercept.install()
                 current_view.set(View(self.files))
                 current_context.set(context := Context(self))
                 if self.undo is None:
                     output = await self._execute(context)
+                    self.files.flush()
                 else:
                     await self.undo.run(self._execute(context))
         except KeyboardInterrupt:

@@ -52,10 +52,10 @@ def _refusal(kind: type[web.HTTPError], code: str, message: str) -> web.HTTPErro
 
 
 async def _unsupported(request: web.Request) -> web.Response:
-    raise _lacking(f"{request.method} {request.path}")
+    raise lacking(f"{request.method} {request.path}")
 
 
-def _lacking(what: str) -> web.HTTPError:
+def lacking(what: str) -> web.HTTPError:
     return _refusal(web.HTTPBadRequest, "unsupported", f"FakeNode does not have {what}; use mesh.local()")
 
 
@@ -63,7 +63,7 @@ def _matches(view: Frame, name: str, value: str) -> bool:
     if name == "label":
         return value in (f"{label}={text}" for label, text in view["labels"].items())
     if name not in ("agent", "session", "status", "version", "user"):
-        raise _lacking(f"the filter '{name}'")
+        raise lacking(f"the filter '{name}'")
     return bool(view[name] == value)
 
 
@@ -82,7 +82,7 @@ class _API:
         if (run := self._node.keys.get((name, key))) is None:
             body = {**await request.json(), "ephemeral": request.headers.get("Meshnode-Delivery") == "ephemeral"}
             if body.get("on_busy", "queue") != "queue":
-                raise _lacking("on_busy")
+                raise lacking("on_busy")
             run = FakeRun(self._node, name, body)
             if key:
                 self._node.keys[name, key] = run
@@ -96,6 +96,8 @@ class _API:
         return web.json_response(run.view())
 
     async def files(self, request: web.Request) -> web.Response:
+        if "shared" in request.query:
+            raise _refusal(web.HTTPBadRequest, "invalid_argument", "FakeNode shares files only within its process")
         stored = self._node.files[request.match_info["name"], request.query.get("session")]
         if (wanted := request.match_info.get("path")) is None:
             files = [

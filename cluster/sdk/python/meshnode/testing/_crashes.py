@@ -12,6 +12,7 @@ from .._client._runs import Question
 from .._errors import MeshError
 from .._mesh._mesh import AgentMesh
 from .._values._targets import Target
+from ._model import Replies
 from ._node import FakeNode
 from ._runs import Boundary
 
@@ -39,14 +40,15 @@ async def crash_at_every_step(
     effects: list[Any] | None = None,
     answer: Callable[[Question], Any] | None = None,
     signals: Sequence[tuple[str, Any]] = (),
+    replies: Replies = (),
     timeout: float = 30,
     **options: Any,
 ) -> list[Trial]:
     """Runs the agent without a crash, and then again for each boundary of that run and its children.
 
     `effects` is a list to which the code under test appends what it does; each trial starts with it empty. `answer`
-    plays the person who is asked, and `signals`, each a name and an input, are sent at the start. `options` are those
-    of `AgentMesh.start`, and `timeout` holds for each trial.
+    plays the person who is asked, and `signals`, each a name and an input, are sent at the start. `replies` are
+    the model's, as for `FakeNode`. `options` are those of `AgentMesh.start`, and `timeout` holds for each trial.
     """
     observed = [] if effects is None else effects
     trials: list[Trial] = []
@@ -75,7 +77,7 @@ async def crash_at_every_step(
         steps = [key for (_, key), count in Counter(node.executed).items() if count > 1]
         trials.append(Trial(crash, output, error, steps, list(observed), repeated))
 
-    async with FakeNode(mesh) as node:
+    async with FakeNode(mesh, replies=replies) as node:
         await trial(None)
         for boundary in list(node.boundaries):
             await trial(boundary)

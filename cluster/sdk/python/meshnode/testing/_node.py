@@ -16,11 +16,15 @@ from .._mesh._local import serving_through
 from .._mesh._mesh import AgentMesh
 from .._network._connection import Frame
 from .._network._http import MESSAGE_BYTES_MAX
+from .._state import _volume
 from .._state._files import in_process
 from ._actors import FakeActor
-from ._api import add_routes
+from ._api import add_routes, lacking
+from ._model import ChatRequest, FakeModel, Replies
 from ._peer import Peer
 from ._runs import Boundary, FakeRun, failure
+from ._store import FakeStore
+from ._volumes import FakeVolume
 
 _TICK_SECONDS = 0.005
 _QUIET_SECONDS = 0.02
@@ -37,6 +41,8 @@ class FakeNode:
         async with FakeNode(mesh) as node:
             run = await mesh.start("reminder", "ann")
 
+    `replies` answer `ctx.chat`, whichever model it names: `replies=[ToolCall("lookup", order=7), "It has shipped."]`.
+
     With `skip_sleeps`, the clock jumps to the end of the next `ctx.sleep` whenever all runs wait and no question is
     open. Other timers need `advance`. Unlike a real node, it does not check values against JSON Schemas, queue a
     session's runs, limit concurrency or fire cron timers, and a run whose code has diverged fails instead of stalling.
@@ -47,15 +53,18 @@ class FakeNode:
         self,
         mesh: AgentMesh | None = None,
         *,
+        replies: Replies = (),
         skip_sleeps: bool = True,
         park_after: float = 2,
         crash_at: Boundary | None = None,
     ) -> None:
         self._mesh, self._skips_sleeps, self._park_after = mesh, skip_sleeps, park_after
+        self._replies = replies
         self.socket = ""
         """The path of its Unix socket."""
         self.app = web.Application(client_max_size=MESSAGE_BYTES_MAX)
         """Takes further routes until the node is entered."""
+        self._store = FakeStore(self.app, lacking)
         self.contracts: dict[str, Frame] = {}
         self.peers: list[Peer] = []
         self._patterns: dict[str, str] = {}
@@ -65,14 +74,14 @@ class FakeNode:
         self.reset(crash_at)
 
     def reset(self, crash_at: Boundary | None = None) -> None:
-        """Forgets all runs, sessions and actor states. The next run that passes `crash_at` crashes there, once."""
+        """Forgets all runs, data and used replies. The next run that passes `crash_at` crashes there, once."""
         for run in list(self.runs.values()):
             run.end({}, "canceled")
         self.runs = {}
         self.keys: dict[tuple[str, str], FakeRun] = {}
         self.sessions: defaultdict[tuple[str, str], list[Frame]] = defaultdict(list)
         self.files: defaultdict[tuple[str, str | None], dict[str, bytes]] = defaultdict(dict)
-        """The files below `/state`, by agent and session."""
+        """The files below `/state`, by agent and session. The shared ones of runs without a session have no agent."""
         self.actors: dict[str, FakeActor] = {}
         self.frames: list[tuple[str, Frame]] = []
         """All frames so far, each with its sender: `worker` or `node`."""
@@ -82,7 +91,14 @@ class FakeNode:
         """The subject and payload of each published message. Nothing can subscribe to them here."""
         self.boundaries: dict[Boundary, None] = {}
         """The boundaries that runs have passed, in order."""
+        self.model = FakeModel(self._replies)
+        self._store.entries.clear()
         self._crash_at = crash_at
+
+    @property
+    def chats(self) -> list[ChatRequest]:
+        """The requests that `ctx.chat` has sent to a model."""
+        return self.model.requests
 
     async def __aenter__(self) -> FakeNode:
         async with contextlib.AsyncExitStack() as exits:
@@ -91,6 +107,8 @@ class FakeNode:
             add_routes(self)
             in_process[self.socket] = lambda agent, session: self.files[agent, session]
             exits.callback(in_process.pop, self.socket)
+            _volume.in_process[self.socket] = lambda run, is_global: FakeVolume(self, run, is_global)
+            exits.callback(_volume.in_process.pop, self.socket)
             runner = web.AppRunner(self.app, access_log=None, shutdown_timeout=0.1, handler_cancellation=True)
             await runner.setup()
             exits.push_async_callback(runner.cleanup)
@@ -147,7 +165,7 @@ class FakeNode:
                 run.resolve(key, _EXPIRED[run.steps[key].frame["type"]])
             if run.due and run.due <= self.now() and not run.questions():
                 run.stop(failure("timeout", f"the run of '{run.agent}' exceeded its timeout"))
-            if run.peer is not None and run.awaited and not run.executing:
+            if run.peer is not None and run.awaited and run.is_idle:
                 if run.peer.is_draining:
                     run.interrupt()
                 elif time.monotonic() - run.active_at > self._park_after:
@@ -209,7 +227,7 @@ class FakeNode:
         for actor in hello.get("actors", ()):
             parts = ("[^/]+" if part.startswith("{") else re.escape(part) for part in actor["path"].split("/"))
             self._patterns["/".join(parts)] = actor["name"]
-        peer.send({"type": "welcome", "protocol": 1, "node": "fake", "features": ["deploys"]})
+        peer.send({"type": "welcome", "protocol": 1, "node": "fake", "features": ["deploys", "chat", "approvers"]})
         return peer
 
     def _detach(self, peer: Peer) -> None:
@@ -221,6 +239,4 @@ class FakeNode:
 
 
 def _only_waits(run: FakeRun) -> bool:
-    return run.is_parked or (
-        bool(run.awaited) and not run.executing and time.monotonic() - run.active_at > _QUIET_SECONDS
-    )
+    return run.is_parked or (bool(run.awaited) and run.is_idle and time.monotonic() - run.active_at > _QUIET_SECONDS)

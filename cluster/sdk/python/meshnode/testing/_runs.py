@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import base64
 import mimetypes
+import re
 import time
 import uuid
 from collections import defaultdict
@@ -13,12 +14,13 @@ from datetime import datetime, timezone
 from typing import Any, Literal, Protocol
 
 from .._network._connection import Frame
+from ._model import FakeModel, as_text
 from ._peer import Peer
 from ._replay import differs, first_unasked
 
 Moment = Literal["before", "unrecorded", "after"]
-_ANSWERED = ("step", "call", "sleep", "ask", "receive")
-_KINDS = {"call": "agent", "ask": "question", "receive": "signal"}
+_ANSWERED = ("step", "call", "chat", "sleep", "ask", "receive")
+_KINDS = {"call": "agent", "chat": "model", "ask": "question", "receive": "signal"}
 _INHERITED = ("labels", "priority", "user")
 
 
@@ -64,6 +66,7 @@ class RunHost(Protocol):
     sessions: defaultdict[tuple[str, str], list[Frame]]
     files: defaultdict[tuple[str, str | None], dict[str, bytes]]
     executed: list[tuple[str, str]]
+    model: FakeModel
 
     def now(self) -> float: ...
     def passes(self, boundary: Boundary) -> bool: ...
@@ -117,6 +120,14 @@ class FakeRun:
             parent._announce(key)
         self._emit("started", None, self.view())
 
+    @property
+    def is_idle(self) -> bool:
+        """No step executes, but for tools that wait."""
+        return all(
+            self.steps[key].frame.get("parks") and any(inner.startswith(f"{key}/") for inner in self.awaited)
+            for key in self.executing
+        )
+
     def family(self) -> list[FakeRun]:
         return [self, *(run for step in self.steps.values() if step.child for run in step.child.family())]
 
@@ -130,6 +141,7 @@ class FakeRun:
         return [
             {"id": f"{run.id}:{key}", "run": run.id, "agent": run.agent, "step": key, "deadline": None}
             | {"prompt": step.frame["prompt"], "schema": step.frame.get("schema")}
+            | {name: step.frame[name] for name in ("approvers", "exclude_owner") if name in step.frame}
             for run in self.family()
             for key, step in run.steps.items()
             if step.frame["type"] == "ask" and step.is_open and run.outcome is None
@@ -209,7 +221,9 @@ class FakeRun:
                 step.child.stop({}, "canceled")
         if self.outcome["status"] == "completed" and (session := self.request.get("session")):
             exchange = (("user", self.request.get("input")), ("assistant", outcome.get("output")))
-            self.node.sessions[self.agent, session] += [{"role": role, "content": text} for role, text in exchange]
+            self.node.sessions[self.agent, session] += [
+                {"role": role, "content": as_text(value)} for role, value in exchange
+            ]
         self._emit(self.outcome["status"], None, self.view())
         if self.parent is not None and self.successor is None:
             canceled = failure("child_canceled", f"the run of {self.agent} was canceled")
@@ -245,13 +259,13 @@ class FakeRun:
         elif kind == "stall":
             self._diverge(frame["reason"])
         elif kind == "end":
-            self._record(key, frame)
+            if self._record(key, frame):
+                self._send("recorded", key=key)
         elif kind == "peek":
             result = self.steps[key].result if key in self.steps else None
             self._send("result" if result else "absent", key=key, **result or {})
         elif kind == "history":
-            messages = self.node.sessions.get((self.agent, self.request.get("session", "")), [])
-            self._send("result", key=key, value=messages[max(0, len(messages) - 2 * frame["count"]) :])
+            self._send("result", key=key, value=self._history(frame["count"]))
         elif kind == "cancel":
             self._cancel(key)
         elif kind in ("chunk", "progress"):
@@ -279,6 +293,8 @@ class FakeRun:
             pass  # The handler of a stopped run begins nothing new.
         elif not self._crashes(key, "before"):
             step = self.steps.setdefault(key, Step(frame, self._time()))
+            if frame["type"] == "chat":
+                return self._chat(key, frame, is_new=not known)
             if frame["type"] == "step" and not (known and frame.get("once")):
                 if self.peer is not None and self.peer.is_draining:
                     if not known:
@@ -299,6 +315,21 @@ class FakeRun:
             elif step.child is not None and frame.get("stream"):
                 for name, event in step.child.events:
                     self._forward(step.child, name, event)
+
+    def _history(self, count: int) -> list[Frame]:
+        messages = self.node.sessions.get((self.agent, self.request.get("session", "")), [])
+        return messages[max(0, len(messages) - 2 * count) :]
+
+    def _chat(self, key: str, frame: Frame, is_new: bool) -> None:
+        if is_new:
+            self._announce(key)
+        self.executing.add(key)
+        self.node.executed.append((self.label, key))
+        outcome = self.node.model.answer(self.id, frame, self._history(frame.get("history", 0)))
+        for word in re.findall(r"\S+\s*|\s+", outcome.get("value", {}).get("text", "")) if frame.get("stream") else ():
+            self.receive({"type": "chunk", "key": key, "data": word})
+        if self._record(key, outcome | {"type": "end"}):
+            self._send("result", key=key, **self.steps[key].result or {})
 
     def _diverge(self, reason: str) -> None:
         """A real node stalls the run until the code is fixed. A test is better off with an error."""
@@ -344,14 +375,14 @@ class FakeRun:
             self._emit("input_required", key, next(each for each in self.questions() if each["step"] == key))
         self._deliver_signals()
 
-    def _record(self, key: str, frame: Frame) -> None:
+    def _record(self, key: str, frame: Frame) -> bool:
+        """False if the execution ends here."""
         if self._crashes(key, "unrecorded"):
-            return
+            return False
         self.steps[key].result = {name: frame[name] for name in ("value", "error", "files") if name in frame}
         self._announce(key, has_ended=True)
         self.executing.discard(key)
-        if self._charge(frame) and not self._crashes(key, "after"):
-            self._send("recorded", key=key)
+        return self._charge(frame) and not self._crashes(key, "after")
 
     def _finish(self, frame: Frame) -> None:
         assert self.peer is not None

@@ -1,0 +1,226 @@
+"""`ctx.chat`: the node calls the model, and the worker executes the tools that the model asks for."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import json
+import logging
+import math
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from typing import Any, TypedDict
+
+from pydantic import PydanticUserError
+
+from .._errors import InvalidInput, InvalidOutput, MeshError, from_wire
+from .._network._connection import Frame
+from .._values import _json
+from ._blocking import BlockingFile, BlockingMethods
+from ._methods import Methods, RunFile
+from ._scope import Scope
+from ._steps import run_tool
+from ._tools import Tool
+
+log = logging.getLogger("meshnode")
+
+Prompt = str | Sequence[Mapping[str, Any]]
+"""The user's text, or messages with `role` and `content`."""
+_ROLES = ("system", "user", "assistant", "tool")
+_EXCHANGES = 50
+_REPAIRS_MAX = 2
+
+
+class ChatOptions(TypedDict, total=False):
+    system: str | None
+    tools: Iterable[Callable[..., Any]]
+    history: bool | int
+    files: Iterable[RunFile | BlockingFile]
+    stream: bool | None
+    temperature: float | None
+    max_tokens: int | None
+    max_turns: int
+
+
+class Chat:
+    """One call of `ctx.chat`. Creating it checks the arguments."""
+
+    def __init__(
+        self,
+        context: Methods,
+        blocking: BlockingMethods,
+        model: str,
+        prompt: Prompt,
+        returns: Any,
+        *,
+        system: str | None = None,
+        tools: Iterable[Callable[..., Any]] = (),
+        history: bool | int = False,
+        files: Iterable[RunFile | BlockingFile] = (),
+        stream: bool | None = None,
+        temperature: float | None = None,
+        max_tokens: int | None = None,
+        max_turns: int = 10,
+    ) -> None:
+        if not isinstance(model, str) or not model:
+            raise TypeError('the first argument names a model: await ctx.chat("small", "Hello")')
+        if not isinstance(system, str | None):
+            raise TypeError(f"system is a string, not {type(system).__name__}")
+        for name, count, least in (("history", history, 0), ("max_tokens", max_tokens, 1), ("max_turns", max_turns, 1)):
+            if (count, name) != (None, "max_tokens") and not (isinstance(count, int) and least <= count < 1 << 31):
+                raise ValueError(f"{name} is a whole number of at least {least}, not {count!r}")
+        if temperature is not None and not (isinstance(temperature, int | float) and 0 <= temperature < math.inf):
+            raise ValueError(f"temperature is a number that is not negative, not {temperature!r}")
+        self._context, self._blocking, self._max_turns = context, blocking, max_turns
+        listed = [Tool(function) for function in tools]
+        self._tools = {tool.name: tool for tool in listed}
+        if len(self._tools) < len(listed):
+            raise ValueError(f"two tools have the same name: {', '.join(tool.name for tool in listed)}")
+        self._format = None if returns is str else _Format(returns)
+        given = _messages(prompt)
+        _attach(files, given, context)
+        instructions = [system] if system else []
+        while given and given[0]["role"] == "system":
+            instructions.append(given.pop(0)["content"])
+        instructions += [self._format.instruction] if self._format else []
+        self._messages = [{"role": "system", "content": "\n\n".join(instructions)}] if instructions else []
+        self._messages += given
+        fields = {
+            "model": model,
+            "tools": [tool.description for tool in listed] or None,
+            "schema": self._format and self._format.schema,
+            "history": _EXCHANGES if history is True else history or None,
+            # A generator's chunks are what it yields.
+            "stream": returns is str and not context._execution.handler.streaming if stream is None else bool(stream),
+            "temperature": temperature,
+            "max_tokens": max_tokens,
+            # The second part counts only for changed code, which may have put another call in this one's place.
+            "digest": f"chat.{_json.digest((given,), {})}",
+        }
+        self._fields = {name: value for name, value in fields.items() if value is not None}
+
+    async def run(self, scope: Scope) -> Any:
+        turns = repairs = 0
+        while True:
+            reply = await self._ask(scope.key("model"))
+            calls = self._with_unique_ids(reply.get("calls") or [])
+            message = {"content": reply["text"], "tool_calls": calls or None, "reasoning": reply.get("reasoning")}
+            self._messages.append({"role": "assistant", **{k: v for k, v in message.items() if v is not None}})
+            if calls:
+                if (turns := turns + 1) == self._max_turns:
+                    hint = "raise max_turns, or tell the model in `system` when to answer"
+                    raise MeshError("max_iterations", f"the model still called tools after {turns} turns", hint=hint)
+                self._messages += await asyncio.gather(
+                    *(self._result_of(call, scope, scope.key(call["name"])) for call in calls)
+                )
+                self._context._execution.awaits.check()
+                continue
+            try:
+                return reply["text"] if self._format is None else self._format.parse(reply["text"])
+            except InvalidOutput as error:
+                if (repairs := repairs + 1) > _REPAIRS_MAX:
+                    error.hint = "simplify the type, or use a stronger model"
+                    raise
+                correction = f"{error.message}. Answer again, with only JSON that matches the schema."
+                self._messages.append({"role": "user", "content": correction})
+
+    async def _ask(self, key: str) -> Frame:
+        messages = _json.encode_lossy(self._messages, "the conversation", InvalidInput)
+        answer = await self._context._execution.request("chat", key, self._fields, "messages", messages)
+        if answer.get("error"):
+            raise from_wire(answer["error"])
+        reply: Frame = answer["value"]
+        return reply
+
+    async def _result_of(self, call: Frame, scope: Scope, key: str) -> Frame:
+        """The model is told of a tool's error, so that it can try something else."""
+        name, execution = call["name"], self._context._execution
+
+        async def body() -> str:
+            if name not in self._tools:
+                raise InvalidInput(f"there is no tool '{name[:64]}'; the tools are {', '.join(self._tools) or 'none'}")
+            try:
+                return await self._tools[name].call(call["arguments"], self._context, self._blocking)
+            except Exception as error:
+                trace = None if isinstance(error, MeshError) else error
+                log.warning("the tool %s failed in run %s: %s", name, self._context.run_id, error, exc_info=trace)
+                raise
+
+        try:
+            text = await run_tool(execution, scope, key, name, body)
+        except Exception as error:
+            text = f"Error: {error if isinstance(error, MeshError) else f'{type(error).__name__}: {error}'}"
+        return {"role": "tool", "content": text, "tool_call_id": call["id"], "name": name}
+
+    def _with_unique_ids(self, calls: list[Frame]) -> list[Frame]:
+        """Providers repeat or omit the ids of calls, and refuse a conversation in which they do."""
+        used = {"", *(message.get("tool_call_id") for message in self._messages)}
+        for index, call in enumerate(calls):
+            if call["id"] in used:
+                call["id"] = f"call_{len(self._messages)}_{index}"
+            used.add(call["id"])
+        return calls
+
+
+class _Format:
+    """The type of an answer. Providers want an object, so any other value stands in a field `value`."""
+
+    def __init__(self, returns: Any) -> None:
+        try:
+            self._adapter = _json.adapter_for(returns)
+            schema = self._adapter.json_schema() if self._adapter else {}
+        except PydanticUserError as error:
+            raise TypeError(f"`returns` has no JSON Schema: {str(error).splitlines()[0]}") from error
+        definitions = {"$defs": schema.pop("$defs")} if "$defs" in schema else {}
+        self._is_wrapped = schema.get("type") != "object"
+        if self._is_wrapped:
+            schema = {"type": "object", "properties": {"value": schema}, "required": ["value"]}
+        self.schema = schema | definitions
+        self.instruction = f"Your final answer is only JSON that matches this schema:\n{json.dumps(self.schema)}"
+
+    def parse(self, text: str) -> Any:
+        value = _json_in(text)
+        if self._is_wrapped and isinstance(value, dict) and list(value) == ["value"]:
+            value = value["value"]
+        return _json.convert(value, self._adapter, "the model's answer", InvalidOutput)
+
+
+def _json_in(text: str) -> Any:
+    """Models put prose and code fences around JSON. A text without any may still be the value, as for a `Literal`."""
+    for part in (text, *(text[text.find(first) : text.rfind(last) + 1] for first, last in ("{}", "[]"))):
+        with contextlib.suppress(ValueError):
+            return _json.decode(part)
+    return text.strip()
+
+
+def _messages(prompt: Prompt) -> list[Frame]:
+    if isinstance(prompt, str):
+        return [{"role": "user", "content": prompt}]
+    if not isinstance(prompt, Sequence) or isinstance(prompt, bytes) or not prompt:
+        raise TypeError(f"a prompt is a string, or a list of messages that is not empty, not {prompt!r:.80}")
+    return [_message(each) for each in prompt]
+
+
+def _message(given: Any) -> Frame:
+    """From OpenAI's form, or that of `ctx.history`."""
+    if not isinstance(given, Mapping) or (role := given.get("role")) not in (*_ROLES, "developer"):
+        raise TypeError(f"a message is a dict whose role is one of {', '.join(_ROLES)}, not {given!r:.80}")
+    content = given.get("content", None if role == "assistant" else given)
+    if isinstance(content, list) and all(isinstance(part, Mapping) and "text" in part for part in content):
+        content = "\n".join(part["text"] for part in content)
+    if not isinstance(content, str | None):
+        raise TypeError(f"a message's content is text, not {content!r:.80}; pass files as files=ctx.files")
+    message = {"role": "system" if role == "developer" else role, "content": content or ""}
+    if calls := given.get("tool_calls"):
+        message["tool_calls"] = [{"id": call.get("id", ""), **call.get("function", call)} for call in calls]
+    return message | {name: given[name] for name in ("tool_call_id", "name") if given.get(name) is not None}
+
+
+def _attach(files: Iterable[RunFile | BlockingFile], messages: list[Frame], context: Methods) -> None:
+    """The node has the bytes, so the last user's message only names them."""
+    own = [each._file if isinstance(each, BlockingFile) else each for each in files]
+    positions = [index for index, file in enumerate(context.files) if any(file is each for each in own)]
+    question = next((each for each in reversed(messages) if each["role"] == "user"), None)
+    if len(positions) < len(own) or (own and question is None):
+        raise ValueError("files are elements of ctx.files, each once, and go with a user's message")
+    if question is not None and positions:
+        question["attach"] = positions

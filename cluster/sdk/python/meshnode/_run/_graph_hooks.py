@@ -1,0 +1,174 @@
+"""Wraps LangGraph's streams and tasks, since a checkpointer can neither change a graph's input nor name its nodes.
+
+The wrappers act only inside a run, and only for a graph whose checkpointer is of the given class.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import functools
+import re
+from collections.abc import AsyncGenerator, Callable, Generator, Iterator
+from typing import Any
+
+from langchain_core.runnables.config import var_child_runnable_config
+from langgraph.pregel import Pregel, _runner
+
+from .._threads import block, on_loop
+from .._values import _json
+from ._context import Context, current_context
+from ._graph_calls import GraphCall
+from ._graph_steps import managed_scope
+from ._scope import current_scope, escaped
+
+_PATCH = "patch:meshnode.langgraph"
+"""False in a run that an earlier SDK has taken past this call. Its steps keep their keys."""
+_END: Any = object()
+
+
+def install(saver: type) -> None:
+    stream, astream = Pregel.stream, Pregel.astream
+    run, arun = vars(_runner)["run_with_retry"], vars(_runner)["arun_with_retry"]
+
+    @functools.wraps(stream)
+    def wrapped_stream(self: Any, input: Any, config: Any = None, **options: Any) -> Any:
+        if (context := _managing(self, config, saver)) is None:
+            return stream(self, input, config, **options)
+        return _stream(context, self, functools.partial(stream, self), input, config, options)
+
+    @functools.wraps(astream)
+    def wrapped_astream(self: Any, input: Any, config: Any = None, **options: Any) -> Any:
+        if (context := _managing(self, config, saver)) is None:
+            return astream(self, input, config, **options)
+        return _astream(context, self, functools.partial(astream, self), input, config, options)
+
+    def run_task(task: Any, *arguments: Any, **options: Any) -> Any:
+        with _scope_of(task):
+            return run(task, *arguments, **options)
+
+    async def arun_task(task: Any, *arguments: Any, **options: Any) -> Any:
+        with _scope_of(task):
+            return await arun(task, *arguments, **options)
+
+    # The keys of open runs contain the name of the function that a task runs.
+    arun_task.__qualname__ = arun.__qualname__
+    Pregel.stream, Pregel.astream = wrapped_stream, wrapped_astream  # type: ignore[method-assign]
+    vars(_runner).update(run_with_retry=run_task, arun_with_retry=arun_task)
+
+
+def _managing(graph: Any, config: Any, saver: type) -> Context | None:
+    """None for a subgraph, which its parent continues."""
+    context = current_context.get()
+    if context is None or current_scope.get() is None or not isinstance(graph.checkpointer, saver):
+        return None
+    configs = (config, var_child_runnable_config.get())
+    is_nested = any("__pregel_task_id" in ((each or {}).get("configurable") or {}) for each in configs)
+    return None if is_nested or managed_scope.get() or not context._execution.has_deploys else context
+
+
+async def _astream(
+    context: Context, graph: Any, start: Callable[..., Any], input: Any, config: Any, options: dict[str, Any]
+) -> AsyncGenerator[Any]:
+    loop = context._execution.loop
+    if not await on_loop(loop, lambda: context._patched(_PATCH)):
+        async with contextlib.aclosing(start(input, config, **options)) as chunks:
+            async for chunk in chunks:
+                yield chunk
+        return
+    call = GraphCall(context, graph, input, config, options)
+    if (recorded := await on_loop(loop, call.recorded)) is not None:
+        for chunk in recorded:
+            yield chunk
+        return
+    interrupts = call.continue_from(await graph.aget_state(call.head)) if call.is_replay else ()
+    if call.has_bare_answer:
+        await on_loop(loop, functools.partial(call.address_answer, await graph.aget_state(call.head)))
+    try:
+        while True:
+            if interrupts:
+                await on_loop(loop, functools.partial(call.ask, interrupts))
+            async with contextlib.aclosing(start(call.input, call.config, **call.options)) as chunks:
+                while True:
+                    with call.entered():
+                        chunk = await anext(chunks, _END)
+                    if chunk is _END:
+                        break
+                    if call.passes(chunk):
+                        yield chunk
+            if not call.may_have_questions or not (interrupts := (await graph.aget_state(call.head)).interrupts):
+                break
+    except Exception as error:
+        await on_loop(loop, functools.partial(call.end, error))
+        raise
+    await on_loop(loop, call.end)
+    for chunk in call.held:
+        yield chunk
+
+
+def _stream(
+    context: Context, graph: Any, start: Callable[..., Any], input: Any, config: Any, options: dict[str, Any]
+) -> Generator[Any]:
+    loop = context._execution.loop
+    # Called on the loop's own thread, nothing can be recorded. The graph still continues from its checkpoint.
+    records = not _runs_here(loop)
+    if records and not block(loop, lambda: context._patched(_PATCH)):
+        yield from start(input, config, **options)
+        return
+    call = GraphCall(context, graph, input, config, options)
+    call.asks = call.asks and records
+    if records and (recorded := block(loop, call.recorded)) is not None:
+        yield from recorded
+        return
+    interrupts = call.continue_from(graph.get_state(call.head)) if call.is_replay else ()
+    if records and call.has_bare_answer:
+        block(loop, functools.partial(call.address_answer, graph.get_state(call.head)))
+    try:
+        while True:
+            if interrupts:
+                block(loop, functools.partial(call.ask, interrupts))
+            with contextlib.closing(start(call.input, call.config, **call.options)) as chunks:
+                while True:
+                    with call.entered():
+                        chunk = next(chunks, _END)
+                    if chunk is _END:
+                        break
+                    if call.passes(chunk):
+                        yield chunk
+            if not call.may_have_questions or not (interrupts := graph.get_state(call.head).interrupts):
+                break
+    except Exception as error:
+        if records:
+            block(loop, functools.partial(call.end, error))
+        raise
+    if records:
+        block(loop, call.end)
+    yield from call.held
+
+
+def _runs_here(loop: asyncio.AbstractEventLoop) -> bool:
+    try:
+        return asyncio.get_running_loop() is loop
+    except RuntimeError:
+        return False
+
+
+@contextlib.contextmanager
+def _scope_of(task: Any) -> Iterator[None]:
+    """Names a node's steps by its place in the graph, which is the same wherever an execution has begun."""
+    managed, context = managed_scope.get(), current_context.get()
+    if managed is None or context is None:
+        yield
+        return
+    if context._execution.is_stopped:  # A thread cannot be canceled, and another execution may have the graph by now.
+        raise asyncio.CancelledError
+    (call, outer), metadata = managed, task.config.get("metadata") or {}
+    namespace = re.sub(r":[^|]*", "", metadata.get("langgraph_checkpoint_ns", ""))
+    place = _json.digest((outer, namespace, task.path), {})[:8]
+    name = f"{escaped(task.name[:40])}.{metadata.get('langgraph_step')}.{place}"
+    scope, inner = current_scope.set(call.below(call.prefix + name)), managed_scope.set((call, name))
+    try:
+        yield
+    finally:
+        managed_scope.reset(inner)
+        current_scope.reset(scope)

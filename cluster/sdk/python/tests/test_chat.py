@@ -1,0 +1,171 @@
+"""`ctx.chat` against the fake node's scripted model."""
+
+import asyncio
+import functools
+from dataclasses import dataclass
+from datetime import date
+from typing import Annotated, Any, Literal
+
+import pytest
+from pydantic import Field
+
+from meshnode import AgentMesh, BlockingContext, Budget, BudgetExceeded, Context, InvalidOutput, MeshError
+from meshnode.testing import ChatRequest, FakeNode, ToolCall, crash_at_every_step
+
+pytestmark = pytest.mark.fake_only("the model is the fake node's")
+
+
+@dataclass
+class Verdict:
+    due: date
+    urgent: bool
+
+
+def results(request: ChatRequest) -> list[str]:
+    return [message["content"] for message in request.messages if message["role"] == "tool"]
+
+
+async def test_an_agent_streams_counts_and_remembers(mesh: AgentMesh) -> None:
+    @mesh.agent
+    async def support(text: str, ctx: Context) -> str:
+        return await ctx.chat("small", text, system="Be brief.", history=True)
+
+    @mesh.agent
+    async def quiet(ctx: Context) -> int:
+        return len(await ctx.chat("small", [{"role": "user", "content": "Hi"}], stream=False))
+
+    async with FakeNode(mesh, replies=["Hello, Ann.", "Ann.", "four", "one two three"]) as node:
+        assert [word async for word in mesh.stream(support, "I am Ann.", session="s")] == ["Hello, ", "Ann."]
+        run = await mesh.start(support, "Who am I?", session="s")
+        info = await run.wait()
+        assert (info.output, info.usage.tokens_in, info.usage.tokens_out) == ("Ann.", 10, 1)
+        texts = [message["content"] for message in node.chats[1].messages]
+        assert texts == ["Be brief.", "I am Ann.", "Hello, Ann.", "Who am I?"]
+        assert [chunk async for chunk in mesh.stream(quiet)] == [4]
+        with pytest.raises(BudgetExceeded):
+            await mesh.call(support, "Count.", budget=Budget(tokens=2))
+        with pytest.raises(MeshError, match="the test has 4 replies"):
+            await mesh.call(support, "More?")
+
+
+@pytest.mark.parametrize("agent", ["awaiting", "blocking"])
+async def test_a_crash_repeats_only_the_call_that_was_not_recorded(mesh: AgentMesh, agent: str) -> None:
+    effects: list[str] = []
+
+    def lookup(order: int) -> Verdict:
+        effects.append("lookup")
+        return Verdict(date(2031, 1, order), True)
+
+    def refund(order: int, ctx: BlockingContext) -> str:
+        if ctx.ask_human(f"Refund {order}?", bool):
+            effects.append("refund")
+        return "refunded"
+
+    @mesh.agent
+    async def awaiting(text: str, ctx: Context) -> str:
+        return await ctx.chat("small", text, tools=[lookup, refund])
+
+    @mesh.agent
+    def blocking(text: str, ctx: BlockingContext) -> str:
+        return ctx.chat("small", text, tools=[lookup, refund])
+
+    replies = [ToolCall("lookup", order=7), ToolCall("refund", order=7), lambda request: " ".join(results(request))]
+    trials = await crash_at_every_step(mesh, agent, "Hi", effects=effects, replies=replies, answer=lambda _: True)
+    assert len(trials) == 1 + 5 * 3 + 2
+    for trial in trials:
+        assert trial.output == '{"due":"2031-01-07","urgent":true} refunded', trial
+        crash = trial.crash
+        is_lost = crash is not None and crash.moment == "unrecorded" and "model" not in crash.key
+        assert len(trial.repeated_effects) == is_lost, trial
+
+
+async def test_a_run_parks_while_its_tool_waits(mesh: AgentMesh) -> None:
+    async def refund(ctx: Context) -> Any:
+        return (await ctx.ask("Refund?", bool, approvers=["ops-*"], exclude_owner=True)).value
+
+    @mesh.agent
+    async def support(ctx: Context) -> str:
+        return await ctx.chat("small", "Hi", tools=[refund])
+
+    async with FakeNode(mesh, replies=[ToolCall("refund"), lambda request: results(request)[0]], park_after=0) as node:
+        run = await mesh.start(support)
+        while not node.runs[run.id].is_parked:
+            await asyncio.sleep(0.01)
+        assert node.runs[run.id].questions()[0]["approvers"] == ["ops-*"]
+        await run.resume(True)
+        assert (await run.result(), len(node.chats)) == ("true", 2)
+
+
+async def test_the_model_hears_of_its_mistakes_and_sees_no_bound_argument(mesh: AgentMesh) -> None:
+    def divide(schema: Annotated[int, Field(description="The divisor.")], /, _base: int = 6, *, user: str) -> str:
+        """Divides."""
+        return f"{user}: {_base // schema}"
+
+    @mesh.agent
+    async def support(ctx: Context) -> str:
+        return await ctx.chat("small", "Hi", tools=[functools.partial(divide, user="ann")], max_turns=2)
+
+    calls = [ToolCall("divide", **each) for each in ({"schema": 2}, {"schema": 0}, {}, {"schema": 1, "user": "bob"})]
+    async with FakeNode(mesh, replies=[[*calls, ToolCall("rm")], "Done.", calls[0], calls[0]]) as node:
+        assert await mesh.call(support) == "Done."
+        good, *bad = results(node.chats[1])
+        assert good == "ann: 3"
+        for text, expected in zip(bad, ["ZeroDivision", "/schema", "/user", "no tool 'rm'"], strict=True):
+            assert text.startswith("Error: ")
+            assert expected in text
+        assert len({each["tool_call_id"] for each in node.chats[1].messages if each["role"] == "tool"}) == 5
+        tool = next(frame for _, frame in node.frames if frame["type"] == "chat")["tools"][0]
+        assert (tool["description"], list(tool["parameters"]["properties"])) == ("Divides.", ["schema", "_base"])
+        assert tool["parameters"]["properties"]["schema"]["description"] == "The divisor."
+        with pytest.raises(MeshError, match="raise max_turns"):
+            await mesh.call(support)
+
+
+@pytest.mark.parametrize(
+    ("returns", "replies", "expected"),
+    [
+        (Verdict, ['Sure!\n```json\n{"due": "2031-01-02", "urgent": false}\n```'], Verdict(date(2031, 1, 2), False)),
+        (Verdict, ["No idea.", {"due": "soon"}, Verdict(date(2031, 1, 2), True)], Verdict(date(2031, 1, 2), True)),
+        (list[int], [{"value": [1, 2]}], [1, 2]),
+        (Literal["spam", "ham"], ["spam"], "spam"),
+        (bool, [False], False),
+        (int, ["a", "b", "c"], InvalidOutput),
+    ],
+)
+async def test_an_answer_has_its_type(mesh: AgentMesh, returns: Any, replies: list[Any], expected: Any) -> None:
+    @mesh.agent
+    async def judge(ctx: Context) -> bool:
+        try:
+            return bool(await ctx.chat("small", "Well?", returns=returns) == expected)
+        except InvalidOutput:
+            return expected is InvalidOutput
+
+    async with FakeNode(mesh, replies=replies) as node:
+        assert [chunk async for chunk in mesh.stream(judge)] == [True]
+        assert len(node.chats) == len(replies)
+
+
+@pytest.mark.parametrize(
+    ("prompt", "options", "message"),
+    [
+        ([], {}, "a prompt is"),
+        ({"role": "user"}, {}, "a prompt is"),
+        ([{"role": "robot", "content": ""}], {}, "role is one of"),
+        ([{"role": "user", "content": [{"type": "image_url"}]}], {}, "files=ctx.files"),
+        ("Hi", {"tools": [lambda: 1]}, "a tool is a function"),
+        ("Hi", {"tools": [results, results]}, "the same name"),
+        ("Hi", {"max_turns": 0}, "max_turns"),
+        ("Hi", {"files": ["a.png"]}, "ctx.files"),
+        ("Hi", {"endpoint": "elsewhere"}, "endpoint"),
+        ("Hi", {}, "was not awaited"),
+    ],
+)
+async def test_a_mistake_fails_the_run(mesh: AgentMesh, prompt: Any, options: dict[str, Any], message: str) -> None:
+    @mesh.agent
+    async def careless(ctx: Context) -> bool:
+        return bool(ctx.chat("small", prompt, **options))
+
+    async with FakeNode(mesh) as node:
+        with pytest.raises(MeshError, match=message):
+            await mesh.call(careless)
+        assert not node.chats

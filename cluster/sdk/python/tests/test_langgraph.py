@@ -1,0 +1,176 @@
+"""LangGraph inside an agent, with the real package."""
+
+import operator
+from collections.abc import Iterator
+from typing import Annotated, Any, TypedDict
+
+import pytest
+from langchain_core.language_models import BaseChatModel
+from langchain_core.messages import AIMessage
+from langchain_core.outputs import ChatGeneration, ChatResult
+from langgraph.func import entrypoint, task
+from langgraph.graph import END, START, StateGraph
+from langgraph.prebuilt import create_react_agent
+from langgraph.types import Command, interrupt
+
+from meshnode import AgentMesh, BlockingContext, Context
+from meshnode.langgraph import MeshSaver
+from meshnode.testing import FakeNode, Trial, crash_at_every_step
+
+
+class Log(TypedDict):
+    log: Annotated[list[Any], operator.add]
+
+
+@pytest.fixture
+def saver(mesh: AgentMesh) -> Iterator[MeshSaver]:
+    with MeshSaver(mesh, ask=True) as made:
+        yield made
+
+
+def check(trials: list[Trial], output: Any) -> None:
+    """Only a step that was executed and not recorded may repeat its effect."""
+    assert len(trials) > 3
+    for trial in trials:
+        assert (trial.output, trial.error) == (output, None), trial
+        assert len(trial.repeated_effects) <= (trial.crash is not None and trial.crash.moment == "unrecorded"), trial
+
+
+async def test_a_loop_continues_from_its_checkpoint_with_the_right_steps(mesh: AgentMesh, saver: MeshSaver) -> None:
+    effects: list[str] = []
+
+    @mesh.agent
+    async def order(ctx: Context) -> list[Any]:
+        def pay(state: Log) -> Log:
+            effects.append("pay")
+            return {"log": ["paid"]}
+
+        async def ship(state: Log) -> Log:
+            return {"log": [await ctx.chat("small", str(len(state["log"])))]}
+
+        builder = StateGraph(Log).add_node(pay).add_node(ship).add_edge(START, "pay").add_edge("pay", "ship")
+        builder.add_conditional_edges("ship", lambda state: END if len(state["log"]) % 4 == 0 else "ship")
+        graph = builder.compile(checkpointer=saver)
+        config: Any = {"configurable": {"thread_id": ctx.run_id}}
+        logs = [(await graph.ainvoke({"log": [text]}, config))["log"] for text in "ab"]
+        await ctx.sleep(1)
+        return logs
+
+    trials = await crash_at_every_step(
+        mesh, order, effects=effects, replies=lambda request: "#" + request.messages[0]["content"]
+    )
+    first = ["a", "paid", "#2", "#3"]
+    check(trials, [first, [*first, "b", "paid", "#6", "#7"]])
+    assert not any(trial.repeated_effects for trial in trials)
+
+
+@pytest.mark.parametrize("agent", ["awaiting", "blocking", "streaming"])
+async def test_interrupts_become_questions(mesh: AgentMesh, saver: MeshSaver, agent: str) -> None:
+    effects: list[str] = []
+
+    def graph(ctx: BlockingContext) -> Any:
+        def twice(state: Log) -> Log:
+            ctx.step("draft", effects.append, "draft")
+            return {"log": [interrupt("first"), interrupt({"n": 2})]}
+
+        inner = StateGraph(Log).add_node("review", lambda _: {"log": [interrupt("inner")]}).add_edge(START, "review")
+        builder = StateGraph(Log).add_node(twice).add_node("within", inner.compile())
+        return builder.add_edge(START, "twice").add_edge(START, "within").compile(checkpointer=saver)
+
+    @mesh.agent
+    async def awaiting(ctx: Context) -> Any:
+        return await graph(ctx.blocking).ainvoke({"log": []})
+
+    @mesh.agent
+    def blocking(ctx: BlockingContext) -> Any:
+        return graph(ctx).invoke({"log": []}, version="v2").value
+
+    @mesh.agent
+    async def streaming(ctx: Context) -> Any:
+        chunks = graph(ctx.blocking).astream({"log": []}, stream_mode=["values"], subgraphs=True)
+        return [data async for namespace, _, data in chunks if not namespace][-1]
+
+    trials = await crash_at_every_step(mesh, agent, effects=effects, answer=lambda question: question.prompt.upper())
+    check(trials, {"log": ["FIRST", '{"N": 2}', "INNER"]})
+
+
+async def test_a_handler_may_answer_interrupts_itself(mesh: AgentMesh) -> None:
+    with MeshSaver(mesh) as saver:
+        builder = StateGraph(Log).add_node("twice", lambda _: {"log": [interrupt("a"), interrupt("b")]})
+        graph = builder.add_edge(START, "twice").compile(checkpointer=saver)
+
+        @mesh.agent
+        async def manual(ctx: Context) -> Any:
+            config: Any = {"configurable": {"thread_id": ctx.run_id}}
+            state = await graph.ainvoke({"log": []}, config)
+            while "__interrupt__" in state:
+                answer = await ctx.ask_human(f"Own {state['__interrupt__'][0].value}")
+                state = await graph.ainvoke(Command(resume=answer), config)
+            return state
+
+        trials = await crash_at_every_step(mesh, manual, answer=lambda question: question.prompt)
+    check(trials, {"log": ["Own a", "Own b"]})
+
+
+async def test_a_failure_that_the_handler_catches_is_replayed(mesh: AgentMesh, saver: MeshSaver) -> None:
+    effects: list[str] = []
+
+    @task
+    def fail() -> None:
+        effects.append("try")
+        raise KeyError("stock")
+
+    @entrypoint(checkpointer=saver)
+    def workflow(_: str) -> None:
+        fail().result()
+
+    @mesh.agent
+    def order(ctx: BlockingContext) -> Any:
+        try:
+            return workflow.invoke("tea")
+        except KeyError as error:
+            return ctx.ask_human(error.args[0])
+
+    trials = await crash_at_every_step(mesh, order, effects=effects, answer=lambda question: question.prompt)
+    assert {trial.output for trial in trials} == {"stock"}
+    assert not any(trial.repeated_effects for trial in trials if trial.crash and trial.crash.key == "ask#0")
+
+
+@pytest.mark.filterwarnings("ignore:create_react_agent")
+async def test_create_react_agent(mesh: AgentMesh, saver: MeshSaver) -> None:
+    effects: list[str] = []
+
+    class Model(BaseChatModel):
+        _llm_type = property(lambda _: "scripted")
+
+        def bind_tools(self, *_: Any, **__: Any) -> Any:
+            return self
+
+        def _generate(self, messages: Any, *_: Any, **__: Any) -> ChatResult:
+            effects.append(f"model {len(messages)}")
+            calls = [{"name": "refund", "args": {"order": n}, "id": f"c{len(messages)}{n}"} for n in (1, 2)]
+            texts = " ".join(each.content for each in messages if each.type == "tool")
+            reply = AIMessage(texts) if messages[-1].type == "tool" else AIMessage("", tool_calls=calls)
+            return ChatResult(generations=[ChatGeneration(message=reply)])
+
+    def refund(order: int) -> str:
+        """Refunds an order."""
+        if interrupt(f"Refund {order}?"):
+            effects.append(f"refund {order}")
+            return "yes"
+        return "no"
+
+    agent = create_react_agent(Model(), [refund], checkpointer=saver)
+
+    @mesh.agent
+    async def support(text: str, ctx: Context) -> str:
+        config: Any = {"configurable": {"thread_id": ctx.session or ctx.run_id}}
+        return str((await agent.ainvoke({"messages": [("user", text)]}, config))["messages"][-1].content)
+
+    check(await crash_at_every_step(mesh, support, "Hi", effects=effects, answer=lambda q: "1" in q.prompt), "yes no")
+    async with FakeNode(mesh):
+        for expected in ("no no", "no no no no"):
+            run = await mesh.start(support, "Hi", session="ann")
+            while questions := (await run.wait()).questions:
+                await run.resume(False, question=questions[0])
+            assert await run.result() == expected
