@@ -104,21 +104,31 @@ public struct RAGPipeline: Sendable {
 
 extension MemoryService {
     public func pipeline(_ name: String) throws -> RAGPipeline {
-        guard let spec = try self.actors.mesh.definition(named: RAGSpec.key(of: name)).flatMap(RAGSpec.read)
+        guard let definition = self.actors.mesh.definition(named: RAGSpec.key(of: name)), self.sees(definition),
+            let spec = try RAGSpec.read(definition)
         else {
             throw MeshError(
                 .notFound, "there is no RAG pipeline '\(name.prefix(64))'",
                 hint: "apply a definition of kind: RAGPipeline")
+        }
+        if let team = definition.team, let model = spec.embeddings.references.served.first,
+            !Namespaces(self.actors.mesh).isOpen(Namespaces.key(ofModel: model), to: team)
+        {
+            throw AgentError(.modelNotFound, "the model '\(model)' is no longer shared with the namespace \(team)")
         }
         let collection = VectorCollection(
             set: "rag", name: spec.name, embeddings: spec.embeddings, external: spec.store, service: self)
         return RAGPipeline(spec: spec, collection: collection)
     }
 
+    private func sees(_ definition: ActorDefinition) -> Bool {
+        self.namespace == nil || self.namespace == definition.namespace
+    }
+
     /// The definitions as JSON, by name.
     public func pipelines() -> [String: JSONValue] {
         self.actors.mesh.definitions(ofKind: RAGSpec.kind).reduce(into: [:]) { pipelines, definition in
-            guard case .named(_, let compiled) = definition.handler else { return }
+            guard case .named(_, let compiled) = definition.handler, self.sees(definition) else { return }
             pipelines[ActorDefinition.name(inKey: definition.name)] = try? JSON.decode(from: compiled)
         }
     }

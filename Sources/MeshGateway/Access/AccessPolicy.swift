@@ -11,7 +11,7 @@ public struct AccessPolicy: Sendable {
     public var publicURL: String?
 
     /// Shared by the listeners.
-    let rates = RateLimiter()
+    private let rates = RateLimiter()
     private let fallbackRates = RateLimiter()
 
     /// Nil for a gateway without a mesh, which has no keys either.

@@ -147,7 +147,8 @@ enum NamespacedRoutes {
         let namespaces = request.policy.namespaces
         switch rule {
         case .scoped: break
-        case .files where request.query["session"] != nil && request.query["owner"] == nil: break
+        case .files where request.query["session"] != nil && request.query["owner"] ?? request.query["run"] == nil:
+            break
         case .ownAgent, .files:
             try require(namespaces?.namespace(of: AgentCatalog.key(of: request["name"])), "agent '\(request["name"])'")
         case .ownSchedule:

@@ -63,7 +63,6 @@ struct RoutedRequest: Sendable {
         }
     }
 
-    var rates: RateLimiter? { self.policy.rates }
     var caller: Caller { self.credential.caller }
     /// The node's URL, without a path, as this request's client reaches it.
     var origin: String { self.makeBaseURL() }
