@@ -124,8 +124,10 @@ class Client(Schedules):
             repeatable=delivery == "durable",
             resume_at=lambda: f"/v1/runs/{root[0]}/events",
         )
+        contract = await self._checked_contract(agent_name(name), "stream")
+        or_output = contract.kind == "Function" and not contract.streaming
         try:
-            async with contextlib.aclosing(chunks_of(self._transport, events, root, timeout)) as chunks:
+            async with contextlib.aclosing(chunks_of(self._transport, events, root, timeout, or_output)) as chunks:
                 async for chunk in chunks:
                     yield chunk
         except MeshError as error:

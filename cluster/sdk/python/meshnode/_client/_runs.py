@@ -221,11 +221,15 @@ def outcome(run: Mapping[str, Any]) -> Any:
 
 
 async def chunks_of(
-    transport: Transport, events: AsyncGenerator[ServerEvent], root: list[str], timeout: float | None
+    transport: Transport,
+    events: AsyncGenerator[ServerEvent],
+    root: list[str],
+    timeout: float | None,
+    or_output: bool = False,
 ) -> AsyncGenerator[Any]:
     """The chunks of the run whose id is in `root`, and of the runs that continue it.
 
-    An empty `root` gets the id from the first event.
+    An empty `root` gets the id from the first event. With `or_output`, a run without chunks yields its output.
     """
     deadline = Deadline(timeout, "the stream")
     while True:
@@ -239,6 +243,7 @@ async def chunks_of(
                 chunks = chunks or ChunkFilter(event["agent"])
                 if name == "chunk":
                     for chunk in chunks.accept(event.get("step"), event["data"]):
+                        or_output = False
                         yield chunk
                 elif name == "reset":
                     chunks.reset(event.get("step"))
@@ -247,6 +252,8 @@ async def chunks_of(
                     chunks.finish()
                     break
         if not (successor := event["data"].get("continued_as")):
+            if or_output and event["data"].get("output") is not None:
+                yield event["data"]["output"]
             return
         root[0] = successor
         events = Run(transport, successor)._events(None, deadline.remaining())

@@ -24,6 +24,7 @@ from . import _code
 from ._reports import Note, observed
 
 Shape = Literal["responder", "streamer", "trigger", "publisher", "watcher"]
+_ADAPTERS = ("meshnode.pydantic_ai", "meshnode.openai_agents")
 _EMPTY = inspect.Parameter.empty
 
 
@@ -194,7 +195,15 @@ class Handler:
             contract["chunk_schema"] = _output_schema(self.output_adapter)
         elif self.output_adapter is not None and self.invocable:
             contract["output_schema"] = _output_schema(self.output_adapter)
+        if not self.streaming and self.invocable and (self._context or _uses_adapter(self.function)):
+            contract["chunk_schema"] = {"type": "string"}  # Its steps may stream, so callers may use `stream`.
         return contract
+
+
+def _uses_adapter(function: Callable[..., Any]) -> bool:
+    """Whether its module has imported an adapter that streams without being given a context."""
+    members = list(getattr(function, "__globals__", {}).values())
+    return any(isinstance(each, type) and each.__module__ in _ADAPTERS for each in members)
 
 
 def envelope_of(annotation: Any) -> Any:
