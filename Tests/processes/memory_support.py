@@ -3,6 +3,7 @@
 import json
 import re
 import zlib
+from urllib.parse import quote
 
 from agent_support import NUMBERS, AgentCase
 from scripted import Call, Status, echo
@@ -53,6 +54,9 @@ class MemoryCase(AgentCase):
         body = {"pipeline": pipeline, "query": query, **fields}
         return self.request("POST", "/v1/rag/query", body, node=node)["results"]
 
+    def erase(self, user, **options):
+        return self.request("DELETE", f"/v1/users/{quote(user, safe='')}", **options)
+
     def agent_with(self, *tools, **spec):
         self.tool_model = self.model(call_or_echo)
         return self.agent(self.tool_model, tools=tools, **spec)
@@ -87,6 +91,13 @@ class MemoryCase(AgentCase):
         self.assertEqual(
             model.requests[1].contents("system"), ["From earlier conversations:\n- User: my frogs are green"]
         )
+        ann, bob = f"ann{next(NUMBERS)}", f"bob{next(NUMBERS)}"
+        for user in (ann, bob):
+            self.ask(agent, f"green frogs of {user}", user=user)
+            self.assertEqual(model.requests[-1].contents("system"), [])
+        self.erase(ann)
+        found = [self.get(f"/v1/memory/{agent}/semantic?query=frogs&user={user}")["results"] for user in (ann, bob)]
+        self.assertEqual([[each["metadata"] for each in results] for results in found], [[], [{}, {}]])
         self.request("DELETE", f"/v1/memory/{agent}/semantic", status=204)
         self.assertEqual(self.get(f"/v1/memory/{agent}/semantic?query=frogs")["results"], [])
         self.assertEqual([each["source"] for each in self.search(name, "red")], ["b.md"])

@@ -165,6 +165,26 @@ class Tools(MemoryCase):
             reply.headers["X-Hub-Signature-256"], signature(json.dumps(reply.body, separators=",:").encode())
         )
 
+    def test_a_channels_sender_is_its_user(self):
+        model = self.model(echo)
+        channels = [{"type": "webhook", "config": {"secret": "${MODEL_KEY}"}}]
+        agent = self.agent(model, channels=channels, memory={"episodic": {"scope": "agent"}})
+
+        def send(sender, text, **fields):
+            body = json.dumps({"id": text, "sender": sender, "text": text, **fields}).encode()
+            answer = self.unauthenticated("POST", f"/v1/agents/{agent}/channels/webhook/webhook", body)[1]
+            return self.get(f"/v1/runs/{json.loads(answer)['run']}")
+
+        # These are like sessions from before senders were users.
+        for sender in ("cat", "dan"):
+            self.ask(agent, f"earlier {sender}", session=f"webhook_{sender}")
+        self.assertEqual(send("cat", "salary")["user"], "cat")
+        self.assertEqual(model.requests[-1].contents("user"), ["earlier cat", "salary"])
+        self.assertEqual(send("eve", "hello", session="two")["session"], "webhook_eve:two")
+        self.assertEqual(model.requests[-1].contents("system"), [])
+        self.assertEqual([self.erase(sender)["runs"] for sender in ("cat", "dan")], [2, 1])
+        self.assertEqual([each["input"] for each in self.get(f"/v1/memory/{agent}/episodic")["episodes"]], ["hello"])
+
     def test_whatsapp(self):
         api = self.webhook([Status(503)], ["{}"])
         config = dict.fromkeys(["app_secret", "access_token", "verify_token"], "${MODEL_KEY}")
@@ -198,14 +218,15 @@ class Tools(MemoryCase):
             ):
                 for text in ["{", '{"query": "Time?"}', '{"query": "Wait"}']:
                     await socket.send_str(text)
-                messages = [await socket.receive_json(timeout=PATIENCE) for _ in range(6)]
+                messages = [await socket.receive_json(timeout=PATIENCE) for _ in range(7)]
                 await asyncio.to_thread(model.wait_requests, 3)
                 return messages
 
         messages = asyncio.run(talk())
         self.assertEqual(
-            [each["type"] for each in messages], ["error", "status", "tool_call", "tool_result", "done", "status"]
+            [each["type"] for each in messages],
+            ["error", "status", "tool_call", "tool_result", "token", "done", "status"],
         )
         self.assertEqual((messages[2]["name"], messages[2]["arguments"]), ("datetime_now", {"timezone": "UTC"}))
-        self.assertEqual((messages[4]["answer"], messages[4]["usage"]["tokens_out"]), ("Noon.", 14))
-        self.wait_run(messages[5]["run"], "canceled")
+        self.assertEqual((messages[5]["answer"], messages[5]["usage"]["tokens_out"]), ("Noon.", 14))
+        self.wait_run(messages[6]["run"], "canceled")

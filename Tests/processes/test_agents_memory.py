@@ -68,6 +68,22 @@ class Memory(MemoryCase):
         )
         self.assertTrue(all(request.headers["api-key"] for request in server.requests))
 
+    def test_a_repeated_erasure_finishes_what_a_failing_store_has_left(self):
+        server = self.serve(QdrantHandler, [])
+        semantic = {"backend": "qdrant", "url": server.url, "collection": "notes", "embeddings": self.embeddings()}
+        model = self.model(["Noted."])
+        agent = self.agent(model, memory={"semantic": semantic})
+        self.ask(agent, "passport", session="s", user="cat")
+        self.agent(model, name=agent, memory={"semantic": {**semantic, "url": self.webhook([Status(500)]).url}})
+        self.assertEqual(self.erase("cat", status=502)["error"]["code"], "store_failed")
+        self.assertEqual((self.get("/v1/runs?user=cat")["runs"], len(server.points)), ([], 2))
+        self.agent(model, name=agent, memory={"semantic": semantic})
+        self.assertEqual((self.erase("cat")["sessions"], server.points), (1, {}))
+
+        self.ask(agent, "passport", user="cat")
+        self.agent(model, name=agent)
+        self.assertIn("no longer names the external store", self.erase("cat")["warnings"][0])
+
     def test_a_summary_replaces_older_turns(self):
         def reply(request):
             summarizes = any(text.startswith("Summarize") for text in request.contents("system"))
@@ -102,7 +118,7 @@ class Memory(MemoryCase):
         self.ask(agent, session="s")
         wait_until("the session ends", lambda: self.node.request("GET", f"/v1/agents/{agent}/sessions/s").status == 404)
         wait_until("its episodes end", lambda: not self.get(f"/v1/memory/{agent}/episodic?session=s")["episodes"])
-        self.assertEqual(len(self.get(f"/v1/memory/{agent}/episodic")["episodes"]), 1)
+        wait_until("the agent's log has none", lambda: not self.get(f"/v1/memory/{agent}/episodic")["episodes"])
 
     def test_episodes_are_recalled_and_can_be_queried(self):
         model = self.model(["one"], [Status(400, "no")], ["three"])
