@@ -84,7 +84,8 @@ async def iterate_in_thread(generator: Generator[T, Any, Any]) -> AsyncGenerator
 def block(loop: asyncio.AbstractEventLoop, start: Callable[[], Awaitable[T]]) -> T:
     """Calls `start` on the loop, and blocks this thread until its result is there."""
     with contextlib.suppress(RuntimeError):
-        if asyncio.get_running_loop() is loop:
+        # Under gevent all threads see one running loop, but each has its own id.
+        if asyncio.get_running_loop() is loop and getattr(loop, "_thread_id", None) in (None, threading.get_ident()):
             raise TypeError("a blocking call would stop the event loop; await the asynchronous form instead")
 
     async def run() -> T:
