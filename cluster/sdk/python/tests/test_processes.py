@@ -77,3 +77,48 @@ async def test_a_client_works_in_many_event_loops_and_leaves_no_connections(mesh
 
 async def test_clients_work_on_both_sides_of_a_fork(mesh: AgentMesh) -> None:
     assert await run_script(mesh, FORKS) == (0, "")
+
+
+DROPPED = """
+import sys, threading, time
+from meshnode import SyncClient
+
+assert [SyncClient(sys.argv[1]).call("double", number, 20) for number in (1, 2)] == [2, 4]
+assert [each.output for each in SyncClient(sys.argv[1]).runs()] == [4, 2]
+while threading.active_count() > 1:
+    time.sleep(0.01)
+left_open = SyncClient(sys.argv[1])
+assert left_open.call("double", 3, 20) == 6
+"""
+
+CELLS = """
+import asyncio, sys
+from meshnode import AgentMesh
+
+mesh = AgentMesh(sys.argv[1])
+CELL = "@mesh.agent\\ndef version(_: int) -> int: return %d"
+
+async def main():
+    exec(CELL % 1, globals())
+    mesh.agent("other")(lambda number: number)
+    async with mesh:
+        for number in 2, 3:
+            assert await mesh.call("version", 0, 20) == number - 1
+            exec(CELL % number, globals())
+        assert [await mesh.call(name, 0, 20) for name in ("version", "other")] == [3, 0]
+        try:
+            mesh.agent("version")(lambda number: number)
+        except ValueError:
+            return
+        raise AssertionError("another function has taken the name")
+
+asyncio.run(main())
+"""
+
+
+async def test_a_client_that_is_not_closed_leaves_neither_a_thread_nor_a_warning(mesh: AgentMesh) -> None:
+    assert await run_script(mesh, DROPPED) == (0, "")
+
+
+async def test_a_cell_that_is_run_again_replaces_its_agent(mesh: AgentMesh) -> None:
+    assert await run_script(mesh, CELLS) == (0, "")

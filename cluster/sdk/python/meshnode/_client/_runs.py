@@ -30,6 +30,8 @@ class Question(BaseModel):
     agent: str | None = None
     step: str | None = None
     deadline: datetime | None = None
+    approvers: list[str] | None = None
+    exclude_owner: bool = False
 
 
 class Stall(BaseModel):

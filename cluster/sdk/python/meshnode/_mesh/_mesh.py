@@ -82,6 +82,8 @@ class AgentMesh(Host):
         self._agents: dict[str, Handler] = {}
         self._actors: dict[str, ActorDefinition] = {}
         self._workers: list[Worker] = []
+        self._background: dict[Worker, list[asyncio.Task[None]]] = {}
+        self._worker_count = 0
         self._tasks: set[asyncio.Task[Any]] = set()
         self._loop: asyncio.AbstractEventLoop | None = None
         self._logs: LogPublisher | None = None
@@ -234,6 +236,8 @@ class AgentMesh(Host):
 
     def run(self) -> None:
         """Serves until SIGTERM or SIGINT, and then drains. A second signal ends the process at once."""
+        if asyncio._get_running_loop() is not None:
+            raise RuntimeError("a loop is running, as in a notebook; use `async with mesh` or `await mesh.serve()`")
         if not log.hasHandlers():
             logging.basicConfig(format="%(asctime)s %(levelname)s %(name)s: %(message)s")
             log.setLevel(logging.INFO)
@@ -272,7 +276,7 @@ class AgentMesh(Host):
             asyncio.run(self.serve_mcp(default_mcp=default_mcp))
 
     def _register(self, registry: dict[str, Any], name: str, definition: Handler | ActorDefinition) -> None:
-        if name in registry:
+        if name in registry and not _is_cell_run_again(registry[name], definition):
             raise ValueError(f"'{name}' is already registered; give one of the two another name")
         registry[name] = definition
         if isinstance(definition, Handler):
@@ -289,17 +293,21 @@ class AgentMesh(Host):
         self._loop = asyncio.get_running_loop()
         self._failure = self._loop.create_future()
         self._logs = LogPublisher(self.observe, self._transport)
-        self._is_attached = False
+        self._is_attached, self._background, self._worker_count = False, {}, 0
         self._start_worker()
         return self._failure
 
     def _start_worker(self) -> None:
         """A connection declares its agents once, so those that are registered later get another."""
+        for worker in list(self._workers):
+            if worker.agents.items() - self._agents.items() or worker.actors.items() - self._actors.items():
+                self._retire(worker)
         agents = {name: each for name, each in self._agents.items() if all(name not in w.agents for w in self._workers)}
         actors = {name: each for name, each in self._actors.items() if all(name not in w.actors for w in self._workers)}
         if self._loop is None or not (agents or actors):
             return
-        instance = f"{self.instance_id}-{len(self._workers)}" if self._workers else self.instance_id
+        instance = f"{self.instance_id}-{self._worker_count}" if self._worker_count else self.instance_id
+        self._worker_count += 1
         worker = Worker(
             self._transport,
             agents,
@@ -311,11 +319,19 @@ class AgentMesh(Host):
         )
         worker.task.add_done_callback(self._worker_ended)
         self._workers.append(worker)
-        self._spawn(self._announce(worker))
+        tasks = self._background[worker] = [self._spawn(self._announce(worker))]
         for handler in agents.values():
             if handler.sources or handler.active_when or not handler.invocable:
                 on_change = functools.partial(self._set_active, worker, handler.name)
-                self._spawn(run_in_background(self, handler, worker.attached, on_change))
+                tasks.append(self._spawn(run_in_background(self, handler, worker.attached, on_change)))
+
+    def _retire(self, worker: Worker) -> None:
+        """Ends a worker that has a definition which was replaced."""
+        self._workers.remove(worker)
+        self._contracts.clear()
+        for task in self._background.pop(worker):
+            task.cancel()
+        self._spawn(worker.drain(self.drain_timeout))
 
     async def _announce(self, worker: Worker) -> None:
         await worker.attached.wait()
@@ -354,7 +370,7 @@ class AgentMesh(Host):
         await self._wait_for_listeners()
         self._is_attached = all(worker.attached.is_set() for worker in self._workers)
 
-    def _spawn(self, coroutine: Coroutine[Any, Any, None]) -> None:
+    def _spawn(self, coroutine: Coroutine[Any, Any, None]) -> asyncio.Task[None]:
         """Runs a task, outside any run, until it ends or the mesh is closed."""
 
         def ended(task: asyncio.Task[None]) -> None:
@@ -365,6 +381,7 @@ class AgentMesh(Host):
         task = contextvars.Context().run(asyncio.create_task, coroutine)
         self._tasks.add(task)
         task.add_done_callback(ended)
+        return task
 
     def _report_error(self, handler: Handler, error: MeshError) -> None:
         """Publishes each failure of a handler, in a run or in the background, on `mesh.errors.NAME`."""
@@ -377,6 +394,15 @@ class AgentMesh(Host):
         self._note(handler.name, "warn", event, error.request_id, error.message, {"code": error.code})
         if self._loop is not None and len(self._tasks) < _TASKS_MAX:
             self._spawn(publish())
+
+
+def _is_cell_run_again(old: Handler | ActorDefinition, new: Handler | ActorDefinition) -> bool:
+    """Whether a notebook or an interactive session has defined the same function or class a second time."""
+    first, second = (each.function if isinstance(each, Handler) else each.cls for each in (old, new))
+    names = {(getattr(each, "__module__", ""), getattr(each, "__qualname__", "<lambda>")) for each in (first, second)}
+    module, name = names.pop()
+    is_interactive = module == "__main__" and not hasattr(sys.modules["__main__"], "__file__")
+    return is_interactive and not names and name != "<lambda>"
 
 
 def _new_instance_id() -> str:

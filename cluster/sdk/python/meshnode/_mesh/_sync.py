@@ -2,7 +2,11 @@
 
 from __future__ import annotations
 
+import atexit
+import contextlib
 import inspect
+import threading
+import weakref
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
 from typing import Any, TypeVar
 
@@ -15,6 +19,9 @@ from .._values._targets import Target
 from ._mesh import AgentMesh
 
 T = TypeVar("T")
+_open: weakref.WeakSet[SyncClient] = weakref.WeakSet()
+_with_callbacks: set[SyncClient] = set()
+"""Kept until they are closed, so that their callbacks are called."""
 
 
 class SyncClient:
@@ -27,6 +34,9 @@ class SyncClient:
     def __init__(self, *args: Any, **options: Any) -> None:
         self._mesh = AgentMesh(*args, **options)
         self._thread = LoopThread("SyncClient")
+        self._finalizer = weakref.finalize(self, _close_dropped, self._thread, self._mesh)
+        self._finalizer.atexit = False
+        _open.add(self)
 
     def __enter__(self) -> SyncClient:
         return self
@@ -35,6 +45,8 @@ class SyncClient:
         self.close()
 
     def close(self) -> None:
+        self._finalizer.detach()
+        _with_callbacks.discard(self)
         self._thread.close(self._mesh.close)
 
     def call(self, name: Target, payload: Any = None, timeout: float | None = 300, **options: Any) -> Any:
@@ -47,6 +59,7 @@ class SyncClient:
         return SyncRun(self, self._block(lambda: self._mesh.start(name, payload, **options)))
 
     def send(self, name: Target, payload: Any = None, **options: Any) -> SyncRun:
+        _with_callbacks.add(self)
         return SyncRun(self, self._block(lambda: self._mesh.send(name, payload, **options)))
 
     def get_run(self, id: str) -> SyncRun:
@@ -124,7 +137,19 @@ class SyncClient:
         return block(self._thread.loop, start)
 
     def _iterate(self, start: Callable[[], AsyncIterator[T]]) -> Iterator[T]:
-        return block_iterating(self._thread.loop, start)
+        yield from block_iterating(self._thread.loop, start)  # As a generator, it keeps the client open.
+
+
+def _close_dropped(thread: LoopThread, mesh: AgentMesh) -> None:
+    """In a thread, since the garbage collector may run on the client's own loop."""
+    with contextlib.suppress(RuntimeError):  # The interpreter is exiting.
+        threading.Thread(target=thread.close, args=(mesh.close,), daemon=True).start()
+
+
+@atexit.register
+def _close_all() -> None:
+    for client in list(_open):
+        client.close()
 
 
 class _Blocking:

@@ -8,6 +8,7 @@ import os
 import random
 import sys
 import time
+import weakref
 from collections.abc import AsyncGenerator, Callable, Mapping
 from dataclasses import dataclass
 from typing import Any, NamedTuple
@@ -92,9 +93,20 @@ class _Pool:
         finally:
             await self.close()
 
+    def disown(self) -> None:
+        """In a forked process: keeps aiohttp from closing the parent's connections or reporting them as leaks."""
+        for session in self.sessions.values():
+            if session.connector is not None:
+                session.connector._closed = True
+
     async def close(self) -> None:
         while self.sessions:
             await self.sessions.popitem()[1].close()
+
+
+_pools: weakref.WeakSet[_Pool] = weakref.WeakSet()
+if sys.platform != "win32":
+    os.register_at_fork(after_in_child=lambda: [pool.disown() for pool in _pools])
 
 
 class Transport:
@@ -289,6 +301,7 @@ class Transport:
         if (pool := self._pools.get(key)) is None:
             pool = self._pools[key] = _Pool()
             await anext(pool.lifetime)
+            _pools.add(pool)
             await self._forget_closed_loops()
         if (session := pool.sessions.get(node)) is None:
             connector: aiohttp.BaseConnector
