@@ -2,12 +2,14 @@
 
 import json
 import os
+import re
+import shlex
 import subprocess
 import sys
 import unittest
 
 from scripted import Call, ModelHandler, ScriptedServer, echo
-from support import MARK, PATIENCE, MeshCase, Spawned, wait_until
+from support import MARK, PATIENCE, ROOT, MeshCase, Spawned, wait_until
 
 MESH = "from meshnode import AgentMesh\nmesh = AgentMesh()\n"
 # Each line, and the variables that it sets.
@@ -89,6 +91,23 @@ class DevProject(MeshCase):
         self.wait_text("the nodes have the new variables")
         self.assertEqual(self.output("project"), "re: Order 7 left the warehouse today.")
         self.assertEqual(model.requests[0].headers["Authorization"], "Bearer sk-1")
+
+    def test_the_commands_of_the_guide_refund_an_order(self):
+        page = (ROOT / "docs/guides/python.md").read_text()
+        model = ScriptedServer(ModelHandler, [["It is lost."], [Call("refund", {"order": 7})], echo])
+        self.addCleanup(model.close)
+        source = re.search(r"(?s)```python\n(# support.py.*?)```", page)[1]
+        self.save({"support.py": source, ".env": f"OPENAI_API_KEY=sk-1\nOPENAI_BASE_URL={model.url}/v1\n"})
+        self.start()
+        lines = re.search(r"(?s)```sh\nmeshnode dev .*?\n(.*?)```", page)[1].splitlines()
+        ask, refund, resume = (shlex.split(line, comments=True)[1:] for line in lines)
+        self.assertEqual(self.succeed(self.cli(*ask)).stdout, "It is lost.\n")
+        waiting = self.cli(*refund)
+        self.assertIn("Refund order 7?", waiting.stdout + waiting.stderr)
+        run = re.search(r"runs resume (\w+)", waiting.stdout + waiting.stderr)[1]
+        self.succeed(self.cli(*(run if word == "RUN" else word for word in resume)))
+        self.assertIn("re: refunded", self.succeed(self.cli("runs", "watch", run)).stdout)
+        self.assertEqual(model.requests[1].contents("user"), ["Where is order 7?", "Refund it."])
 
     def test_a_project_without_a_name_is_written_here_and_keeps_the_env_file(self):
         self.save({".env": "A=1\n"})

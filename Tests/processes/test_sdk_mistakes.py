@@ -10,8 +10,8 @@ import sys
 import unittest
 
 from agent_support import AgentCase
-from sdk_support import eventually, spawn_python, start_worker, with_mesh
-from support import PATIENCE, ROOT, wait_until
+from sdk_support import eventually, start_worker, with_mesh
+from support import PATIENCE
 
 # isort: split
 import aiohttp
@@ -235,15 +235,6 @@ class Mistakes(AgentCase):
             "invocation_mismatch nlp.split True",
         ]
         self.assertEqual(result.stdout.splitlines(), expected)
-
-    def test_the_first_example_of_the_guide(self):
-        source = re.findall(r"```python\n(.*?)```", (ROOT / "docs/guides/python.md").read_text(), re.DOTALL)[0]
-        self.assertLessEqual(len(source.splitlines()), 15)
-        (self.mesh.folder / "shout.py").write_text(source)
-        worker = spawn_python(self.mesh, "shout.py", MESHNODE_DATA=str(self.node.data))
-        self.addCleanup(worker.process.kill)
-        wait_until("the worker is attached", lambda: "serving" in worker.text())
-        self.assertEqual(self.succeed(self.node.command("run", "shout", "hello mesh")).stdout.strip(), "HELLO MESH")
 
     def test_several_targets_share_one_worker(self):
         for name in "left", "right":
