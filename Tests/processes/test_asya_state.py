@@ -3,30 +3,23 @@
 import json
 import pathlib
 
-from agent_support import AgentCase
-from sdk_support import start_worker
+from agent_support import NUMBERS, AgentCase
+from released_support import FIXTURES, released_sdk
+from sdk_support import sockets, spawn_python, start_worker
 
 HANDLERS = pathlib.Path(__file__).resolve().with_name("state_handlers.py")
-FORMER = """
-from pathlib import Path
-from meshnode import AgentMesh
-
-mesh = AgentMesh()
-
-@mesh.agent
-def keeper(payload: dict) -> None:
-    Path("/state/old/kept").write_text("kept")
-    Path("/state/old/count").write_text("1")
-"""
-LATER = """
+KEEPER = """
 from pathlib import Path
 
 def keeper(payload):
-    count = Path("/state/old/count")
+    count, kept = Path("/state/old/count"), Path("/state/old/kept")
+    if not count.exists():
+        count.write_text("0")
+        kept.write_text("kept")
     count.write_text(str(int(count.read_text()) + 1))
-    found = {path.name: path.read_text() for path in Path("/state/old").iterdir()}
-    Path("/state/old/kept").unlink(missing_ok=True)
-    return found
+    if payload:
+        kept.unlink()
+    return {path.name: path.read_text() for path in count.parent.iterdir()}
 """
 
 
@@ -88,18 +81,26 @@ class SharedFiles(AgentCase):
         outputs = self.outputs("claim", [{"name": str(number)} for number in range(8)])
         self.assertEqual(sorted(outputs), [f"lost to {outputs.index('won')}"] * 7 + ["won"])
 
-    def test_an_actor_finds_the_files_that_it_stored_before_it_shared_them(self):
-        (self.mesh.folder / "former.py").write_text(FORMER)
-        (self.mesh.folder / "later.py").write_text(LATER)
-        former = start_worker(self.mesh, [self.node], "former.py")
-        self.ask("keeper", {})
-        self.node.wait_until("the files are stored", lambda: self.paths("keeper", "prefix=old/"))
-        former.process.kill()
-        former.process.wait()
-        self.node.wait_until("the worker has left", lambda: self.get("/v1/agents/keeper")["workers"] == 0)
-        start_worker(self.mesh, [self.node], "later.py:keeper")
-        self.assertEqual(self.output("keeper", {}), {"count": "2", "kept": "kept"})
-        self.assertEqual(self.output("keeper", {}), {"count": "3"})
+    def test_an_actor_goes_on_with_the_files_that_a_worker_of_the_last_release_wrote(self):
+        (self.mesh.folder / "keeper.py").write_text(KEEPER)
+        released = released_sdk(self.mesh, FIXTURES / "67b6fa7")
+
+        def turn(environment, payload):
+            arguments = ["-B", "-m", "meshnode", "worker", "keeper.py:keeper"]
+            worker = spawn_python(self.mesh, *arguments, MESHNODE_NODE=sockets([self.node]), **environment)
+            self.node.wait_until("the worker is attached", lambda: "serving" in worker.text())
+            output = self.output("keeper", payload)
+            self.node.wait_until(
+                "the count is stored",
+                lambda: self.node.request("GET", "/v1/agents/keeper/files/old/count").body == output["count"].encode(),
+            )
+            worker.process.kill()
+            self.node.wait_until("the worker has left", lambda: self.get("/v1/agents/keeper")["workers"] == 0)
+            return output
+
+        self.assertEqual(turn(released, {}), {"count": "1", "kept": "kept"})
+        self.assertEqual(turn({}, {}), {"count": "2", "kept": "kept"})
+        self.assertEqual(turn({}, {"remove": True}), {"count": "3"})
         self.output("put", {"put": {"old/other": ""}})
         self.request("DELETE", "/v1/agents/keeper/files", status=204)
         self.assertEqual(self.paths("keeper", "prefix=old/"), ["old/other"])
@@ -125,17 +126,17 @@ class SharedFiles(AgentCase):
         output = self.output("write_large", route("read_large", bytes=1_200_000), session="large")
         self.assertEqual((output["read"], output["bytes"]), (output["written"], 1_200_000))
 
-    def rpc(self, path, method, **parameters):
-        body = {"jsonrpc": "2.0", "id": 1, "method": method, "params": parameters}
-        response = self.node.request(
-            "POST", path, json.dumps(body), {"Content-Type": "application/json", "Accept": "application/json"}
-        )
-        return response.json["result"]
+    def rpc(self, path, method, headers=None, **parameters):
+        body = {"jsonrpc": "2.0", "id": next(NUMBERS), "method": method, "params": parameters}
+        headers = {"Content-Type": "application/json", "Accept": "application/json", **(headers or {})}
+        response = self.node.request("POST", path, json.dumps(body), headers)
+        self.assertIn("result", response.json)
+        return response
 
     def test_a2a_parts_become_the_payload(self):
         parts = [{"text": "one"}, {"data": {"size": 2}}, {"text": "two"}]
         message = {"messageId": "m1", "contextId": "talk", "role": "ROLE_USER", "parts": parts}
-        task = self.rpc("/a2a/echo", "SendMessage", message=message)["task"]
+        task = self.rpc("/a2a/echo", "SendMessage", message=message).json["result"]["task"]
         output = self.wait_run(task["id"])["output"]
         history = [{"id": "m1", "role": "user", "text": "two", "data": {"size": 2}}]
         about = {"task": {"id": task["id"], "context_id": "talk", "history": history}}
@@ -143,6 +144,9 @@ class SharedFiles(AgentCase):
         self.assertEqual(output["headers"], {"x-asya-a2a-task-id": task["id"], "x-asya-a2a-context-id": "talk"})
 
     def test_mcp_arguments_are_the_payload(self):
+        client = {"name": "test", "version": "1"}
+        opened = self.rpc("/mcp", "initialize", protocolVersion="2025-06-18", capabilities={}, clientInfo=client)
+        session = {"Mcp-Session-Id": opened.headers["Mcp-Session-Id"]}
         for arguments, payload in [({"size": 2},) * 2, ({"input": "text"},) * 2, ({"input": {"a": 1}}, {"a": 1})]:
-            result = self.rpc("/mcp", "tools/call", name="echo", arguments=arguments)
+            result = self.rpc("/mcp", "tools/call", session, name="echo", arguments=arguments).json["result"]
             self.assertEqual(result["structuredContent"]["payload"], payload)

@@ -122,10 +122,6 @@ def installed() -> Iterator[None]:
                 _patches.undo.close()
 
 
-def install() -> None:
-    """The worker has done this."""
-
-
 def _install() -> None:
     wrappers: dict[Any, _Wrapper] = {}
 
