@@ -14,6 +14,7 @@ from a2a.types import TaskState
 from a2a.utils import errors
 
 import document_support
+from agent_support import webhook_tool
 from document_support import PNG, PNG_URL
 from protocol_support import ProtocolCase, a2a_client, a2a_message, a2a_send, asynchronous, each_interface, rpc
 from sdk_support import start_worker
@@ -164,7 +165,7 @@ class Messages(ProtocolCase):
         async with connect(agent := self.agent(model), streaming=False, polling=True) as client:
             task = (await a2a_send(client, at_once(a2a_message("first"))))[0].task
             second = at_once(a2a_message("second", task_id=task.id))
-            for _ in "twice":
+            for _ in "ab":
                 self.assertEqual((await a2a_send(client, second))[0].task.id, task.id)
         async with connect(agent) as client:
             stream = client.subscribe(types.SubscribeToTaskRequest(id=task.id))
@@ -198,6 +199,19 @@ class Messages(ProtocolCase):
             "the end is pushed", lambda: receiver.requests[-1].body["task"]["status"] == canceled["status"]
         )
         self.assertEqual({each.body["task"]["id"] for each in receiver.requests}, {task})
+
+    def test_a_repeated_answer_is_no_new_turn(self):
+        gate, options = self.gate(), {"returnImmediately": True}
+        tool = webhook_tool(self.webhook([gate, "shipped"]), requires_approval=True)
+        agent = self.agent(self.model([Call("lookup", {"order": 7})], echo), tools=[tool])
+        task = self.send(agent)["task"]["id"]
+        for _ in "ab":
+            answer = {"messageId": "2", "taskId": task, "parts": [{"text": "yes"}]}
+            status = self.send(agent, answer, configuration=options)["task"]["status"]
+            self.assertEqual(status["state"], "TASK_STATE_WORKING")
+        gate.set()
+        self.assertEqual(self.wait_run(task)["output"], "re: shipped")
+        self.runs(f"agent={agent}", 1)
 
     def test_code_that_receives_messages_gets_them_as_signals(self):
         task = self.send("listen", configuration={"returnImmediately": True})["task"]["id"]

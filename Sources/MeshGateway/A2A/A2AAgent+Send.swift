@@ -104,9 +104,15 @@ extension A2AAgent {
         }
         if task.run.question != nil || message.metadata.member("question") != nil {
             try await self.answer(task.run, with: message)
+        } else if try await self.service.note(Self.noteName(of: message, to: task.run)) != nil {
+            return task.id
         } else if message.files.isEmpty, try await self.receivesMessages(task.run) {
-            _ = try await self.service.signal(
-                task.run.id, name: Self.signalName, input: message.content, idempotencyKey: message.id)
+            do {
+                _ = try await self.service.signal(
+                    task.run.id, name: Self.signalName, input: message.content, idempotencyKey: message.id)
+            } catch let error as MeshError where error.code == .conflict {
+                throw RPCError(.unsupportedOperation, error.message)
+            }
         } else {
             try await self.queue(message, in: task)
         }
@@ -125,7 +131,13 @@ extension A2AAgent {
         }
         let answer = Answer(
             message.answer(to: question), by: self.service.caller.name, comment: message.metadata["comment"]?.string)
+        try await self.service.leave(note: true, as: Self.noteName(of: message, to: run), for: .seconds(86_400))
         _ = try await self.service.resume(run.id, with: answer, to: question.id)
+    }
+
+    /// Marks an answer, so that its repeat does not become a new message to the task, which is working by then.
+    private static func noteName(of message: A2AMessage, to run: RunView) -> String {
+        digest("a2a-answer", run.id, message.id, message.content.canonical)
     }
 
     /// Whether the run waits for the signal, or has done so before.

@@ -32,7 +32,9 @@ struct OutputFile: Sendable {
         case (.string(let data)?, nil):
             guard let file = try? ChatFile(data: data.standardBase64, name: name, mediaType: type, stem: "output")
             else { return nil }
-            self.init(name: file.name, mediaType: file.mediaType, content: .base64(Base64.encode(file.bytes ?? [])))
+            // A guess from the content is for models. The caller gets what the agent has said.
+            let stated = type == "application/octet-stream" ? type : file.mediaType
+            self.init(name: file.name, mediaType: stated, content: .base64(Base64.encode(file.bytes ?? [])))
         case (nil, .string(let url)?): self.init(name: name ?? "output", mediaType: type, content: .url(url))
         default: return nil
         }
