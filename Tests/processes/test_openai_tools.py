@@ -8,6 +8,7 @@ from langchain_openai import ChatOpenAI
 
 from agent_support import agent_tool, webhook_tool
 from chat_support import CITY, IGNORED, IMAGE, OSLO, WEATHER, ChatCase, sent, user
+from sdk_support import start_worker
 
 # isort: split
 from scripted import TOKENS_IN, Call, Status, echo
@@ -15,6 +16,18 @@ from scripted import TOKENS_IN, Call, Status, echo
 TOOLS = [{"type": "function", "function": WEATHER}]
 FORMAT = {"type": "json_schema", "json_schema": {"name": "city", "schema": CITY}}
 LOOKUP = Call("lookup", {"order": 7})
+FORM = """
+from collections.abc import AsyncIterator
+from meshnode import AgentMesh, Context
+
+mesh = AgentMesh()
+
+@mesh.agent
+async def form(text: str, ctx: Context) -> AsyncIterator[str]:
+    yield "Hello, "
+    yield (await ctx.ask("Name?", str)).value + ". "
+    yield f"You are {(await ctx.ask('Age?', int)).value}."
+"""
 
 
 class City(pydantic.BaseModel):
@@ -203,6 +216,16 @@ class Completions(ChatCase):
     def test_a_caller_that_needs_json_gets_a_question_as_an_error(self):
         with self.assertRaisesRegex(openai.ConflictError, "run [0-9a-f]{32} needs input: Approve the call"):
             self.say(self.approving()[0], [user("hi")], response_format=FORMAT)
+
+    def test_a_function_asks_for_values_and_takes_no_tools(self):
+        (self.mesh.folder / "form.py").write_text(FORM)
+        start_worker(self.mesh, self.nodes, "form.py")
+        messages = []
+        for text, expected in [("hi", "Name?"), ("Ann", "Age?"), ("old", '"integer"'), ("7", "Hello, Ann. You are 7.")]:
+            messages.append(user(text))
+            self.assertIn(expected, self.say(agent="form", messages=messages, stream=True).choices[0].message.content)
+        raw = self.client.chat.completions.with_raw_response.create(model="form", messages=messages[:1], tools=TOOLS)
+        self.assertEqual(raw.headers[IGNORED], "tools")
 
 
 if __name__ == "__main__":

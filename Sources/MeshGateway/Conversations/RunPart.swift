@@ -18,9 +18,19 @@ struct RunPart: Sendable {
         from service: AgentService, skipsAnswered: Bool, _ body: (RunEvent, _ isNew: Bool) async throws -> Void
     ) async throws {
         var isNew = self.after == nil
+        // What a function yields is one text across its questions, with no record of where they were. Each part has
+        // all of it so far, since the chunks that precede a question here may have followed it.
+        var yielded: [RunEvent] = []
         do {
             try await service.events(of: self.run).read { batch in
                 for event in batch where event.body.run == self.run {
+                    let isYield = event.body.step == WorkerFrame.body
+                    if isYield, event.kind == .reset { yielded = [] }
+                    if isYield, event.kind == .chunk, !isNew { yielded.append(event) }
+                    if isNew, isYield || event.kind == .inputRequired {
+                        for chunk in yielded { try await body(chunk, true) }
+                        yielded = []
+                    }
                     guard event.kind == .inputRequired else {
                         try await body(event, isNew || [.completed, .failed, .canceled].contains(event.kind))
                         continue
