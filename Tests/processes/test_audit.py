@@ -67,13 +67,14 @@ class Approvers(AccessCase):
 
     def test_a_fork_does_not_reuse_an_approval_that_its_caller_may_not_give(self):
         owner = self.key()
-        run = self.run_as(owner, self.payer(exclude_owner=True))["id"]
+        steps = [{"approval": "pay?", "exclude_owner": True}, self.agent(self.model(echo))]
+        self.request("POST", "/v1/definitions", flow("pay", steps))
+        run = self.run_as(owner, "pay")["id"]
         self.answer(self.key("approver"), run)
-        approval, tool = (step["key"] for step in self.wait_run(run)["steps"][1:3])
-        self.fetch(owner, "POST", f"/v1/runs/{run}/retry", {"from": tool}, 403)
+        approval, payment = (step["key"] for step in self.wait_run(run)["steps"])
+        self.fetch(owner, "POST", f"/v1/runs/{run}/retry", {"from": payment}, 403)
         fork = self.fetch(owner, "POST", f"/v1/runs/{run}/retry", {"from": approval}, 202).json["id"]
         self.wait_run(fork, "input_required")
-        self.assertEqual(len(self.hook.requests), 1)
 
     def test_an_approver_sees_only_the_questions_that_it_may_answer(self):
         clerk = self.key("approver", agents=["sign"])
@@ -128,7 +129,7 @@ class Approvers(AccessCase):
         self.assertEqual(self.get("/v1/audit?until=2020-01-01")["entries"], [])
         table = self.succeed(self.node.command("audit", "--action", "apikey", "--subject", "shop", "--since", "1h"))
         self.assertRegex(table.stdout.splitlines()[1], r"^20\S+Z +operator +apikey.revoked +shop ")
-        self.refuse(self.node.command("audit", "--action", "approval"), 2, "question.answered")
+        self.refuse(self.node.command("audit", "--action", "approval"), 1, "question.answered")
 
     def test_a_namespace_sees_its_own_entries(self):
         self.key(name="red-app", namespace="red")
@@ -149,7 +150,7 @@ class Members(MeshCase):
             self.succeed(alpha.command("apply", "-f", "-", input="\n---\n".join(documents[first : first + 250])))
 
         def subjects(action):
-            result = alpha.command("audit", "--action", action, "--limit", "2000", "--json")
+            result = alpha.command("audit", "--action", action, "--limit", "2000", "-o", "json")
             return [entry["subject"] for entry in json.loads(result.stdout)["entries"]] if result.stdout else []
 
         names = [f"agent/f{number}" for number in reversed(range(520))]

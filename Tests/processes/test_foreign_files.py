@@ -109,9 +109,9 @@ class AstromeshFiles(AgentCase):
         said = self.ask("hello", "call 415-555-0132, card 4111 1111 1111 1111")["output"]
         self.assertEqual(said, "re: call [REDACTED_PHONE], card [REDACTED_CC]")
 
-        self.refuse(self.node.command("apply", "-f", config / "runtime.yaml"), 2, "meshnode start")
+        self.refuse(self.node.command("apply", "-f", config / "runtime.yaml"), 1, "meshnode start")
         (config / "typo.yaml").write_text(json.dumps(document("Agnet", "other", "astromesh/v1")))
-        self.refuse(self.node.command("apply", "-f", config), 2, "did you mean 'Agent'")
+        self.refuse(self.node.command("apply", "-f", config), 1, "did you mean 'Agent'")
 
     def test_no_error_about_any_field_shows_a_type_of_swift(self):
         spec = self.spec(self.model(echo))
