@@ -1,0 +1,186 @@
+"""Input guardrails cover all that a client supplies, and a guard that cannot work says so."""
+
+import base64
+import json
+import re
+import shutil
+import unittest
+
+from agent_support import AgentCase, agent_tool, webhook_tool
+from document_support import PNG, pdf
+from numbers_in_texts import OTHERS, PHONES
+from scripted import Call, echo
+
+PII = {"type": "pii_detection"}
+NO_POKER = {"type": "topic_filter", "blocked_topics": ["poker"], "action": "block"}
+PRICE = {"input": 1, "output": 2}
+
+
+def file(name: str, content: bytes) -> dict[str, str]:
+    return {"name": name, "data": base64.b64encode(content).decode()}
+
+
+def message(role: str, content: str | None, **fields: object) -> dict[str, object]:
+    return {"role": role, "content": content, **fields}
+
+
+def tool_turn(arguments: str, result: str) -> list[dict[str, object]]:
+    call = {"id": "c1", "type": "function", "function": {"name": "find", "arguments": json.dumps({"q": arguments})}}
+    return [message("assistant", None, tool_calls=[call]), message("tool", result, tool_call_id="c1")]
+
+
+class Supplied(AgentCase):
+    def guarded(self, *rules: object, replies: tuple = (["ok"],), **spec: object) -> str:
+        self.server = self.model(*replies)
+        return self.agent(self.server, guardrails={"input": rules}, **spec)
+
+    @property
+    def sent(self) -> str:
+        return json.dumps(self.server.requests[-1].body)
+
+    def complete(self, agent: str, *messages: object, status: int = 200) -> dict:
+        tools = [{"type": "function", "function": {"name": "find", "description": "As for tool@shop.test."}}]
+        body = {"model": agent, "messages": messages, "tools": tools}
+        return self.request("POST", "/v1/chat/completions", body, status=status)
+
+    def test_every_message_of_a_conversation_is_redacted(self) -> None:
+        agent = self.guarded(PII)
+        earlier = [message(role, f"{role}@shop.test") for role in ("system", "developer", "user", "assistant", "user")]
+        self.complete(agent, *earlier, *tool_turn("call@shop.test", "result@shop.test"))
+        self.assertEqual((self.sent.count("[REDACTED_EMAIL]"), "shop.test" in self.sent), (8, False), self.sent)
+
+        items = [message(role, f"{role}@shop.test") for role in ("developer", "user", "assistant", "user")]
+        self.request("POST", "/v1/responses", {"model": agent, "instructions": "a@shop.test", "input": items})
+        self.assertEqual((self.sent.count("[REDACTED_EMAIL]"), "shop.test" in self.sent), (5, False), self.sent)
+
+        body = {
+            "threadId": "t", "runId": "r", "state": {}, "tools": [], "forwardedProps": {},
+            "messages": [{"id": str(index), **item} for index, item in enumerate(items)],
+            "context": [{"description": "who", "value": "context@shop.test"}],
+        }  # fmt: skip
+        self.assertEqual(self.node.request("POST", f"/agui/{agent}", json.dumps(body)).status, 200)
+        self.assertEqual((len(self.server.requests), "shop.test" in self.sent), (3, False), self.sent)
+
+    def test_new_messages_are_blocked_and_earlier_ones_filtered(self) -> None:
+        def classify(request):
+            return [json.dumps(["poker"] if "poker" in json.loads(request.contents("user")[0])["text"] else [])]
+
+        for rule in NO_POKER, {**NO_POKER, "classifier": self.agent(self.model(classify))}:
+            with self.subTest(rule):
+                agent, hello = self.guarded(rule), message("user", "hello")
+                for messages in [message("system", "poker"), hello], [hello, *tool_turn("cards", "poker")]:
+                    self.assertIn("guardrail_blocked", json.dumps(self.complete(agent, *messages, status=400)))
+                self.assertEqual(self.server.requests, [])
+                self.complete(agent, message("user", "chess"), message("assistant", "poker"), hello)
+                contents = [each["content"] for each in self.server.requests[0].body["messages"]]
+                self.assertEqual(contents, ["chess", "[FILTERED]", "hello"])
+
+    def test_a_length_limit_holds_for_each_message(self) -> None:
+        agent = self.guarded({"type": "max_length", "max_chars": 5})
+        self.complete(agent, *(message(role, "1234567") for role in ("system", "user", "assistant", "user")))
+        self.assertEqual({each["content"] for each in self.server.requests[0].body["messages"]}, {"12345"})
+
+    def test_the_context_is_guarded_where_the_prompt_shows_it(self) -> None:
+        child = self.model(["ok"])
+        tools = [agent_tool(self.agent(child, prompts={"system": "{{ customer.mail }}"}))]
+        replies = ([Call("delegate", {"query": "go"})], ["ok"])
+        agent = self.guarded(PII, NO_POKER, replies=replies, tools=tools, prompts={"system": "{{ customer.mail }}"})
+        self.ask(agent, context={"customer": {"mail": "ann@shop.test", "likes": "poker"}})
+        self.assertEqual(self.server.requests[0].contents("system"), ["[REDACTED_EMAIL]"])
+        self.assertEqual(child.requests[0].contents("system"), ["ann@shop.test"])
+        error = self.ask(agent, context={"customer": {"mail": "poker"}}, status="failed")["error"]
+        self.assertIn("the context contains the blocked topic 'poker'", error["message"])
+
+    def test_the_names_and_texts_of_files_are_guarded(self) -> None:
+        agent = self.guarded(PII, NO_POKER)
+        files = [file("from bob@shop.test.csv", b"name,mail\nAnn,ann@shop.test\n"), file("photo.png", PNG)]
+        run = self.ask(agent, files=files, session="s")
+        self.assertEqual(("Ann,[REDACTED_EMAIL]" in self.sent, "shop.test" in self.sent), (True, False), self.sent)
+        self.assertIn("cannot check photo.png", json.dumps(run))
+        self.ask(agent, "and now?", session="s")
+        self.assertEqual(("Ann,[REDACTED_EMAIL]" in self.sent, "shop.test" in self.sent), (True, False), self.sent)
+        error = self.ask(agent, files=[file("a.txt", b"poker")], status="failed")["error"]
+        self.assertEqual(error["code"], "guardrail_blocked")
+
+    @unittest.skipUnless(shutil.which("pdftotext"), "needs pdftotext")
+    def test_a_pdf_with_a_match_reaches_the_model_as_text(self) -> None:
+        agent = self.guarded(PII)
+        self.ask(agent, files=[file("a.pdf", pdf("Write to ann@shop.test"))])
+        self.assertEqual(("Write to [REDACTED_EMAIL]" in self.sent, "application/pdf" in self.sent), (True, False))
+        self.ask(agent, files=[file("a.pdf", pdf("Nothing personal"))])
+        self.assertIn("application/pdf", self.sent)
+
+    def test_the_comment_of_a_rejection_is_guarded(self) -> None:
+        tool = webhook_tool(self.webhook(["shipped"]), requires_approval=True)
+        agent = self.guarded(PII, NO_POKER, replies=([Call("lookup", {"order": 7})], echo), tools=[tool])
+        run = self.ask(agent, status="input_required")["id"]
+        self.request("POST", f"/v1/runs/{run}/resume", {"input": False, "comment": "poker, ask ann@shop.test"})
+        self.assertIn("call of lookup: [FILTERED], ask [REDACTED_EMAIL]", self.wait_run(run)["output"])
+
+    def test_phone_numbers_are_redacted_and_other_numbers_are_not(self) -> None:
+        texts = [text for table in (PHONES, OTHERS) for group in table.values() for text in group]
+        plain = [re.sub("[<>]", "", text) for text in texts]
+        expected = [re.sub("<.*?>", "[REDACTED_PHONE]", text) for text in texts]
+        agent = self.guarded(PII)
+        self.ask(agent, plain)
+        for wanted, got in zip(expected, json.loads(self.server.requests[0].contents("user")[0]), strict=True):
+            with self.subTest(wanted):
+                self.assertEqual(got, wanted)
+        self.ask(agent, {"order_id": "4155552671", "phone": "12345678"})
+        got = json.loads(self.server.requests[1].contents("user")[0])
+        self.assertEqual(got, {"order_id": "4155552671", "phone": "[REDACTED_PHONE]"})
+
+        whole = "\n".join(plain)
+        model = self.model([whole[start : start + 7] for start in range(0, len(whole), 7)])
+        run = self.ask(self.agent(model, guardrails={"output": [PII]}))
+        streamed = "".join(event.data for event in self.events(run["id"]) if event.name == "chunk")
+        self.assertEqual((run["output"].splitlines(), streamed.splitlines()), (expected, expected))
+
+
+class Warnings(AgentCase):
+    def warnings(self, name: str, spec: dict[str, object], kind: str = "Agent") -> str:
+        text = json.dumps({"apiVersion": "meshnode/v1", "kind": kind, "metadata": {"name": name}, "spec": spec})
+        return self.succeed(self.node.command("apply", "-f", "-", input=text)).stderr
+
+    def candidate(self, name: str, **fields: object) -> dict[str, object]:
+        return {"endpoint": "http://127.0.0.1:1", "model": name, **fields}
+
+    def test_a_limit_on_money_names_each_model_without_a_price(self) -> None:
+        priced = self.candidate("priced", price=PRICE)
+        limit = {"guardrails": {"output": [{"type": "cost_limit", "max_cost_per_turn": 1}]}}
+        roles = {"planner": {"candidates": [{"provider": "mesh", "model": "served"}]}}
+        said = self.warnings(
+            "own", {"model": {"primary": priced, "fallback": self.candidate("spare"), "roles": roles}, **limit}
+        )
+        self.assertEqual(re.findall(r"cost_limit does not count the \w+ model '(\w+)'", said), ["served", "spare"])
+        free = self.candidate("free", price={"input": 0, "output": 0})
+        self.assertEqual(self.warnings("own", {"model": {"primary": priced, "fallback": free}, **limit}), "")
+
+        # The model is two calls away, and either end may be applied last.
+        leaf, top = {"model": {"primary": self.candidate("far")}}, {"model": {"primary": priced}, **limit}
+        self.assertEqual(self.warnings("leaf", leaf), "")
+        self.assertEqual(self.warnings("middle", {"model": {"primary": priced}, "tools": [agent_tool("leaf")]}), "")
+        self.assertIn("'far' of the agent 'leaf'", self.warnings("top", {**top, "tools": [agent_tool("middle")]}))
+        schedule = {"agent": "middle", "cron": "0 0 1 1 *", "budget": {"cost": 1}}
+        self.assertIn("budget.cost does not count", self.warnings("yearly", schedule, "Schedule"))
+        said = self.warnings("leaf", leaf)
+        self.assertEqual(re.findall("of the (.*?) does not count", said), ["agent 'top'", "schedule 'yearly'"])
+
+    def test_cost_optimized_needs_every_price(self) -> None:
+        model = {"primary": self.candidate("a", price=PRICE), "routing": {"strategy": "cost_optimized"}}
+        said = self.warnings("cheap", {"model": {**model, "fallback": self.candidate("b")}})
+        self.assertIn("cost_optimized takes the openai_compat model 'b' for free, since it has no price", said)
+        self.assertEqual(self.warnings("cheap", {"model": {**model, "fallback": self.candidate("b", price=PRICE)}}), "")
+
+    def test_the_budget_of_a_request_warns_in_its_run(self) -> None:
+        run = self.ask(self.agent(self.model(echo)), budget={"cost": 1})
+        self.assertIn("budget.cost does not count this step", json.dumps(run))
+
+    def test_a_rule_that_checks_nothing_says_so(self) -> None:
+        for rule in {"type": "content_filter"}, {"type": "topic_filter"}, {**PII, "entities": []}:
+            spec = {"model": {"primary": self.candidate("m")}, "guardrails": {"input": [rule]}}
+            self.assertIn("spec.guardrails.input[0] checks nothing", self.warnings("idle", spec))
+
+
+if __name__ == "__main__":
+    unittest.main()
