@@ -74,7 +74,7 @@ class Approvers(AccessCase):
         approval, payment = (step["key"] for step in self.wait_run(run)["steps"])
         self.fetch(owner, "POST", f"/v1/runs/{run}/retry", {"from": payment}, 403)
         fork = self.fetch(owner, "POST", f"/v1/runs/{run}/retry", {"from": approval}, 202).json["id"]
-        self.wait_run(fork, "input_required")
+        wait_until("the question", lambda: self.get(f"/v1/runs/{fork}")["status"] == "input_required")
 
     def test_an_approver_sees_only_the_questions_that_it_may_answer(self):
         clerk = self.key("approver", agents=["sign"])

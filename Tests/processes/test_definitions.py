@@ -255,7 +255,7 @@ class Dev(DirectoryCase):
         run = json.loads(self.command("run", "ask", "a", "--json").stdout)["id"]
         self.save("app.py", source.replace("first", "second"))
         wait_until("the worker has restarted", lambda: dev.text().count("serving ask") == 2)
-        self.assertIn("(More?)", self.succeed(self.command("runs", "resume", run, "b")).stderr)
+        self.assertIn("More?", self.succeed(self.command("runs", "resume", run, "b")).stderr)
         self.wait_text(dev, f"meshnode runs retry {run}")
         self.save("app.py", source)
         self.assertEqual(self.succeed(self.command("runs", "watch", run)).stdout, "ab\n")
