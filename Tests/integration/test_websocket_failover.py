@@ -5,16 +5,11 @@ import asyncio
 import aiohttp
 
 from agent_support import AgentCase
-from support import PATIENCE, Mesh
+from support import PATIENCE
 
 
 class WebSocketFailover(AgentCase):
-    @classmethod
-    def setUpClass(cls):
-        cls.mesh = Mesh()
-        cls.addClassCleanup(cls.mesh.close)
-        cls.node = cls.mesh.create("alpha")
-        cls.nodes = [cls.node, *(cls.mesh.join(name, "--capability", "tier=back") for name in ("beta", "gamma"))]
+    node_names = ("alpha", "beta", "gamma")
 
     def setUp(self):
         for node in self.nodes:
@@ -25,7 +20,7 @@ class WebSocketFailover(AgentCase):
 
     def talk(self, model, victim):
         """Kills the node that `victim` chooses after the first token. Returns the run and later messages."""
-        agent = self.agent(model, requires="tier == back")
+        agent = self.agent(model, requires='name != "alpha"')
 
         async def talk():
             async with (
