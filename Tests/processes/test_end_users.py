@@ -3,6 +3,7 @@
 import asyncio
 import base64
 import json
+from pathlib import Path
 from urllib.parse import quote, urlencode
 
 import aiohttp
@@ -10,6 +11,7 @@ import aiohttp
 from access_support import AccessCase
 from agent_support import NUMBERS, agent_tool
 from scripted import TOKENS_IN, TOKENS_OUT, Call, Status, echo
+from sdk_support import with_mesh
 from support import PATIENCE
 
 
@@ -53,6 +55,26 @@ class EndUsers(AccessCase):
         self.assertEqual([cache(user, action="get") for user in (self.ann, self.bob, None)], ["pin", None, None])
         self.erase(self.ann)
         self.assertIsNone(cache(self.ann, action="get"))
+
+    @with_mesh
+    async def test_files_are_their_users_and_go_with_them(self, mesh):
+        @mesh.agent(name="diary")
+        def diary(line: str) -> str:
+            with open("/state/diary", "a") as file:
+                file.write(line)
+            return Path("/state/diary").read_text()
+
+        async def write(line, **fields):
+            return (await asyncio.to_thread(self.ask, "diary", line, **fields))["output"]
+
+        async with mesh:
+            for session in (None, "s"):
+                self.assertEqual([await write(line, user=self.ann, session=session) for line in "ab"], ["a", "ab"])
+            self.assertEqual([await write("c", user=self.bob), await write("d")], ["c", "d"])
+            self.erase(self.ann)
+            for session in (None, "s"):
+                self.assertEqual(await write("e", user=self.ann, session=session), "e")
+            self.assertEqual(await write("f", user=self.bob), "cf")
 
     def test_a_session_belongs_to_its_first_user(self):
         model = self.model(["Noted."])
@@ -159,6 +181,21 @@ class EndUsers(AccessCase):
             self.assertEqual(len(found["results"]), count)
         repeated = self.erase(self.ann)
         self.assertEqual((repeated["runs"], repeated["sessions"], repeated["memories"]), (0, 0, []))
+
+    def test_a_teams_admin_reaches_no_other_teams_users(self):
+        document = json.loads(self.definition(f"blue{next(NUMBERS)}", self.model(echo)))
+        document["metadata"]["namespace"] = "blue"
+        self.request("POST", "/v1/definitions", document)
+        shop, blue, red = self.key(namespace="blue"), *(self.key("admin", namespace=each) for each in ("blue", "red"))
+        self.run_as(shop, document["metadata"]["name"], user=self.ann, session="s")
+        path, owner = f"/v1/users/{quote(self.ann, safe='')}", f"?owner={self.name_of(shop)}"
+        self.fetch(red, "DELETE", path + owner, status=403)
+        self.assertEqual(self.fetch(red, "DELETE", path).json["other_owners"], [])
+        self.assertEqual(self.fetch(red, "GET", "/v1/runs").json["runs"], [])
+        self.assertEqual(self.fetch(red, "POST", "/v1/runs/delete?status=completed").json["count"], 0)
+        self.assertEqual(self.fetch(red, "GET", "/v1/usage").json["rows"], [])
+        erased = self.fetch(blue, "DELETE", path + owner).json
+        self.assertEqual((erased["runs"], erased["sessions"]), (1, 1))
 
     def test_erasure_stays_with_one_owner(self):
         agent, first, second = self.agent(self.model(echo)), self.key(), self.key()
