@@ -150,7 +150,7 @@ public struct AgentService: Sendable {
     /// Checks a call against the agent's contract and the limits.
     func request(for start: RunStart, checksInput: Bool = true) throws -> RunRequest {
         try self.caller.checkMayChange()
-        let (name, input, variables, session) = (start.agent, start.input, start.variables, start.session)
+        let (name, input, variables, session) = (start.agent, start.input, start.variables, self.session(of: start))
         let own = start.spec.map { StoredAgent(kind: "Agent", spec: $0) }
         let (agent, stored) = try own.map { (try self.catalog.load($0), $0) } ?? self.definition(of: name)
         guard agent.contract.invocable else {

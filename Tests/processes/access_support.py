@@ -91,3 +91,13 @@ class AccessCase(MemoryCase):
     def run_as(self, key, agent, text="hello", status=200, headers=None, **fields):
         body = {"input": text, **fields}
         return self.fetch(key, "POST", f"/v1/agents/{agent}/run", body, status, headers=headers).json
+
+    def agent_spec(self, model, **spec):
+        return json.loads(self.definition("unused", model, **spec))["spec"]
+
+    def apply_as(self, key, kind, name, spec, status=200, **metadata):
+        """Applies one definition; without a key, as the node's admin."""
+        document = {"apiVersion": "meshnode/v1", "kind": kind, "metadata": {"name": name, **metadata}, "spec": spec}
+        if key is None:
+            return self.request("POST", "/v1/definitions", document, status=status)
+        return self.fetch(key, "POST", "/v1/definitions", document, status).json

@@ -3,6 +3,8 @@
 import contextlib
 import http.client
 import json
+import os
+import subprocess
 import time
 
 import openai
@@ -11,6 +13,7 @@ from access_support import WEBSOCKET, AccessCase
 from agent_support import agent_tool
 from scripted import TOKENS_IN, TOKENS_OUT, Call, echo
 from serving_support import ENGINE
+from support import Mesh
 
 STEP = TOKENS_IN + TOKENS_OUT
 
@@ -52,6 +55,65 @@ class Keys(AccessCase):
         self.refuse(self.mesh.command("agents", environment=client), 1, "was revoked")
         self.refuse(self.node.command("apikey", "revoke", "nobody"), 4, "no API key")
 
+    def test_a_new_key_gets_the_data_of_an_earlier_one_only_if_it_replaces_it(self):
+        self.avoid_midnight()
+        agent = self.agent(self.model(echo), memory={"episodic": {"scope": "agent"}})
+
+        def data_of(key):
+            paths = ("/v1/runs", f"/v1/agents/{agent}/sessions/s", f"/v1/memory/{agent}/episodic")
+            found = [b"my pin" in self.fetch(key, "GET", path, status=None).body for path in paths[1:]]
+            me, runs = (self.fetch(key, "GET", path).json for path in ("/v1/whoami", paths[0]))
+            return me["id"], len(runs["runs"]), found, me["tokens_used_today"]
+
+        def after_revocation(**fields):
+            self.request("DELETE", "/v1/apikeys/reused")
+            return self.key(name="reused", tokens_per_day=1000, **fields)
+
+        self.run_as(self.key(name="reused", tokens_per_day=1000), agent, "my pin", session="s")
+        self.assertEqual(data_of(after_revocation(replace=True)), ("reused", 1, [True, True], STEP))
+        second = after_revocation()
+        self.assertEqual(data_of(second), ("reused~2", 0, [False, False], 0))
+        self.run_as(second, agent, "my pin", session="s")
+        self.assertEqual(data_of(after_revocation(replace=True)), ("reused~2", 1, [True, True], STEP))
+        self.assertEqual(data_of(after_revocation()), ("reused~3", 0, [False, False], 0))
+
+    def test_the_mcp_command_has_only_the_rights_of_its_key(self):
+        allowed, _ = self.agent(self.model(echo), "allowed"), self.agent(self.model(echo), "other")
+        client = {"protocolVersion": "2025-11-25", "capabilities": {}, "clientInfo": {"name": "test", "version": "1"}}
+        file = self.mesh.folder / "mcp.key"
+        file.write_text(key := self.key(agents=[allowed]))
+
+        def answer(*flags, **environment):
+            command = [self.mesh.binary, "mcp", "--data", self.node.data, *flags]
+            pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "text": True}
+            with subprocess.Popen(command, env={**os.environ, **environment}, **pipes) as bridge:
+                for number, (method, params) in enumerate([("initialize", client), ("tools/list", {})]):
+                    message = {"jsonrpc": "2.0", "id": number, "method": method, "params": params}
+                    print(json.dumps(message), file=bridge.stdin, flush=True)
+                    reply = json.loads(bridge.stdout.readline())
+            return reply
+
+        for reply in (answer(MESHNODE_API_KEY=key), answer("--token-file", file)):
+            self.assertEqual([tool["name"] for tool in reply["result"]["tools"]], [allowed])
+        self.assertIn("not valid", answer(MESHNODE_API_KEY="mistyped")["error"]["message"])
+
+    def test_a_rate_limit_can_hold_for_the_whole_mesh(self):
+        mesh = Mesh()
+        self.addCleanup(mesh.close)
+        flags = ("--http", f"{mesh.address}:0")
+        first, second = mesh.create("alpha", *flags), mesh.join("beta", *flags)
+        mesh.wait_members(2)
+        mesh.wait_replicas()
+        key = self.succeed(first.command("apikey", "create", "k", "--mesh-requests-per-minute", "1")).stdout.strip()
+        second.wait_until("it has the key", lambda: second.request("GET", "/v1/apikeys").json["keys"])
+
+        def is_refused():
+            """A count that a loaded mesh has not reached in time is left to the node, so this may take two tries."""
+            self.fetch(key, "GET", "/v1/whoami", status=None, node=first)
+            return b"whole mesh" in self.fetch(key, "GET", "/v1/whoami", status=None, node=second).body
+
+        second.wait_until("it refuses what the other node has used", is_refused)
+
     def test_a_bad_key_request_names_its_mistake(self):
         for fields, text in [
             ({"name": "a b"}, "not a valid name"),
@@ -61,6 +123,8 @@ class Keys(AccessCase):
             ({"agents": ["a/b"]}, "not a pattern"),
             ({"role": "admin", "agents": ["a"]}, "cannot be limited"),
             ({"requests_per_minute": 0}, "at least 1"),
+            ({"mesh_requests_per_minute": 0}, "at least 1"),
+            ({"namespace": ""}, "not a valid name for a namespace"),
             ({"expires_in_seconds": 2**62}, "100 years"),
         ]:
             answer = self.request("POST", "/v1/apikeys", {"name": "bad", "role": "invoker", **fields}, status=400)

@@ -1,4 +1,7 @@
-"""Every route with every role, and with another key's run. A new route fails these tests until the table has it."""
+"""Every route with every role, and with the data of another key and of another namespace.
+
+A new route fails these tests until the table has it.
+"""
 
 import re
 
@@ -6,9 +9,10 @@ from access_support import AccessCase
 from agent_support import webhook_tool
 from scripted import Call, echo
 
-ROLES = ("observer", "invoker", "worker", "admin")
+ROLES = ("approver", "observer", "invoker", "worker", "admin")
 ANYONE = None
-READ, OBSERVE, INVOKE, WORK, ADMIN = ROLES, ("observer", "admin"), ROLES[1:], ROLES[2:], ROLES[3:]
+READ, OBSERVE, INVOKE, WORK, ADMIN = ROLES[1:], ("observer", "admin"), ROLES[2:], ROLES[3:], ROLES[4:]
+ANSWER = ("approver", *INVOKE)
 
 TABLE = {
     ANYONE: """
@@ -23,8 +27,13 @@ TABLE = {
         GET,POST /v1/channels/whatsapp/webhook
         GET,POST /v1/agents/{name}/channels/{type}/webhook
     """,
-    READ: """
+    ROLES: """
         GET /v1/whoami
+        GET /v1/runs
+        GET /v1/runs/{id}
+    """,
+    ANSWER: "POST /v1/runs/{id}/resume",
+    READ: """
         GET /openapi.json
         GET /v1/usage
         GET /v1/agents
@@ -34,8 +43,6 @@ TABLE = {
         GET /v1/agents/{name}/files
         GET /v1/agents/{name}/files/**
         GET /v1/agents/{name}/sessions/{session}
-        GET /v1/runs
-        GET /v1/runs/{id}
         GET /v1/runs/{id}/events
         GET /v1/runs/{id}/files/{index}
         GET /v1/memory/{name}/history/{session}
@@ -54,6 +61,10 @@ TABLE = {
         GET /a2a/{name}/tasks/{id}
         GET,POST /a2a/{name}/tasks/{id}:subscribe
         GET /a2a/{name}/extendedAgentCard
+        GET /a2a/{name}/v1/card
+        GET /a2a/{name}/v1/tasks/{id}
+        GET,POST /a2a/{name}/v1/tasks/{id}:subscribe
+        GET /v1/responses/{id}
     """,
     OBSERVE: """
         GET /metrics
@@ -70,6 +81,7 @@ TABLE = {
         GET /v1/workers
         GET /v1/workers/check
         GET /v1/versions
+        GET /v1/audit
         GET /v1/rag/pipelines
     """,
     INVOKE: """
@@ -77,7 +89,6 @@ TABLE = {
         DELETE /v1/agents/{name}/sessions/{session}
         DELETE /v1/runs/{id}
         POST /v1/runs/{id}/cancel
-        POST /v1/runs/{id}/resume
         POST /v1/runs/{id}/retry
         POST /v1/runs/{id}/signals/{name}
         POST /v1/runs/cancel
@@ -99,6 +110,16 @@ TABLE = {
         POST /a2a/{name}/tasks/{id}:cancel
         GET,POST /a2a/{name}/tasks/{id}/pushNotificationConfigs
         GET,DELETE /a2a/{name}/tasks/{id}/pushNotificationConfigs/{config}
+        POST /a2a/{name}/v1/message:send
+        POST /a2a/{name}/v1/message:stream
+        POST /a2a/{name}/v1/tasks/{id}:cancel
+        GET,POST /a2a/{name}/v1/tasks/{id}/pushNotificationConfigs
+        GET,DELETE /a2a/{name}/v1/tasks/{id}/pushNotificationConfigs/{config}
+        POST /v1/responses
+        DELETE /v1/responses/{id}
+        POST /v1/responses/{id}/cancel
+        POST /agui/{name}
+        DELETE /v1/users/{user}
     """,
     WORK: """
         GET /v1/workers/connect
@@ -110,6 +131,7 @@ TABLE = {
         GET,PUT,DELETE /v1/artifacts/**
         GET,POST /v1/subjects/**
         POST /v1/rag/query
+        PUT,DELETE /v1/agents/{name}/files/**
     """,
     ADMIN: """
         GET /v1/routes
@@ -156,12 +178,57 @@ TABLE = {
         POST /v1/backup
     """,
 }
-ROUTES = {
-    (method, line.split()[1]): roles
-    for roles, text in TABLE.items()
-    for line in text.strip().splitlines()
-    for method in line.split()[0].split(",")
-}
+# A caller with a namespace gets 403 at these, whatever its role.
+WHOLE_MESH = """
+    GET /metrics
+    GET /v1/status
+    GET /v1/members
+    GET /v1/members/{node}/why
+    GET,POST,DELETE /v1/members/{node}/drain
+    POST /v1/members/{node}/evict
+    GET /v1/capabilities
+    GET,POST /v1/settings
+    GET /v1/partitions
+    GET /v1/partitions/verify
+    GET,POST /v1/events
+    GET /v1/serving
+    GET /v1/serving/{name}
+    GET /v1/routes
+    GET,POST /v1/apikeys
+    DELETE /v1/apikeys/{name}
+    PUT,DELETE /v1/schedules/{name}
+    POST /v1/definitions/{name}/restart
+    POST /v1/workflows/register
+    POST /v1/tools/execute
+    POST /v1/agents/{name}/check
+    GET /v1/actors
+    GET /v1/explain/**
+    GET /v1/state
+    GET,DELETE /v1/state/**
+    GET /v1/deadletters
+    GET /v1/deadletters/{id}
+    POST /v1/deadletters/replay
+    POST /v1/deadletters/purge
+    GET /v1/logs
+    GET /v1/doctor
+    GET,POST /v1/keys
+    POST /v1/keys/{key}/use
+    DELETE /v1/keys/{key}
+    POST /v1/init
+    POST /v1/leave
+    POST /v1/recover
+    POST /v1/backup
+"""
+
+
+def routes_in(text):
+    return [
+        (method, path) for methods, path in map(str.split, text.strip().splitlines()) for method in methods.split(",")
+    ]
+
+
+ROUTES = {route: roles for roles, text in TABLE.items() for route in routes_in(text)}
+CLOSED = set(routes_in(WHOLE_MESH))
 # A body with which a route gets as far as looking for its run.
 BODIES = {
     "/v1/runs/{id}/resume": {"input": True},
@@ -175,10 +242,17 @@ def filled(path, **values):
     return re.sub(r"\{(\w+)\}", lambda match: values.get(match[1], "x"), path).replace("**", "x").removesuffix("%")
 
 
+def id_at(path, run):
+    return ("resp_" if path.startswith("/v1/responses") else "") + run["id"]
+
+
 class RouteTable(AccessCase):
     def test_the_table_has_exactly_the_routes_of_the_gateway(self):
-        served = {(each["method"], each["path"]): each["roles"] for each in self.get("/v1/routes")["routes"]}
-        self.assertEqual(served, {route: roles and list(roles) for route, roles in ROUTES.items()})
+        served = {(each["method"], each["path"]): each for each in self.get("/v1/routes")["routes"]}
+        self.assertEqual(served.keys(), ROUTES.keys())
+        for route, roles in ROUTES.items():
+            self.assertEqual(served[route]["roles"], roles and list(roles), route)
+        self.assertEqual({route for route, each in served.items() if not each["namespaces"]}, CLOSED)
 
     def test_every_route_with_every_role(self):
         keys = {"no key": None, "a wrong key": "mnk_nobody_" + "0" * 64, **{role: self.key(role) for role in ROLES}}
@@ -210,11 +284,11 @@ class RouteTable(AccessCase):
         for role in ("invoker", "worker"):
             key = self.key(role)
             for (method, path), roles in ROUTES.items():
-                if roles not in (READ, INVOKE):
+                if roles not in (ROLES, READ, ANSWER, INVOKE):
                     continue
                 with self.subTest(f"{method} {path} as another {role}"):
                     body = BODIES.get(path, {"approver": "eve"}) if method == "POST" else None
-                    target = filled(path, id=run["id"], name=agent, session="ann")
+                    target = filled(path, id=id_at(path, run), name=agent, session="ann")
                     response = self.fetch(key, method, target, body, status=None)
                     self.assertNotIn(b"private words", response.body)
                     if "{id}" in path or "/sessions/" in path:
@@ -227,4 +301,72 @@ class RouteTable(AccessCase):
         self.assertEqual((len(session["messages"]), session["running"]), (2, run["id"]))
         self.assertEqual(len(self.fetch(owner, "GET", f"/v1/memory/{agent}/episodic").json["episodes"]), 1)
         self.fetch(owner, "POST", f"/v1/runs/{run['id']}/resume", {"input": True})
+        self.assertEqual(self.wait_run(run["id"])["output"], "Done.")
+
+    def test_every_route_with_every_role_of_another_namespace(self):
+        owner, agent, pipeline = self.key("admin", namespace="b"), "b-agent", "b-docs"
+        model = self.model(echo, [Call("lookup", {"order": 1})], ["Done."])
+        tool = webhook_tool(self.webhook(["shipped"]), requires_approval=True)
+        memory = {"episodic": {}, "semantic": {"embeddings": self.embeddings()}}
+        self.apply_as(owner, "Agent", agent, self.agent_spec(model, tools=[tool], memory=memory))
+        self.apply_as(owner, "RAGPipeline", pipeline, {"embeddings": self.embeddings()})
+        self.apply_as(owner, "Schedule", "b-daily", {"agent": agent, "input": "private words", "every": "300d"})
+        self.fetch(owner, "POST", "/v1/rag/ingest", {"pipeline": pipeline, "document": "private words"})
+        stored = ["/v1/kv/x", "/v1/artifacts/x", f"/v1/agents/{agent}/files/x?shared=true"]
+        for path in stored:
+            self.fetch(owner, "PUT", path, "private words")
+        self.run_as(owner, agent, "private words", session="ann", user="ann")
+        run = self.run_as(owner, agent, "private words", session="ann", user="ann")
+        self.assertEqual(run["status"], "input_required")
+
+        names = {"/v1/rag/": pipeline, "/v1/schedules/": "b-daily"}
+        queries = {"/v1/definitions": "?kind=all", "/v1/agents/{name}/files": "?shared=true"}
+        bodies = {
+            **BODIES,
+            **{
+                f"/v1/rag/{verb}": {"pipeline": pipeline, "query": "words", "document": "x"}
+                for verb in ("query", "ingest")
+            },
+            "/v1/chat/completions": {"model": agent, "messages": [{"role": "user", "content": "hi"}]},
+            "/v1/responses": {"model": agent, "input": "hi"},
+            "/v1/agents/{name}/run": {"input": "hi"},
+            "/v1/agents/{name}/version": {"version": None},
+            "/agui/{name}": {"threadId": "t", "runId": "r", "messages": [{"id": "1", "role": "user", "content": "hi"}]},
+            "/a2a/{name}": {"jsonrpc": "2.0", "id": 1, "method": "GetTask", "params": {"id": run["id"]}},
+        }
+        for role in ROLES:
+            key = self.key(role, namespace="a")
+            for (method, path), roles in ROUTES.items():
+                # A subscription does not end; test_access_namespaces.py has subjects.
+                if (roles is ANYONE and "a2a" not in path) or (method, path) == ("GET", "/v1/subjects/**"):
+                    continue
+                name = next((name for start, name in names.items() if path.startswith(start)), agent)
+                target = filled(path, id=id_at(path, run), name=name, session="ann", user="ann")
+                target += next((query for start, query in queries.items() if path.startswith(start)), "")
+                body = bodies.get(path, {"approver": "eve"}) if method in ("POST", "PUT") else None
+                with self.subTest(f"{method} {path} as {role}"):
+                    is_closed = (method, path) in CLOSED
+                    # If it were admitted, it would fail at the parameter and not stop the node.
+                    response = self.fetch(key, method, filled(path) + "?unknown=1" if is_closed else target, body, None)
+                    self.assertNotIn(b"private words", response.body)
+                    if is_closed or (roles and role not in roles):
+                        self.assertEqual(response.status, 403, response.body)
+                    elif path == "/a2a/{name}":
+                        self.assertEqual(response.json["error"]["code"], -32001)
+                    elif path == "/a2a/{name}/tasks":
+                        self.assertEqual(response.json["tasks"], [])
+                    elif "{id}" in path or "{name}" in path or path in bodies.keys() - BODIES.keys():
+                        # A request without its body or its WebSocket headers fails before it looks for the name.
+                        is_complete = path in bodies or (body is None and "/ws/" not in path)
+                        self.assertIn(response.status, (404,) if is_complete else (400, 404, 426), response.body)
+                    else:
+                        for word in (run["id"], agent, pipeline, "b-daily", self.name_of(owner)):
+                            self.assertNotIn(word.encode(), response.body)
+
+        # None of that has changed anything.
+        for path in [*stored, f"/v1/agents/{agent}/sessions/ann", f"/v1/memory/{agent}/episodic"]:
+            self.assertIn(b"private words", self.fetch(owner, "GET", path).body)
+        self.assertEqual(len(self.fetch(owner, "GET", f"/v1/rag/pipelines/{pipeline}/documents").json["documents"]), 1)
+        self.assertEqual(len(self.fetch(owner, "GET", "/v1/definitions?kind=all").json["definitions"]), 3)
+        self.fetch(self.key("approver", namespace="b"), "POST", f"/v1/runs/{run['id']}/resume", {"input": True})
         self.assertEqual(self.wait_run(run["id"])["output"], "Done.")

@@ -186,6 +186,18 @@ class TLSAndJWT(AccessCase):
         self.assertEqual((me["role"], me["agents"], me["tokens_per_day"]), ("observer", ["a.*"], 9))
         self.fetch(limited, "GET", "/v1/whoami", status=429)
 
+    def test_a_jwt_has_a_namespace_or_only_answers(self):
+        self.apply_as(None, "Flow", "in-a", {"flow": []}, namespace="a")
+        self.apply_as(None, "Flow", "in-b", {"flow": []}, namespace="b")
+        admin = token(scope="meshnode:admin", meshnode_namespace="a")
+        self.assertEqual([each["name"] for each in self.fetch(admin, "GET", "/v1/agents").json["agents"]], ["in-a"])
+        self.fetch(admin, "GET", "/v1/apikeys", status=403)
+        for claim in ("", ["a"], 1, "a b"):
+            self.fetch(token(meshnode_namespace=claim), "GET", "/v1/agents", status=401)
+        approver = token(scope="meshnode:approver")
+        self.assertEqual(self.fetch(approver, "GET", "/v1/whoami").json["role"], "approver")
+        self.fetch(approver, "GET", "/v1/agents", status=403)
+
     def test_a_bad_jwt_is_refused_with_its_reason(self):
         for bad, reason in [
             (token(exp=time.time() - 60), "has expired"),

@@ -38,6 +38,7 @@ indirect enum TeamFields: Sendable {
                 ? path + " with a variable" : nil
         case .oneOf(let allowed): return allowed.contains(value.text) ? nil : "\(path): \(value.text)"
         case .object(let fields):
+            guard value.array?.isEmpty != false else { return path + " as a list" }
             // The type says more than any of the fields that come with it.
             let members = Array(value.object ?? [:])
             let ordered = members.filter { $0.key == "type" } + members.filter { $0.key != "type" }

@@ -45,6 +45,16 @@ extension AgentService {
         return owner.flatMap(self.namespaces.namespace(ofOwner:)) ?? self.namespace(of: agent) == namespace
     }
 
+    /// A child has its parent's owner. If that is not one of the team's keys, the team's code must not enter the owner's
+    /// conversations with an agent that is only shared with the team, so it gets sessions of its own.
+    func session(of start: RunStart) -> String? {
+        guard let session = start.session, let team = self.caller.namespace, self.caller.run != nil,
+            self.adminsAgent == nil, self.namespace(of: start.agent) != team,
+            self.caller.id.flatMap(self.namespaces.namespace(ofOwner:)) != team
+        else { return start.session }
+        return team + "/" + session
+    }
+
     /// Adds what the caller and the agent determine. Throws if the run would leave its namespace.
     func completing(_ given: RunTags?, of start: RunStart, for agent: Agent) throws -> RunTags? {
         let key = AgentCatalog.key(of: start.agent)

@@ -20,19 +20,18 @@ struct CallerDefinitions {
 
     @discardableResult
     func apply(_ given: [ActorDefinition], isDryRun: Bool = false) async throws -> [DefinitionView] {
-        func apply(_ definitions: [ActorDefinition]) async throws -> [DefinitionView] {
-            isDryRun ? try await self.control.preview(definitions) : try await self.control.apply(definitions)
+        var (definitions, warnings) = (given, given.map(self.warnings(aboutLeaving:)))
+        if let namespace = self.caller.namespace {
+            guard let namespaces = self.namespaces else { throw AccessError(.forbidden, "this node has no namespaces") }
+            let team = TeamDefinitions(of: namespace, namespaces)
+            definitions = try await team.adopting(given)
+            warnings = definitions.map(team.warnings)
         }
-        guard let namespace = self.caller.namespace else { return try await apply(given) }
-        guard let namespaces = self.namespaces else { throw AccessError(.forbidden, "this node has no namespaces") }
-        let team = TeamDefinitions(of: namespace, namespaces)
-        let definitions = try await team.adopting(given)
-        return zip(try await apply(definitions), definitions).map { view, definition in
-            var view = view
-            let warnings = (view.warnings ?? []) + team.warnings(for: definition)
-            view.warnings = warnings.isEmpty ? nil : warnings
-            return view
+        var views = isDryRun ? try await self.control.preview(definitions) : try await self.control.apply(definitions)
+        for (index, more) in zip(views.indices, warnings) where !more.isEmpty {
+            views[index].warnings = (views[index].warnings ?? []) + more
         }
+        return views
     }
 
     func delete(_ key: String) async throws {
@@ -43,6 +42,15 @@ struct CallerDefinitions {
             _ = try await self.control.apply([reservation])
         }
         try await self.control.delete(definition: key)
+    }
+
+    /// A team's file need not state its namespace, so an admin who applies that file may take it away by mistake.
+    private func warnings(aboutLeaving definition: ActorDefinition) -> [String] {
+        guard let team = self.namespaces?.mesh.definition(named: definition.name)?.team, definition.namespace != team
+        else { return [] }
+        return [
+            "it leaves the namespace \(team); state metadata.namespace, or apply it with that team's key, to keep it there"
+        ]
     }
 
     /// A served model or a worker's program takes a node's resources, so it stays the admin's.

@@ -11,10 +11,16 @@ struct KVCommand: AsyncParsableCommand {
             KVListCommand.self, KVGetCommand.self, KVPutCommand.self, KVDeleteCommand.self, KVWatchCommand.self,
         ], defaultSubcommand: KVListCommand.self)
 
-    fileprivate static func path(of key: String, revision: Int? = nil) throws -> String {
+    fileprivate static func path(of key: String, in scope: KeyScopeOptions, revision: Int? = nil) throws -> String {
         guard !key.isEmpty else { throw CommandFailure("the key is empty", status: .usage) }
-        return "/v1/kv/" + percentEncoded(key) + query(["revision": revision.map { String($0) }])
+        return "/v1/kv/" + percentEncoded(key)
+            + query(["namespace": scope.namespace, "revision": revision.map { String($0) }])
     }
+}
+
+struct KeyScopeOptions: ParsableArguments {
+    @Option(help: ArgumentHelp("Use this namespace's keys; by default, those of the caller's.", valueName: "NAME"))
+    var namespace: String?
 }
 
 struct KeyFilterOptions: ParsableArguments {
@@ -29,6 +35,7 @@ struct KVListCommand: FolderCommand {
 
     @OptionGroup var client: ClientOptions
     @OptionGroup var folder: FolderOptions
+    @OptionGroup var scope: KeyScopeOptions
     @OptionGroup var filter: KeyFilterOptions
     @Option(help: ArgumentHelp("How many keys, at most 1000.", valueName: "N")) var limit = 100
     @Option(help: ArgumentHelp("Start at this key.", valueName: "KEY")) var from: String?
@@ -55,7 +62,8 @@ struct KVListCommand: FolderCommand {
 
     private func page(from: String?, limit: Int, _ node: NodeAPI) async throws -> EntryList {
         let parameters = query([
-            "match": self.filter.pattern, "prefix": self.filter.prefix, "from": from, "limit": String(limit),
+            "namespace": self.scope.namespace, "match": self.filter.pattern, "prefix": self.filter.prefix, "from": from,
+            "limit": String(limit),
         ])
         return try await node.decoded(EntryList.self, "/v1/kv" + parameters).value
     }
@@ -68,13 +76,16 @@ struct KVGetCommand: FolderCommand {
 
     @OptionGroup var client: ClientOptions
     @OptionGroup var folder: FolderOptions
+    @OptionGroup var scope: KeyScopeOptions
     @Argument(help: "The key.") var key: String
 
     func run() async throws {
         try await self.withNode { node in
-            let value = try await node.request("GET", KVCommand.path(of: self.key)).body
+            let value = try await node.request("GET", KVCommand.path(of: self.key, in: self.scope)).body
             guard !self.output.isText else { return printRaw(value) }
-            let list = try await node.decoded(EntryList.self, "/v1/kv" + query(["match": self.key])).value
+            let list = try await node.decoded(
+                EntryList.self, "/v1/kv" + query(["namespace": self.scope.namespace, "match": self.key])
+            ).value
             guard let entry = list.entries.first else { throw CommandFailure("the key was deleted", status: .notFound) }
             try self.output.show(entry) {}
         }
@@ -86,6 +97,7 @@ struct KVPutCommand: FolderCommand {
 
     @OptionGroup var client: ClientOptions
     @OptionGroup var folder: FolderOptions
+    @OptionGroup var scope: KeyScopeOptions
     @Argument(help: "The key.") var key: String
     @Argument(help: "The value, or - to read it from standard input.") var value: String
     @Option(help: ArgumentHelp("Only if the key has this revision; 0 if it must not exist.", valueName: "N"))
@@ -94,7 +106,7 @@ struct KVPutCommand: FolderCommand {
     func run() async throws {
         let body =
             self.value == "-" ? try readInput("-", limit: Store.Space.kv.valueBytesMax) : Array(self.value.utf8)
-        let path = try KVCommand.path(of: self.key, revision: self.revision)
+        let path = try KVCommand.path(of: self.key, in: self.scope, revision: self.revision)
         let (answer, bytes) = try await self.withNode {
             try await $0.decoded([String: Int].self, path, method: "PUT", body: body, timeout: .seconds(45))
         }
@@ -107,11 +119,12 @@ struct KVDeleteCommand: FolderCommand {
 
     @OptionGroup var client: ClientOptions
     @OptionGroup var folder: FolderOptions
+    @OptionGroup var scope: KeyScopeOptions
     @Argument(help: "The key.") var key: String
     @Option(help: ArgumentHelp("Only if the key has this revision.", valueName: "N")) var revision: Int?
 
     func run() async throws {
-        let path = try KVCommand.path(of: self.key, revision: self.revision)
+        let path = try KVCommand.path(of: self.key, in: self.scope, revision: self.revision)
         _ = try await self.withNode { try await $0.request("DELETE", path, timeout: .seconds(45)) }
         try self.output.show(["key": self.key, "change": "deleted"]) { printLine(printable("\(self.key) deleted")) }
     }
@@ -124,10 +137,16 @@ struct KVWatchCommand: FolderCommand {
 
     @OptionGroup var client: ClientOptions
     @OptionGroup var folder: FolderOptions
+    @OptionGroup var scope: KeyScopeOptions
     @OptionGroup var filter: KeyFilterOptions
 
     func run() async throws {
-        let path = "/v1/kv" + query(["match": self.filter.pattern, "prefix": self.filter.prefix, "watch": "true"])
+        let path =
+            "/v1/kv"
+            + query([
+                "namespace": self.scope.namespace, "match": self.filter.pattern, "prefix": self.filter.prefix,
+                "watch": "true",
+            ])
         var revisions: [String: Int] = [:]
         try await self.withNode { node in
             try await node.follow(path) { event in

@@ -51,6 +51,8 @@ struct ScheduleListCommand: FolderCommand, ScheduleClient {
     @OptionGroup var folder: FolderOptions
 
     func run() async throws {
+        let caller = try? await self.withNode { try await $0.decoded(JSONValue.self, "/v1/whoami").value }
+        if caller?["namespace"] != nil { return try await self.listOfNamespace() }
         let actors = try await self.withNode { node in
             try await node.decoded(ActorsView.self, "/v1/actors?prefix=\(percentEncoded(Self.prefix))").value
         }
@@ -73,6 +75,15 @@ struct ScheduleListCommand: FolderCommand, ScheduleClient {
             )
         }
         warn(ofLeaderless: actors.leaderless)
+    }
+
+    /// A caller with a namespace may not ask the schedules' actors.
+    private func listOfNamespace() async throws {
+        let list = try await self.withNode { try await $0.decoded([String: [JSONValue]].self, "/v1/schedules").value }
+        let named = (list["schedules"] ?? []).map { ($0["name"]?.text ?? "", $0) }
+        let views = try named.map { ($0, try JSON.decode(ScheduleView.self, from: JSON.encode($1))) }
+        let json: [UInt8] = JSON.encode(Dictionary(named) { $1 })
+        try self.output.show(json) { ScheduleView.printTable(views) }
     }
 }
 

@@ -72,7 +72,9 @@ async function start() {
   // Any failure but a refusal is left to the page, which retries.
   const caller = await api("/v1/whoami", { signal }).catch(() => null);
   if (signal.aborted) return;
-  const offered = SECTIONS.filter(({ roles }) => !roles || !caller || roles.includes(caller.role));
+  // The sections with roles are about the whole mesh, which a caller with a namespace does not see.
+  const offered = SECTIONS.filter(({ path, roles }) => caller?.role === "approver" ? path === "inbox"
+    : !roles || !caller || (roles.includes(caller.role) && !caller.namespace));
   home = offered[0].path;
   const count = h("span.count");
   main = h("main", { tabindex: -1 });
