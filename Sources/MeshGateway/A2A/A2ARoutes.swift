@@ -111,8 +111,9 @@ public struct A2ARoutes: RouteGroup {
             return binding.response(try await self.perform(operation, message.params.withJSONNames, version, request))
         } catch {
             let isLegacyStream = message.method == "message/stream" || message.method == "tasks/resubscribe"
-            return binding.response(
-                failing: error, asEvent: isLegacyStream && request.headers[.accept] == EventStream.contentType)
+            let accepted = request.headers[.accept] ?? ""
+            let wantsEvents = accepted.contains(EventStream.contentType) && !accepted.contains("application/json")
+            return binding.response(failing: error, asEvent: isLegacyStream && wantsEvents)
         }
     }
 
