@@ -45,6 +45,23 @@ async def test_directories_need_not_be_made(mesh: AgentMesh) -> None:
         assert [await mesh.call("prepare", {}) for _ in range(2)] == [[], ["deep"]]
 
 
+async def test_no_file_replaces_a_directory_among_many_writes(mesh: AgentMesh) -> None:
+    def fill(payload: dict[str, Any]) -> list[str]:
+        refused = []
+        for name in payload["names"]:
+            try:
+                Path("/state/many", name).write_text("")
+            except IsADirectoryError:
+                refused.append(name)
+        return refused
+
+    asya.serve(mesh, fill)
+    async with FakeNode(mesh):
+        await mesh.call("fill", {"names": ["old/file"]})
+        names = [*map(str, range(20)), "new/file", "old", "new"]
+        assert await mesh.call("fill", {"names": names}) == ["old", "new"]
+
+
 def _replace(text: str) -> None:
     temporary = Path(f"/state/{threading.get_ident()}")
     temporary.write_text(text)

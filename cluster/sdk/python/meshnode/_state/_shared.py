@@ -10,6 +10,7 @@ import errno
 import itertools
 import random
 import time
+from collections import Counter
 from collections.abc import Iterator
 
 from ._files import Files, view_here
@@ -20,6 +21,8 @@ FILE_BYTES_MAX = 100 << 20
 #: How long a change is repeated while others come first.
 CONFLICT_SECONDS = 120
 _PAGE = 1000
+#: After so many writes to a directory, one listing replaces the request with which each write looks for a subdirectory.
+_WRITES_BEFORE_LISTING = 8
 _jitter = random.Random()
 
 
@@ -116,6 +119,8 @@ class SharedFiles(Tree):
         self._parents: set[str] = set()
         """Paths that were no files."""
         self._emptied: set[str] = set()
+        self._writes: Counter[str] = Counter()
+        self._subdirectories: dict[str, set[str]] = {}
 
     @property
     def _volume(self) -> Volume:
@@ -248,12 +253,22 @@ class SharedFiles(Tree):
 
     def _check_place(self, path: str) -> None:
         check_name(path)
-        if not path.endswith("/") and self.is_directory(path):
+        if not path.endswith("/") and self._may_be_directory(path) and self.is_directory(path):
             raise failure(errno.EISDIR, path)
         for parent in ancestors(path):
             if parent not in self._parents and (parent in self._unstored or self._listed(parent)):
                 raise failure(errno.ENOTDIR, path)
             self._parents.add(parent)
+
+    def _may_be_directory(self, path: str) -> bool:
+        prefix = path[: path.rfind("/") + 1]
+        self._writes[prefix] += 1
+        if self._writes[prefix] == _WRITES_BEFORE_LISTING:
+            files, more = self._volume.page(prefix, "", _PAGE)
+            if more is None:
+                self._subdirectories[prefix] = {parent for each in files for parent in ancestors(each.path)}
+        known = self._subdirectories.get(prefix)
+        return known is None or path in known or path in self._parents
 
     def _get(self, path: str) -> tuple[bytes | None, int]:
         with contextlib.suppress(FileNotFoundError):
