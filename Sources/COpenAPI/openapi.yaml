@@ -1104,6 +1104,7 @@ paths:
                 properties: {status: {type: string}, runs: {$ref: '#/components/schemas/Names'}, run: {type: string}, output: {}}
         default: *error
   /v1/kv:
+    parameters: [{name: namespace, in: query, schema: {type: string}}]
     get:
       operationId: listValues
       tags: [Store]
@@ -1118,7 +1119,7 @@ paths:
         '200': {description: OK, content: {application/json: {schema: {$ref: '#/components/schemas/Entries'}}, text/event-stream: {}}}
         default: *error
   /v1/kv/{path}:
-    parameters: [{$ref: '#/components/parameters/Rest'}]
+    parameters: [{$ref: '#/components/parameters/Rest'}, {name: namespace, in: query, schema: {type: string}}]
     get:
       operationId: getValue
       tags: [Store]
@@ -1148,6 +1149,7 @@ paths:
         - {$ref: '#/components/parameters/Age'}
       responses: {'204': {description: Done}, default: *error}
   /v1/artifacts:
+    parameters: [{name: namespace, in: query, schema: {type: string}}]
     get:
       operationId: listArtifacts
       tags: [Store]
@@ -1159,7 +1161,7 @@ paths:
         - {name: limit, in: query, schema: {type: integer, minimum: 1, maximum: 1000}}
       responses: {'200': {description: OK, content: {application/json: {schema: {$ref: '#/components/schemas/Entries'}}}}, default: *error}
   /v1/artifacts/{path}:
-    parameters: [{$ref: '#/components/parameters/Rest'}]
+    parameters: [{$ref: '#/components/parameters/Rest'}, {name: namespace, in: query, schema: {type: string}}]
     get:
       operationId: getArtifact
       tags: [Store]
@@ -1189,7 +1191,7 @@ paths:
         - {$ref: '#/components/parameters/Age'}
       responses: {'204': {description: Done}, default: *error}
   /v1/subjects/{path}:
-    parameters: [{$ref: '#/components/parameters/Rest'}]
+    parameters: [{$ref: '#/components/parameters/Rest'}, {name: namespace, in: query, schema: {type: string}}]
     post:
       operationId: publish
       tags: [Store]
@@ -1964,7 +1966,8 @@ paths:
                 properties:
                   {id: {type: [string, 'null']}, role: {$ref: '#/components/schemas/Role'}, agents: {type: [array, 'null'], items: {type: string}},
                    expires: {type: [string, 'null'], format: date-time}, requests_per_minute: {type: [integer, 'null']},
-                   tokens_per_day: {type: [integer, 'null']}, tokens_used_today: {type: [integer, 'null']}}
+                   tokens_per_day: {type: [integer, 'null']}, tokens_used_today: {type: [integer, 'null']},
+                   namespace: {type: string}, mesh_requests_per_minute: {type: integer}, user_tokens_per_day: {type: integer}}
         default: *error
   /v1/apikeys:
     get:
@@ -1996,6 +1999,9 @@ paths:
                 agents: {type: [array, 'null'], minItems: 1, maxItems: 32, items: {type: string, pattern: '^[A-Za-z0-9*][A-Za-z0-9_.*-]{0,62}$'}}
                 requests_per_minute: {type: [integer, 'null'], minimum: 1}
                 tokens_per_day: {type: [integer, 'null'], minimum: 1}
+                user_tokens_per_day: {type: [integer, 'null'], minimum: 1}
+                mesh_requests_per_minute: {type: [integer, 'null'], minimum: 1}
+                namespace: {type: [string, 'null']}
                 expires_in_seconds: {type: [integer, 'null'], minimum: 1, maximum: 3162240000}
                 replace: {type: [boolean, 'null'], description: Replaces an active key of this name.}
       responses: {'201': {description: Created, content: {application/json: {schema: {$ref: '#/components/schemas/APIKey'}}}}, default: *error}
@@ -2025,7 +2031,7 @@ paths:
                     items:
                       type: object
                       required: [method, path, roles]
-                      properties: {method: {type: string}, path: {type: string}, roles: {type: [array, 'null'], items: {$ref: '#/components/schemas/Role'}}}
+                      properties: {method: {type: string}, path: {type: string}, namespaces: {type: boolean}, roles: {type: [array, 'null'], items: {$ref: '#/components/schemas/Role'}}}
         default: *error
   /.well-known/oauth-protected-resource:
     get:
@@ -2567,13 +2573,14 @@ components:
       type: object
       required: [pipeline, source, chunks, changed]
       properties: {pipeline: {type: string}, source: {type: string}, chunks: {type: integer}, changed: {type: boolean}}
-    Role: {enum: [observer, invoker, worker, admin]}
+    Role: {enum: [approver, observer, invoker, worker, admin]}
     APIKey:
       type: object
       required: [name, role, status, agents, requests_per_minute, tokens_per_day, created, expires]
       properties:
         {name: {type: string}, role: {$ref: '#/components/schemas/Role'}, status: {enum: [active, expired, revoked]},
          agents: {type: [array, 'null'], items: {type: string}}, requests_per_minute: {type: [integer, 'null']},
+         owner: {type: string}, namespace: {type: string}, mesh_requests_per_minute: {type: integer}, user_tokens_per_day: {type: integer},
          tokens_per_day: {type: [integer, 'null']}, created: {type: string, format: date-time},
          expires: {type: [string, 'null'], format: date-time}, key: {type: string, description: The secret.}}
     ResourceMetadata:
@@ -2662,7 +2669,7 @@ components:
       type: object
       required: [instance, node, slots, busy, activations, agents, actors, inactive, draining]
       properties:
-        {instance: {type: string}, worker: {type: string}, node: {type: string}, slots: {type: integer}, busy: {type: integer},
+        {instance: {type: string}, namespace: {type: string}, worker: {type: string}, node: {type: string}, slots: {type: integer}, busy: {type: integer},
          activations: {type: integer}, agents: {$ref: '#/components/schemas/Names'}, actors: {$ref: '#/components/schemas/Names'},
          inactive: {$ref: '#/components/schemas/Names'}, draining: {type: boolean}, frozen: {type: boolean},
          versions: {type: object, additionalProperties: {type: object, properties: {version: {type: string}, source: {type: string}}}}}

@@ -14,6 +14,10 @@ struct DefinitionTable: Sendable {
 
     @discardableResult
     func apply(_ definitions: [ActorDefinition]) async throws -> [DefinitionView] {
+        // A reservation is a part of a deletion, which has its own entry.
+        if definitions.allSatisfy({ $0.kind == Namespaces.reservationKind }) {
+            return try await self.runtime.apply(definitions)
+        }
         let changes = definitions.map { (new: $0, old: self.runtime.definition(named: $0.name)) }
         let expected = changes.filter { $0.new.handler != $0.old?.handler }.map { Self.entry(for: $0.new, old: $0.old) }
         return try await self.audit.recording(expected) {
