@@ -1,7 +1,9 @@
+import os
+
 import agents
 
 agents.set_tracing_disabled(True)
-agents.set_default_openai_api("chat_completions")
+os.environ["OPENAI_DEFAULT_MODEL"] = "support"
 
 
 async def check():

@@ -1,5 +1,6 @@
 """LangGraph inside an agent, with the real package."""
 
+import asyncio
 import operator
 from collections.abc import Iterator
 from typing import Annotated, Any, TypedDict
@@ -174,3 +175,33 @@ async def test_create_react_agent(mesh: AgentMesh, saver: MeshSaver) -> None:
             while questions := (await run.wait()).questions:
                 await run.resume(False, question=questions[0])
             assert await run.result() == expected
+
+
+async def test_other_ways_to_call_a_graph(mesh: AgentMesh, saver: MeshSaver) -> None:
+    effects: list[str] = []
+
+    @task
+    async def fetch(run: str, number: int) -> str:
+        return await contexts[run].step("fetch", str, number)
+
+    @entrypoint(checkpointer=saver)
+    async def workflow(run: str) -> list[str]:
+        return [*await asyncio.gather(fetch(run, 1), fetch(run, 2)), interrupt("more")]
+
+    def pay(state: Log) -> Log:
+        effects.append("pay")
+        return {"log": ["paid"]}
+
+    graph = StateGraph(Log).add_node(pay).add_edge(START, "pay").compile(checkpointer=saver)
+    contexts: dict[str, Context] = {}
+
+    @mesh.agent
+    async def mixed(ctx: Context) -> list[Any]:
+        contexts[ctx.run_id] = ctx
+        config: Any = {"configurable": {"thread_id": ctx.run_id}}
+        async for event in graph.astream_events({"log": []}, config, version="v2"):
+            await ctx.progress(event["event"])
+        return [(await graph.aget_state(config)).values, await workflow.ainvoke(ctx.run_id)]
+
+    trials = await crash_at_every_step(mesh, mixed, effects=effects, answer=lambda question: question.prompt)
+    check(trials, [{"log": ["paid"]}, ["1", "2", "more"]])

@@ -80,13 +80,15 @@ class GraphCall:
         return answer is not None and not is_addressed and "checkpoint_id" not in self.config["configurable"]
 
     async def address_answer(self, state: StateSnapshot) -> None:
-        """Records which one that is. Otherwise a replay could give the answer to the node's next interrupt."""
+        """Records which one that is, so that a replay does not give the answer to the node's next interrupt."""
 
         async def body() -> list[str]:
             return [each.id for each in state.interrupts]
 
         ids = await run_step(self._execution, self._scope, self._scope.key("resume"), {"kind": "graph"}, body)
-        if len(ids) == 1:
+        if ids != await body():
+            self.input = None
+        elif len(ids) == 1:  # LangGraph would store a bare answer, and use it again.
             self.input = dataclasses.replace(self.input, resume={ids[0]: self.input.resume})
 
     @contextlib.contextmanager

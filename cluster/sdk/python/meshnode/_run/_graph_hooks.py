@@ -47,12 +47,14 @@ def install(saver: type) -> None:
         with _scope_of(task):
             return run(task, *arguments, **options)
 
-    async def arun_task(task: Any, *arguments: Any, **options: Any) -> Any:
+    async def arun_managed(task: Any, *arguments: Any, **options: Any) -> Any:
         with _scope_of(task):
             return await arun(task, *arguments, **options)
 
-    # The keys of open runs contain the name of the function that a task runs.
-    arun_task.__qualname__ = arun.__qualname__
+    def arun_task(*arguments: Any, **options: Any) -> Any:
+        # Elsewhere, keys depend on the function that an asyncio task runs.
+        return (arun_managed if managed_scope.get() else arun)(*arguments, **options)
+
     Pregel.stream, Pregel.astream = wrapped_stream, wrapped_astream  # type: ignore[method-assign]
     vars(_runner).update(run_with_retry=run_task, arun_with_retry=arun_task)
 
@@ -71,7 +73,7 @@ async def _astream(
     context: Context, graph: Any, start: Callable[..., Any], input: Any, config: Any, options: dict[str, Any]
 ) -> AsyncGenerator[Any]:
     loop = context._execution.loop
-    if not await on_loop(loop, lambda: context._patched(_PATCH)):
+    if not await on_loop(loop, functools.partial(_is_new, context, context._scope().prefix)):
         async with contextlib.aclosing(start(input, config, **options)) as chunks:
             async for chunk in chunks:
                 yield chunk
@@ -112,7 +114,7 @@ def _stream(
     loop = context._execution.loop
     # Called on the loop's own thread, nothing can be recorded. The graph still continues from its checkpoint.
     records = not _runs_here(loop)
-    if records and not block(loop, lambda: context._patched(_PATCH)):
+    if records and not block(loop, functools.partial(_is_new, context, context._scope().prefix)):
         yield from start(input, config, **options)
         return
     call = GraphCall(context, graph, input, config, options)
@@ -144,6 +146,14 @@ def _stream(
     if records:
         block(loop, call.end)
     yield from call.held
+
+
+async def _is_new(context: Context, prefix: str) -> bool:
+    """In a run of an earlier SDK, keys come from LangGraph's tasks, which differ after a checkpoint."""
+    if not (is_new := await context._patched(_PATCH)):
+        for task in ("arun_with_retry.", "RunnableCallable.", "RunnableSeq."):
+            context._execution.skip(prefix + task)
+    return is_new
 
 
 def _runs_here(loop: asyncio.AbstractEventLoop) -> bool:

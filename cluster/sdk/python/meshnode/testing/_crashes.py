@@ -11,6 +11,7 @@ from typing import Any
 from .._client._runs import Question
 from .._errors import MeshError
 from .._mesh._mesh import AgentMesh
+from .._values import _json
 from .._values._targets import Target
 from ._model import Replies
 from ._node import FakeNode
@@ -55,8 +56,8 @@ async def crash_at_every_step(
 
     async def finish() -> Any:
         run = await mesh.start(agent, input, **options)
-        for signal in signals:
-            node.runs[run.id].latest().signal(*signal)
+        for name, value in signals:
+            node.runs[run.id].latest().signal(name, _json.decode(_json.encode_input(value, f"the signal '{name}'")))
         while questions := (await run.wait()).questions:
             if answer is None:
                 raise AssertionError(f"the run asks {questions[0].prompt!r}; pass `answer` to crash_at_every_step")

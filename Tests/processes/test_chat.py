@@ -1,0 +1,147 @@
+"""`ctx.chat`: the node calls models for a Python worker."""
+
+import json
+import logging
+import sys
+from dataclasses import dataclass
+from pathlib import Path
+
+from agent_support import API_KEY, AgentCase
+from scripted import TOKENS_IN, TOKENS_OUT, Call, ModelHandler, ScriptedServer, Status, echo
+from sdk_support import eventually, with_mesh
+from support import Mesh
+
+# isort: split
+from meshnode import BlockingContext, Context, InputFile, MeshError
+
+logging.getLogger("meshnode").setLevel(logging.ERROR)
+
+
+@dataclass
+class Verdict:
+    spam: bool
+
+
+class Chat(AgentCase):
+    @classmethod
+    def setUpClass(cls):
+        cls.provider = ScriptedServer(ModelHandler, [echo])
+        cls.addClassCleanup(cls.provider.close)
+        cls.mesh = Mesh()
+        cls.addClassCleanup(cls.mesh.close)
+        environment = {"OPENAI_BASE_URL": f"{cls.provider.url}/v1", "OPENAI_API_KEY": API_KEY}
+        cls.node = cls.mesh.create("alpha", environment=environment)
+        cls.nodes = [cls.node]
+        cls.mesh.wait_replicas()
+
+    @with_mesh
+    async def test_a_providers_model_streams_a_conversation_with_the_nodes_key(self, mesh):
+        @mesh.agent
+        def talk(text: str, ctx: BlockingContext) -> str:
+            options = {"system": "Be brief.", "history": True, "temperature": 0.5, "max_tokens": 9}
+            return ctx.chat("openai:mini", text, files=ctx.files, **options)
+
+        async with mesh:
+            self.assertEqual("".join([each async for each in mesh.stream(talk, "one", session="s")]), "re: one")
+            self.assertEqual(await mesh.call(talk, "two", session="s"), "re: two")
+            request = self.provider.requests[-1]
+            self.assertEqual(await mesh.call(talk, "three", delivery="ephemeral"), "re: three")
+            self.assertIn("tea", await mesh.call(talk, "four", files=[InputFile(name="note.txt", data=b"tea")]))
+        self.assertEqual([each["content"] for each in request.body["messages"]], ["Be brief.", "one", "re: one", "two"])
+        self.assertEqual([request.body[name] for name in ("model", "temperature", "max_tokens")], ["mini", 0.5, 9])
+        self.assertEqual(request.headers["Authorization"], f"Bearer {API_KEY}")
+
+    @with_mesh
+    async def test_a_run_parks_while_a_tool_waits_and_repeats_no_call(self, mesh):
+        model, effects = self.model([Call("lookup", {"order": 7}), Call("refund", {"order": 7})], echo), []
+        name = self.agent(model)
+
+        def lookup(order: int) -> int:
+            effects.append("lookup")
+            return order
+
+        async def refund(order: int, ctx: Context) -> str:
+            answer = await ctx.ask(f"Refund {order}?", bool, approvers=["node:*"])
+            effects.append("refund")
+            return answer.credential
+
+        stops = []
+
+        @mesh.agent
+        async def support(ctx: Context) -> str:
+            try:
+                return await ctx.chat(name, "Help.", tools=[lookup, refund])
+            finally:
+                stops.append(ctx.attempt)
+
+        async def has_parked():
+            return stops
+
+        async with mesh:
+            run = await mesh.start(support)
+            await eventually(has_parked)
+            self.assertEqual(self.get(f"/v1/runs/{run.id}")["question"]["approvers"], ["node:*"])
+            await run.resume(True)
+            self.assertEqual(await run.result(), "re: node:admin")
+        view = self.get(f"/v1/runs/{run.id}")
+        self.assertEqual((effects, len(model.requests), stops), (["lookup", "refund"], 2, [1, 2]))
+        self.assertEqual((view["usage"]["tokens_in"], view["usage"]["tokens_out"]), (2 * TOKENS_IN, 2 * TOKENS_OUT))
+        self.assertEqual(sorted(step["kind"] for step in view["steps"]), ["model", "model", "question", "tool", "tool"])
+
+    @with_mesh
+    async def test_an_agents_models_fall_back_and_give_a_type(self, mesh):
+        broken, working = self.model([Status(400, "no")]), self.model(['{"spam": true}'])
+        candidates = [{"endpoint": f"{each.url}/v1", "model": "m"} for each in (broken, working)]
+        spec = {"model": {"default": {"candidates": candidates}}}
+        document = {"apiVersion": "meshnode/v1", "kind": "Agent", "metadata": {"name": "pair"}, "spec": spec}
+        self.succeed(self.node.command("apply", "-f", "-", input=json.dumps(document)))
+
+        @mesh.agent
+        async def judge(model: str, ctx: Context) -> bool:
+            return (await ctx.chat(model, "Spam?", returns=Verdict)).spam
+
+        async with mesh:
+            self.assertEqual([each async for each in mesh.stream(judge, "pair")], [True])
+            self.assertIn("response_format", working.requests[0].body)
+            for name in ("nothing", "judge", working.url, f"openai_compat:{working.url}"):
+                with self.assertRaises(MeshError) as caught:
+                    await mesh.call(judge, name)
+                self.assertEqual(caught.exception.code, "model_not_found")
+        self.assertEqual(len(working.requests), 1)
+
+    @with_mesh
+    async def test_a_served_model_answers(self, mesh):
+        command = [sys.executable, str(Path(__file__).with_name("fake_engine.py")), "{port}"]
+        spec = {"command": command, "replicas": {"min": 0, "max": 1}}
+        document = {"apiVersion": "meshnode/v1", "kind": "Model", "metadata": {"name": "small"}, "spec": spec}
+        self.succeed(self.node.command("apply", "-f", "-", input=json.dumps(document)))
+        self.node.wait_until("it is known", lambda: self.node.request("GET", "/v1/models/small").status == 200)
+
+        @mesh.agent
+        async def measure(ctx: Context) -> int:
+            return json.loads(await ctx.chat("small", "four"))["size"]
+
+        async with mesh:
+            self.assertEqual(await mesh.call(measure), 4)
+
+    @with_mesh
+    async def test_old_exchanges_give_way_and_a_cancel_ends_the_request(self, mesh):
+        def reply(request):
+            if request.contents("user")[-1] == "hold":
+                return ["partial", self.gate()]
+            too_long = Status(400, {"error": {"code": "context_length_exceeded", "message": "maximum context length"}})
+            return [too_long] if len(request.body["messages"]) > 3 else [" ".join(request.contents("user"))]
+
+        model = self.model(reply)
+        name = self.agent(model)
+
+        @mesh.agent
+        async def narrow(text: str, ctx: Context) -> str:
+            return await ctx.chat(name, text, history=True)
+
+        async with mesh:
+            self.assertEqual([await mesh.call(narrow, text, session="s") for text in "abc"], ["a", "a b", "b c"])
+            run = await mesh.start(narrow, "hold")
+            self.assertEqual(await anext(run.stream()), "partial")
+            self.assertEqual((await run.cancel()).status, "canceled")
+        self.wait_hang_up(model.requests[-1])
