@@ -1,12 +1,14 @@
 """What a run and its session keep of a model's reasoning, and what they say when a request lacked something."""
 
 import json
+import subprocess
 import unittest
 
 from agent_support import AgentCase, webhook_tool
 from document_support import PNG_URL
 from provider_replies import NEEDS_RESPONSES, SIGNATURE, chat, claude, completion, refusal, responses, stream
-from scripted import Call, Request, Status
+from scripted import CUT, Call, Request, Status
+from support import PATIENCE
 
 CLAUDE = {"provider": "anthropic"}
 
@@ -81,15 +83,19 @@ class Reasoning(AgentCase):
         self.assertEqual(len(proxy.requests), 4)
 
     def test_a_pipe_gets_text_as_it_streams_and_a_cut_call_is_no_cut_answer(self) -> None:
-        withdrawn = stream(claude("It is lost")[:-2])
+        seen = self.gate()
+        withdrawn = [*(json.dumps(event).encode() for event in claude("It is lost")[:-2]), seen, CUT]
         model = self.model(stream(claude(None, "max_tokens")), withdrawn, stream(claude("It is here.")))
-        result = self.succeed(
-            self.node.command("run", self.agent(model, primary=CLAUDE, tools=[webhook_tool(model)]), "hi")
-        )
-        self.assertEqual(result.stdout, "It is lost\nIt is here.\n")
-        self.assertIn("the text above was withdrawn", result.stderr)
-        self.assertIn("the call of lookup was cut off", result.stderr)
-        self.assertNotIn("the answer was cut", result.stderr)
+        agent = self.agent(model, primary=CLAUDE, tools=[webhook_tool(model)])
+        command = [self.mesh.binary, "run", agent, "hi", "--data", str(self.node.data)]
+        with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, bufsize=0) as process:
+            first = b"".join(process.stdout.read(1) for _ in "It is lost")
+            seen.set()
+            rest, errors = process.communicate(timeout=PATIENCE)
+        self.assertEqual((first + rest, process.returncode), (b"It is lost\nIt is here.\n", 0))
+        self.assertIn(b"the text above was withdrawn", errors)
+        self.assertIn(b"the call of lookup was cut off", errors)
+        self.assertNotIn(b"the answer was cut", errors)
 
     def test_a_refusal_is_learned_once_and_a_dropped_parameter_is_a_warning(self) -> None:
         no_temperature = refusal("Unsupported parameter: 'temperature' is not supported.", param="temperature")
