@@ -48,6 +48,10 @@ extension MemoryService: UserMemory {
         }
         let isOutOfReach = try await log.record().hasExternal == true && semantic?.store == nil
         try await self.actors.forget("user", user.name, inLog: self.episodeLog(of: agent, session: nil).path)
+        // Earlier releases left the episodes of a session that was deleted.
+        for session in self.presumedSessions(of: user) where session.agent == agent && sessions.contains(session.name) {
+            try await self.clearEpisodes(of: agent, session: session.name)
+        }
         try await log.send(.clear)
         guard isOutOfReach else { return nil }
         return "'\(agent)' no longer names the external store that has memories of this user; "
