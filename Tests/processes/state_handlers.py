@@ -68,8 +68,9 @@ def read_large(payload: dict) -> dict:
 
 @actor
 def write_many(payload: dict) -> dict:
+    numbers = range(payload["first"], payload["count"])
     with concurrent.futures.ThreadPoolExecutor(32) as pool:
-        list(pool.map(lambda number: Path(f"/state/many/{number}").write_text(str(number)), range(payload["count"])))
+        list(pool.map(lambda number: Path(f"/state/many/{number}").write_text(str(number)), numbers))
     return payload
 
 
