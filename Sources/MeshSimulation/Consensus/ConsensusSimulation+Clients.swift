@@ -182,4 +182,9 @@ extension ConsensusSimulation {
             self.dispatch(.raft(group: group, .transfer(self.lastOperation, to: nil)), to: host)
         }
     }
+
+    /// As after the erasure of an end user.
+    mutating func purgeLogs(on host: Int) {
+        for group in 0..<self.scenario.groups { self.dispatch(.raft(group: group, .purge(through: .max)), to: host) }
+    }
 }

@@ -21,7 +21,9 @@ extension ConsensusSimulation {
         case .loseSynced(let host): self.loseSynced(host)
         case .slowDisk(let host, let isSlow): self.hosts[host].isSlow = isSlow
         case .reconfigure: self.reconfigure()
-        case .transfer: self.transfer()
+        case .transfer:
+            self.transfer()
+            for host in self.hosts.indices { self.purgeLogs(on: host) }
         case .hint(let host): self.hint(host)
         case .setClock, .terminate: break
         case .loseLeaders: self.losesLeaders = true
