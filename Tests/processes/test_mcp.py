@@ -239,6 +239,14 @@ class OfficialClient(ProtocolCase):
         self.assertEqual(raised.exception.code, -32021)
         self.assertIn(raised.exception.error.data["run"], self.runs(f"agent={agent}&status=input_required", 2))
 
+    def test_the_oldest_version_gets_only_content_that_it_knows(self):
+        start = self.post("/mcp", rpc("initialize", {"protocolVersion": "2024-11-05"}))
+        self.assertEqual(start.json["result"]["protocolVersion"], "2024-11-05")
+        files = [{"media_type": "audio/wav", "data": "AAAA"}, {"media_type": "text/plain", "url": "https://a.example"}]
+        call = rpc("tools/call", {"name": "reflect", "arguments": {"input": files}})
+        result = self.post("/mcp", call, {"Mcp-Session-Id": start.headers["Mcp-Session-Id"]}).json["result"]
+        self.assertEqual([each["type"] for each in result["content"]], ["resource", "text"])
+
     def session(self):
         response = self.post("/mcp", rpc("initialize", {"protocolVersion": "1999-01-01", "capabilities": {}}))
         self.assertEqual(response.json["result"]["protocolVersion"], WITH_SESSION)
