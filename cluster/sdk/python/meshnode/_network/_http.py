@@ -105,8 +105,15 @@ class _Pool:
 
 
 _pools: weakref.WeakSet[_Pool] = weakref.WeakSet()
+
+
+def _disown_pools() -> None:
+    for pool in _pools:
+        pool.disown()
+
+
 if sys.platform != "win32":
-    os.register_at_fork(after_in_child=lambda: [pool.disown() for pool in _pools])
+    os.register_at_fork(after_in_child=_disown_pools)
 
 
 class Transport:
