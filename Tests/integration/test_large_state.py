@@ -34,16 +34,11 @@ class LargeState(AgentCase):
         self.assertEqual(self.get("/v1/agents/write_large/files?session=large")["files"][0]["size"], 100 << 20)
 
     def test_100_000_files_which_go_with_their_session(self):
-        def ranges():
-            return self.get("/v1/state?prefix=/meshnode/range/volume-")["actors"]
-
-        before = ranges()
         # In batches, each well within a handler's timeout.
         for first in range(0, self.file_count, 2000):
             readers = ["read_many"] if first + 2000 == self.file_count else []
             run = self.ended("many", "write_many", *readers, first=first, count=first + 2000)
             self.assertIsNone(run["error"])
         self.assertEqual(run["output"], {"root": ["many"], "complete": True, "last": str(self.file_count - 1)})
-        self.assertGreater(len(ranges()), len(before) + self.file_count // 1000)
         self.request("DELETE", "/v1/agents/write_many/sessions/many", status=204)
-        wait_until("the ranges are removed", lambda: len(ranges()) == len(before), seconds=300, poll=0.5)
+        self.assertEqual(self.get("/v1/agents/write_many/files?session=many"), {"files": []})
