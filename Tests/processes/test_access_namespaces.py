@@ -48,6 +48,14 @@ class Namespaces(AccessCase):
     def sdk(self, key):
         return AgentMesh(self.url, token=key, drain_timeout=1)
 
+    def asya_worker(self, namespace, handler, name):
+        key = self.key("worker", namespace=namespace)
+        arguments = ("-m", "meshnode", "worker", f"{HANDLERS}:{handler}", "--name", name)
+        worker = spawn_python(self.mesh, *arguments, MESHNODE_NODE=self.url, MESHNODE_API_KEY=key)
+        self.addCleanup(worker.process.kill)
+        self.node.wait_until("the worker is attached", lambda: "serving" in worker.text())
+        return worker
+
     def assert_not_found(self, run, agent):
         self.assertEqual(run["status"], "failed", run)
         self.assertIn(f"there is no agent '{agent}'", run["error"]["message"])
@@ -259,11 +267,12 @@ class Namespaces(AccessCase):
 
         asyncio.run(asyncio.wait_for(main(), PATIENCE))
 
-    def test_a_teams_worker_stays_out_of_an_admins_session_with_a_shared_agent(self):
+    def test_a_teams_worker_gets_neither_the_sessions_nor_the_models_of_a_shared_agent(self):
         model = self.model(echo)
         shared = self.agent(model)
         self.share(agents=[shared])
         self.ask(shared, "private words", session="s")
+        self.apply_as(self.a, "Agent", "own-model", self.agent_spec(model))
 
         async def main():
             worker = self.sdk(self.key("worker", namespace="a"))
@@ -272,12 +281,25 @@ class Namespaces(AccessCase):
             async def chatter(text: str, ctx: Context) -> str:
                 return await ctx.call(shared, text, session="s")
 
+            @worker.agent
+            async def borrower(name: str, ctx: Context) -> str:
+                return await ctx.chat(name, "hi")
+
             async with worker, self.sdk(self.token) as admin:
+                self.assertEqual(await admin.call("borrower", "own-model"), "re: hi")
+                with self.assertRaisesRegex(MeshError, "there is no model"):
+                    await admin.call("borrower", shared)
                 for text in ("one", "two"):
                     await admin.call("chatter", text)
 
         asyncio.run(asyncio.wait_for(main(), PATIENCE))
         self.assertEqual(model.requests[-1].contents("user"), ["one", "two"])
+
+        def agents_in_usage(key):
+            return {row["agent"] for row in self.fetch(key, "GET", "/v1/usage").json["rows"]}
+
+        self.node.wait_until("usage is summed", lambda: "borrower" in agents_in_usage(self.a))
+        self.assertNotIn("borrower", agents_in_usage(self.b))
 
     def test_actors_and_their_paths_belong_to_a_namespace(self):
         def serving(key, name, path):
@@ -319,11 +341,7 @@ class Namespaces(AccessCase):
         asyncio.run(asyncio.wait_for(main(), PATIENCE))
 
     def test_an_asya_route_reaches_only_what_its_caller_reaches(self):
-        key = self.key("worker", namespace="b")
-        arguments = ("-m", "meshnode", "worker", f"{HANDLERS}:last")
-        worker = spawn_python(self.mesh, *arguments, MESHNODE_NODE=self.url, MESHNODE_API_KEY=key)
-        self.addCleanup(worker.process.kill)
-        self.node.wait_until("the worker is attached", lambda: "serving" in worker.text())
+        self.asya_worker("b", "last", "last")
         of_a, of_b = self.flow(self.a, {"map": "{'in': 'a'}"}), self.flow(self.b, {"map": "{'in': 'b'}"})
         self.share(agents=["last"])
 
@@ -334,6 +352,22 @@ class Namespaces(AccessCase):
         self.assertEqual(routed(self.a, "last")["status"], "completed")
         for key, agent in [(self.b, of_a), (self.token, of_a), (self.a, of_b)]:
             self.assert_not_found(routed(key, agent), agent)
+
+    def test_state_and_the_notice_of_a_workers_death_stay_in_the_namespace(self):
+        workers = [self.asya_worker(each, "remember", f"notes-{each}") for each in "ab"]
+        self.run_as(self.b, "notes-b", {"name": "plan", "text": "private words"})
+        self.assertEqual(self.ask("notes-a", {"name": "list", "text": "tea"})["status"], "completed")
+        for key, agent, name in [(self.a, "notes-a", "list"), (self.b, "notes-b", "plan")]:
+            files = self.fetch(key, "GET", f"/v1/agents/{agent}/files").json["files"]
+            self.assertEqual([pathlib.Path(each["path"]).stem for each in files if each["size"]], [name])
+        with self.opened(self.a, "GET", "/v1/subjects/mesh.death.*") as deaths:
+            next_event(deaths, "ready")
+            for worker, agent in zip(reversed(workers), ("notes-b", "notes-a"), strict=True):
+                worker.process.kill()
+                path = f"/v1/agents/{agent}"
+                self.node.wait_until("it has gone", lambda path=path: self.get(path)["workers"] == 0)
+            subjects = iter(lambda: next_event(deaths, "message")["subject"], "mesh.death.notes-a")
+            self.assertNotIn("mesh.death.notes-b", list(subjects))
 
     def test_the_example_of_the_security_guide(self):
         section = re.search(r"^## Two teams.*?(?=^## )", (ROOT / "docs/guides/security.md").read_text(), re.M | re.S)
