@@ -163,6 +163,23 @@ struct StoreTests {
         }
     }
 
+    @Test("dropping a volume removes all its ranges and blobs")
+    func droppedVolume() async throws {
+        try await withStore { store, mesh in
+            let volume = Volume("one", in: store)
+            for number in 0..<200 {
+                let size = number.isMultiple(of: 50) ? StoredBytes.inlineBytesMax + 1 : StoredBytes.inlineBytesMax
+                var content: [UInt8]? = [UInt8](repeating: 7, count: size)
+                _ = try await volume.put("\(number)", by: "test", Store.WriteOptions(), size: size) { content.take() }
+            }
+            try await eventually { !mesh.memory.contents.isBusy }
+            #expect(mesh.count(.range) > 2 && mesh.count(.blob) == 4)
+            let first = RangeActor.path(of: "volume-one", from: "")
+            _ = try await ActorClient(mesh: mesh).send(JSON.encode(RangeActor.Command.drop), to: first)
+            try await eventually { mesh.count(.range) == 0 && mesh.count(.blob) == 0 }
+        }
+    }
+
     @Test("only a blob that nobody has claimed expires")
     func expiry() async throws {
         try await withStore(chunks: ChunkActor(unclaimedLife: .seconds(2), grace: .zero)) { store, mesh in
