@@ -27,6 +27,19 @@ class ExamplePage(Browser, ChatCase):
         expect(page.locator("body")).to_have_css("background-color", "rgb(1, 2, 3)")
         self.assertEqual(len(hook.requests), 1)
 
+    def test_an_invalid_answer_is_asked_for_again(self):
+        spec = {"flow": {"ask": "Age?", "schema": {"type": "integer"}}}
+        flow = {"apiVersion": "meshnode/v1", "kind": "Flow", "metadata": {"name": "age"}, "spec": spec}
+        self.request("POST", "/v1/definitions", flow)
+        page, answers = self.page, iter(["old", "7"])
+        page.route("**/example", lambda route: route.fulfill(path=ROOT / "cluster/examples/agui/index.html"))
+        page.on("dialog", lambda dialog: dialog.accept(next(answers)))
+        page.goto(f"{self.origin}/example")
+        for label, text in [("URL", f"{self.origin}/agui/age"), ("API key", self.token), ("Message", "hi")]:
+            page.get_by_label(label).fill(text)
+        self.button("Send").click()
+        expect(page.locator("#log p")).to_have_text(["hi", "7"])
+
 
 if __name__ == "__main__":
     unittest.main()

@@ -48,7 +48,8 @@ class Threads(ChatCase):
     def test_an_approval_is_an_interrupt(self):
         for entry, result in [
             ({"status": "resolved", "payload": True}, "shipped"),
-            ({"status": "resolved", "payload": {"approved": False}}, "Error: the call was not approved"),
+            ({"status": "resolved", "payload": {"approved": True}}, "shipped"),
+            ({"status": "resolved", "payload": {"approved": False, "why": "late"}}, "Error: the call was not approved"),
             ({"status": "cancelled"}, "Error: the call was not approved"),
         ]:
             agent, _, hook = self.approving()

@@ -179,6 +179,26 @@ class Responses(ChatCase):
             self.create(agent, conversation="ann")
         self.assertEqual(model.requests[1].contents("assistant"), ["re: hi"])
 
+    def test_a_conversation_takes_several_messages_and_the_results_of_tools_alone(self):
+        model = self.model([OSLO], [OSLO], echo)
+        agent, options = self.agent(model), {"conversation": "ann", "tools": TOOLS}
+        response = self.create(agent, [user("I am in Oslo."), user("Rain?")], **options)
+        for output in ("rain", "sun"):
+            result = {"type": "function_call_output", "call_id": response.output[0].call_id, "output": output}
+            response = self.create(agent, [result], **options)
+        items = [{"role": "assistant", "content": "Again."}, user("bye")]
+        raw = self.client.responses.with_raw_response.create(model=agent, input=items, **options)
+        self.assertEqual(raw.headers[IGNORED], "input[0]")
+        texts = ["I am in Oslo.\n\nRain?", ["weather"], "rain", ["weather"], "sun", "re: sun", "bye"]
+        self.assertEqual([text for _, text in sent(model.requests[3])], texts)
+
+    def test_a_flow_that_returns_an_object_can_be_parsed(self):
+        spec = {"flow": {"map": "{'city': input}"}, "output_schema": City.model_json_schema()}
+        flow = {"apiVersion": "meshnode/v1", "kind": "Flow", "metadata": {"name": "city"}, "spec": spec}
+        self.request("POST", "/v1/definitions", flow)
+        parsed = self.client.responses.parse(model="city", input="Oslo", text_format=City)
+        self.assertEqual(parsed.output_parsed, City(city="Oslo"))
+
     def test_mistakes_are_named(self):
         agent = self.agent(self.model(echo))
         raw = self.client.responses.with_raw_response.create(
@@ -218,6 +238,17 @@ class ServedModel(ServingCase):
         self.assertEqual(json.loads(deltas(events))["request"], {"messages": 3, "temperature": 0.5, "max_tokens": 9})
         with self.assertRaisesRegex(openai.BadRequestError, "from 0 to 2"):
             self.client.responses.create(model="small", input="hi", temperature=3)
+
+    def test_each_user_of_a_served_model_has_a_daily_budget(self):
+        self.deploy("small")
+        body = json.dumps({"name": "shop", "role": "invoker", "user_tokens_per_day": 1})
+        client = self.client.with_options(api_key=self.node.request("POST", "/v1/apikeys", body).json["key"])
+        for name in ("ann", "bob"):
+            client.chat.completions.create(model="small", messages=[user("hi")], user=name)
+        with self.assertRaises(openai.RateLimitError):
+            client.chat.completions.create(model="small", messages=[user("hi")], user="ann")
+        with self.assertRaises(openai.RateLimitError):
+            client.responses.create(model="small", input="hi", user="bob")
 
 
 if __name__ == "__main__":

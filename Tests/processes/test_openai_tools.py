@@ -8,6 +8,8 @@ from langchain_openai import ChatOpenAI
 
 from agent_support import agent_tool, webhook_tool
 from chat_support import CITY, IGNORED, IMAGE, OSLO, WEATHER, ChatCase, sent, user
+from provider_replies import SIGNATURE, claude
+from provider_replies import stream as event_stream
 from sdk_support import start_worker
 
 # isort: split
@@ -94,6 +96,16 @@ class Completions(ChatCase):
         with self.assertRaisesRegex(openai.UnprocessableEntityError, "called none of: weather, other"):
             self.say(agent, [user("hi")], tools=tools, tool_choice="required")
 
+    def test_anthropic_is_made_to_call_and_gets_its_reasoning_back(self):
+        model = self.model(event_stream(claude(None)), event_stream(claude("shipped")))
+        agent, messages = self.agent(model, primary={"provider": "anthropic"}), [user("hi")]
+        tools = [{"type": "function", "function": {"name": "lookup"}}]
+        self.say(agent, messages, tools=tools, tool_choice="required")
+        self.give(messages, "found")
+        self.assertEqual(self.say(agent, messages, tools=tools).choices[0].message.content, "shipped")
+        self.assertEqual([each.body.get("tool_choice") for each in model.requests], [{"type": "any"}, None])
+        self.assertIn(SIGNATURE, str(model.requests[1].body))
+
     def test_invalid_arguments_go_back_to_the_model(self):
         model = self.model([Call("weather", "{broken")], [Call("weather", {})], [OSLO])
         strict = [{"type": "function", "function": {**WEATHER, "strict": True}}]
@@ -149,6 +161,7 @@ class Completions(ChatCase):
             ({"user": "ann", "tools": TOOLS, "tool_choice": "auto", "stop": None}, None),
             ({"temperature": 0, "extra_body": {"a\r\nb": 1}}, "a?b, temperature"),
             ({"tool_choice": "required", "response_format": {"type": "xml"}}, "response_format, tool_choice"),
+            ({"tool_choice": "none", "parallel_tool_calls": False}, "parallel_tool_calls, tool_choice"),
             ({"tools": [*TOOLS, {"type": "custom"}, 7], "user": ""}, "tools[1], tools[2]"),
         ]:
             for stream in (False, True):
@@ -157,6 +170,18 @@ class Completions(ChatCase):
                     self.assertIn(b"re: ", response.read())
                     self.assertEqual(response.headers.get(IGNORED), names)
         self.runs(f"agent={agent}&user=ann", 2)
+
+    def test_a_session_in_the_body_refuses_nothing_and_loses_no_message(self):
+        model = self.model(echo)
+        agent = self.agent(model)
+        for value, ignored in [(7, None), ("", "session_id"), ({"a": 1}, "session_id")]:
+            messages = [user("one"), {"role": "assistant", "content": "two"}, user("three")]
+            raw = self.client.chat.completions.with_raw_response.create(
+                model=agent, messages=messages, extra_body={"session_id": value}
+            )
+            self.assertEqual(raw.headers.get(IGNORED), ignored)
+            self.assertEqual(model.requests[-1].contents("user"), ["one", "three"])
+        self.assertEqual(self.conversation(agent, "7"), [("user", "three"), ("assistant", "re: three")])
 
     def test_a_callers_mistake_is_no_server_error(self):
         blocking = {"input": [{"type": "topic_filter", "blocked_topics": ["secret"], "action": "block"}]}
@@ -168,6 +193,8 @@ class Completions(ChatCase):
             ("secret", [user("a secret")], {}),
             ("no way", [user("hi")], {"tools": TOOLS}),
             ("no way", [user([{"type": "image_url", "image_url": {"url": IMAGE}}])], {}),
+            ("no way", [user([{"type": "image_url", "image_url": {"url": IMAGE}}]), user("hi")], {}),
+            ("no way", [user("")], {}),
             ("'a', which is not in the conversation", [user("hi"), result], {}),
             ("'b' has no result", [user("hi"), calls, result], {}),
         ]:
@@ -198,6 +225,26 @@ class Completions(ChatCase):
         for text, expected in [("hi", "Approve"), ("what?", "Approve"), ("yes", "re: shipped")]:
             completion = self.say(agent, [user(text)], extra_headers={"Meshnode-Session": "ann"})
             self.assertIn(expected, completion.choices[0].message.content)
+
+    def test_a_session_approves_nothing_that_the_chat_has_not_shown(self):
+        agent, _, hook = self.approving()
+        self.ask(agent, session="ann", status="input_required")
+        other = [user("hello"), {"role": "assistant", "content": "Do you want a joke?"}, user("yes")]
+        for messages in ([user("ok")], other):
+            self.say(agent, messages, extra_headers={"Meshnode-Session": "ann"})
+            self.assertIn("Approve the call", messages[-1]["content"])
+        self.assertEqual(hook.requests, [])
+        self.assertEqual(self.say(agent, [*other, user("yes")]).choices[0].message.content, "re: shipped")
+
+    def test_the_model_gets_the_reason_of_a_rejection_and_no_unclear_answer(self):
+        (agent, model, _), messages = self.approving([OSLO]), []
+        for text in ("hi", "no problem", "No, ask for the weather"):
+            messages.append(user(text))
+            self.say(agent, messages, tools=TOOLS)
+        self.assertIn("lookup: No, ask for the weather", model.requests[1].contents("tool")[0])
+        self.give(messages, "rain")
+        self.say(agent, messages, tools=TOOLS)
+        self.assertEqual(model.requests[2].contents("user"), ["hi"])
 
     def test_a_chat_cannot_approve_what_its_key_or_its_user_may_not(self):
         key = self.request("POST", "/v1/apikeys", {"name": "shop", "role": "invoker"}, status=201)["key"]

@@ -95,9 +95,12 @@ package struct ClientRequest: Codable, Sendable {
         "call_\(run)\(hasHistory ? "h" : "_")\(index)"
     }
 
+    package static func run(ofCall id: String) -> String? {
+        id.hasPrefix("call_") ? String(id.dropFirst(5).prefix(32)) : nil
+    }
+
     /// The run that has messages for the call with this id.
     package static func runWithHistory(ofCall id: String) -> String? {
-        guard id.hasPrefix("call_"), id.dropFirst(37).first == "h" else { return nil }
-        return String(id.dropFirst(5).prefix(32))
+        id.dropFirst(37).first == "h" ? self.run(ofCall: id) : nil
     }
 }

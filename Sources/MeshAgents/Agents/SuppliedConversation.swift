@@ -7,6 +7,8 @@ public struct SuppliedConversation: Sendable {
     private static let variable = "_conversation"
 
     private static let filesMax = 100
+    /// What one request may have. A chain of responses would otherwise gather the files of many.
+    private static let fileBytesMax = 32 << 20
 
     package private(set) var messages: [ChatMessage]
     /// How many of the last messages follow the run's input: calls of the caller's tools, and their results.
@@ -36,7 +38,13 @@ public struct SuppliedConversation: Sendable {
     }
 
     /// For `RunStart`: the last files, in order.
-    package var files: [ChatFile] { self.messages.flatMap { $0.files ?? [] }.suffix(Self.filesMax) }
+    package var files: [ChatFile] {
+        var room = Self.fileBytesMax
+        return self.messages.flatMap { $0.files ?? [] }.suffix(Self.filesMax).reversed().prefix { file in
+            room -= file.size
+            return room >= 0 && file.bytes != nil
+        }.reversed()
+    }
 
     /// For `RunStart`.
     public var variables: [String: JSONValue] {

@@ -128,6 +128,7 @@ public struct AGUIRoutes: RouteGroup {
         let (payload, isApproval) = (entry["payload"] ?? .null, question.schema["type"] == "boolean")
         switch entry["status"]?.string {
         case "cancelled"?: return isApproval ? false : nil
+        case "resolved"? where isApproval && payload["approved"] == false: return false
         case "resolved"?: return isApproval && payload.object?.count == 1 ? payload["approved"] ?? payload : payload
         default: throw MeshError(.invalidArgument, "the 'status' of an entry in 'resume' is resolved or cancelled")
         }

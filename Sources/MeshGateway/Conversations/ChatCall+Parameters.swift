@@ -41,6 +41,11 @@ extension ChatCall {
     /// It chooses among the request's tools. The agent's own are its private matter.
     mutating func readToolChoice(_ parameters: inout Parameters) throws(MeshError) {
         self.client.allowsParallelCalls = try parameters.flag("parallel_tool_calls") ?? true
+        if self.client.tools.isEmpty {
+            if !self.client.allowsParallelCalls { parameters.passOver("parallel_tool_calls") }
+            // It does not stop the agent's own tools.
+            if parameters.body["tool_choice"] == "none" { return }
+        }
         guard let choice = try parameters.take("tool_choice") else { return }
         func name(_ tool: JSONValue) -> String { (tool["function"] ?? tool)["name"]?.string ?? "" }
         let allowed = choice["allowed_tools"] ?? choice
@@ -76,9 +81,11 @@ extension ChatCall {
             self.client.format = schema
             return
         }
-        // A function that returns an object obeys by itself.
-        guard schema != ClientRequest.anyObject || self.agent.outputSchema["type"] != "object" else { return }
-        try parameters.refuse(name, "cannot be applied: \(obstacle)")
+        guard self.agent.outputSchema["type"] == "object" else {
+            return try parameters.refuse(name, "cannot be applied: \(obstacle)")
+        }
+        // A function that returns an object keeps its own schema, which the caller's usually repeats.
+        if schema != ClientRequest.anyObject { parameters.passOver(name) }
     }
 
     /// OpenAI's two names for the end user.
@@ -95,7 +102,12 @@ extension ChatCall {
     mutating func readSession(of request: RoutedRequest, besides own: String? = nil, _ parameters: inout Parameters)
         throws
     {
-        self.start.session = try request.session(in: parameters.body, besides: own)
-        for name in ["session", "session_id", "sessionId"] { _ = try parameters.take(name) }
+        var names = JSONObject()
+        for field in ["session", "session_id", "sessionId"] {
+            names[field] = try parameters.take(field, as: "a name") {
+                ($0.string ?? $0.integer?.description).flatMap { $0.isEmpty ? nil : JSONValue.string($0) }
+            }
+        }
+        self.start.session = try request.session(in: .object(names), besides: own)
     }
 }

@@ -13,6 +13,8 @@ struct ChatCall: Sendable {
     private var asked: QuestionName?
     /// The last message, if it is the user's.
     private var reply: String?
+    /// The reply follows an assistant's message, so it answers only the question that this message names.
+    private var followsAssistant = false
 
     init(_ request: RoutedRequest, agent: AgentContract, service: AgentService) throws {
         (self.service, self.agent) = (service, agent)
@@ -35,8 +37,11 @@ struct ChatCall: Sendable {
     /// The caller needs JSON or a call, so a question in prose would be no answer.
     var needsStructure: Bool { self.client.format != nil || self.client.requiresCall }
 
-    /// Whether the request has more than text, which a model may refuse.
-    var shapesModelRequest: Bool { !self.client.isEmpty || !self.start.files.isEmpty || self.start.spec != nil }
+    /// Whether the request has more than text, or no text, which a model may refuse.
+    var shapesModelRequest: Bool {
+        !self.client.isEmpty || !self.start.files.isEmpty || !self.start.earlierFiles.isEmpty || self.start.spec != nil
+            || self.reply?.allSatisfy(\.isWhitespace) == true
+    }
 
     private static func isText(_ schema: JSONValue) -> Bool {
         schema.object?.isEmpty == true || schema["type"]?.string == "string"
@@ -52,8 +57,8 @@ struct ChatCall: Sendable {
         var dialog = stored.filter { $0.role != .system } + fresh
         if let last = dialog.last, last.role == .user {
             self.reply = last.content
-            self.asked =
-                dialog.dropLast().last.flatMap { $0.role == .assistant ? QuestionName.ending($0.content) : nil }?.name
+            self.asked = dialog.dropLast().last?.question?.name
+            self.followsAssistant = dialog.dropLast().last?.role == .assistant
         }
         dialog = Self.withoutQuestions(dialog)
         guard dialog.last?.role != .assistant, let position = dialog.lastIndex(where: { $0.role == .user }) else {
@@ -128,17 +133,17 @@ struct ChatCall: Sendable {
         return restored
     }
 
-    /// A model must not learn to write the names of questions, and an approval is no new request.
+    /// A model must not learn to write the names of questions, and an approval or an unclear answer is no new request.
     private static func withoutQuestions(_ dialog: [ChatMessage]) -> [ChatMessage] {
-        var (kept, wasAsked) = ([ChatMessage](), false)
+        var kept: [ChatMessage] = []
         for (index, var message) in dialog.enumerated() {
-            if wasAsked, message.role == .user, index < dialog.count - 1, QuestionName.yesOrNo(message.content) != nil {
+            if message.role == .user, index > 0, index < dialog.count - 1, let asked = dialog[index - 1].question?.name,
+                QuestionName.yesOrNo(message.content) != nil || dialog[index + 1].question?.name == asked
+            {
                 kept.removeLast()
-                wasAsked = false
                 continue
             }
-            let rest = message.role == .assistant ? QuestionName.ending(message.content)?.rest : nil
-            (message.content, wasAsked) = (rest ?? message.content, rest != nil)
+            message.content = message.question?.rest ?? message.content
             kept.append(message)
         }
         return kept
@@ -151,7 +156,7 @@ struct ChatCall: Sendable {
         guard let name = self.asked, let run = try await self.service.run(name.run, continuedBy: self.start) else {
             return nil
         }
-        return try await self.answer(name.question, of: run)
+        return try await self.answer(name.question, of: run, isSeen: true)
     }
 
     /// Throws what `begin` would refuse.
@@ -160,7 +165,8 @@ struct ChatCall: Sendable {
         try await self.service.checkBudget(of: self.start.user)
     }
 
-    /// Starts the run. If a run of its session waits for a person, the message is the answer instead.
+    /// Starts the run. If a run of its session waits for a person, the message is the answer instead, or it gets the
+    /// question if the chat has not had it. An "ok" to something else must not approve a call.
     ///
     /// Not interrupted by a disconnect, which would leave a run whose id is unknown.
     func begin(unless answered: RunPart?) async throws -> RunPart {
@@ -168,18 +174,24 @@ struct ChatCall: Sendable {
         do { return RunPart(run: try await Task { try await self.service.start(self.start) }.value) } catch let busy
             as InputRequired
         {
-            guard let question = busy.run.question,
-                let run = try await self.service.run(busy.run.id, continuedBy: self.start),
-                let part = try await self.answer(question.id, of: run)
-            else { throw HTTPFailure.inputRequired(run: busy.run.id, prompt: busy.run.question?.prompt) }
+            let refusal = HTTPFailure.inputRequired(run: busy.run.id, prompt: busy.run.question?.prompt)
+            guard let id = busy.run.question?.id,
+                let run = try await self.service.run(busy.run.id, continuedBy: self.start)
+            else { throw refusal }
+            let isSeen = try await self.service.wasShown(QuestionName(run: busy.run.id, question: id))
+            guard let part = try await self.answer(id, of: run, isSeen: isSeen && !self.followsAssistant) else {
+                throw refusal
+            }
             return part
         }
     }
 
-    private func answer(_ id: String, of run: RunHistory) async throws -> RunPart? {
+    private func answer(_ id: String, of run: RunHistory, isSeen: Bool) async throws -> RunPart? {
         let (view, questions) = (run.view, try await self.service.questionsAsked(by: run))
         guard let reply = self.reply, let index = questions.firstIndex(where: { $0.id == id }) else { return nil }
         let (question, next) = (questions[index], RunPart(run: view.id, after: id))
+        let again = RunPart(run: view.id, after: index == 0 ? nil : questions[index - 1].id, isRepeated: true)
+        guard isSeen else { return again }
         let decision = question.schema["type"] == "boolean" ? QuestionName.yesOrNo(reply) : nil
         guard view.questions.contains(where: { $0.id == id }) else {
             // Someone else has answered, or this request is a repeat. The client has not seen what followed.
@@ -187,12 +199,21 @@ struct ChatCall: Sendable {
             if let decision { _ = try await self.service.settle(question, of: run, with: .bool(decision)) }
             return next
         }
+        // "No, refund order 8" tells the model what to do instead.
+        let hasReason = decision == false && reply.split(whereSeparator: \.isWhitespace).count > 1
         do {
             _ = try await self.service.settle(
-                question, of: run, with: decision.map(JSONValue.bool) ?? question.input(from: reply))
+                question, of: run, with: decision.map(JSONValue.bool) ?? question.input(from: reply),
+                comment: hasReason ? String(String.UnicodeScalarView(reply.unicodeScalars.prefix(1_000))) : nil)
             return next
         } catch let error as MeshError where error.code == .invalidArgument {
-            return RunPart(run: view.id, after: index == 0 ? nil : questions[index - 1].id, isRepeated: true)
+            return again
         }
+    }
+}
+
+extension ChatMessage {
+    fileprivate var question: (name: QuestionName, rest: String)? {
+        self.role == .assistant ? QuestionName.ending(self.content) : nil
     }
 }

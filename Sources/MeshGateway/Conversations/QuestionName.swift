@@ -3,7 +3,7 @@ internal import MeshAgents
 internal import MeshCore
 
 /// Names a question to a client that keeps no state but the conversation.
-struct QuestionName: Sendable {
+struct QuestionName: Equatable, Sendable {
     private static let opening = "[question "
 
     /// The run that the client has started. A descendant may be the one that asks.
@@ -37,6 +37,10 @@ struct QuestionName: Sendable {
     static func yesOrNo(_ text: String) -> Bool? {
         let words = text.prefix(200).lowercased().split { !$0.isLetter && !$0.isNumber && $0 != "?" }
         guard let first = words.first else { return nil }
+        if first == "no", words.count > 1, ["problem", "worries", "objection", "objections", "idea"].contains(words[1])
+        {
+            return nil
+        }
         if ["n", "no", "false", "reject", "rejected", "deny", "cancel"].contains(first) { return false }
         let agreeing: [Substring] = ["y", "yes", "true", "approve", "approved", "ok", "okay", "confirm"]
         let polite: [Substring] = ["please", "thanks", "go", "ahead", "do", "it"]
@@ -66,10 +70,22 @@ extension AgentService {
         }
     }
 
+    /// Records that a chat of this caller has had the question. Without the record, the chat only gets it once more.
+    func noteShown(_ name: QuestionName) async {
+        try? await self.leave(note: true, as: self.noteName(of: name), for: .seconds(7 * 86_400))
+    }
+
+    func wasShown(_ name: QuestionName) async throws -> Bool { try await self.note(self.noteName(of: name)) != nil }
+
+    private func noteName(of name: QuestionName) -> String { digest("shown", self.caller.id ?? "", name.text) }
+
     /// Answers a question, unless it has this answer already. Returns whether it was open.
-    func settle(_ question: Question, of run: RunHistory, with input: JSONValue) async throws -> Bool {
+    func settle(_ question: Question, of run: RunHistory, with input: JSONValue, comment: String? = nil) async throws
+        -> Bool
+    {
         if let recorded = try await self.answer(to: question), recorded == input { return false }
-        _ = try await self.resume(run.view.id, with: Answer(input, by: self.caller.name), to: question.id)
+        _ = try await self.resume(
+            run.view.id, with: Answer(input, by: self.caller.name, comment: comment), to: question.id)
         return true
     }
 

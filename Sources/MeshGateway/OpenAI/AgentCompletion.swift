@@ -32,6 +32,12 @@ struct AgentCompletion: Sendable {
         try call.readToolChoice(&parameters)
         try call.read(format: parameters.take("response_format"), named: "response_format", &parameters)
         let list = try parameters.take("messages")?.array ?? []
+        // Clients that send every message also use a session in the body, to group their requests.
+        if call.start.session != nil, request.headers[.sessionName] == nil, service.isUpgraded,
+            list.count(where: { $0["role"] == "user" }) > 1
+        {
+            call.client.hasHistory = true
+        }
         try await call.read(
             list.enumerated().map { try ChatMessage($1, at: "messages[\($0)]", isLast: $0 == list.count - 1) })
         (self.call, self.model, self.isStreamed, self.headers) = (call, model, isStreamed, parameters.headers)

@@ -29,12 +29,13 @@ struct ResponseRequest: Sendable {
         try self.readEcho(&parameters)
 
         let instructions = self.settings.echo["instructions"]?.string ?? ""
-        var (stored, messages) = ([ChatMessage](), [ChatMessage]())
-        if let id = self.settings.echo["previous_response_id"]?.string {
-            (stored, messages) = try await self.previous(id)
-        }
-        messages += try await self.messages(in: parameters.take("input") ?? .null)
-        try await self.call.read(messages, after: [ChatMessage(.system, instructions)] + stored)
+        var input = try await self.messages(in: parameters.take("input") ?? .null)
+        var (stored, output) = ([ChatMessage](), [ChatMessage]())
+        var previous = self.settings.echo["previous_response_id"]?.string
+        if previous == nil { previous = try await self.responseOfSession(answeredBy: input) }
+        if let previous { (stored, output) = try await self.previous(previous) }
+        if self.call.start.session != nil { input = Self.forSession(input, &parameters) }
+        try await self.call.read(output + input, after: [ChatMessage(.system, instructions)] + stored)
         self.settings.streams = self.isStreamed && self.call.hasTextOutput
         self.settings.isShaped = self.call.shapesModelRequest
         self.call.start.variables[AgentResponse.Settings.variable] = JSONValue(encoding: self.settings)
@@ -91,6 +92,30 @@ struct ResponseRequest: Sendable {
 
     // MARK: The conversation
 
+    /// A client that names a conversation sends only the results of its tools. The ids of the calls name their run.
+    private func responseOfSession(answeredBy input: [ChatMessage]) async throws -> String? {
+        guard let session = self.call.start.session, !input.contains(where: { $0.role == .user }),
+            let id = input.lazy.compactMap(\.toolCallID).first.flatMap(ClientRequest.run(ofCall:)),
+            let run = try await self.call.service.run(id, continuedBy: self.call.start), run.view.session == session
+        else { return nil }
+        let question = try await self.call.service.questionsAsked(by: run).last
+        return "resp_" + id + (question.map { "_" + $0.id } ?? "")
+    }
+
+    /// A session takes one message of the user at a time, so those in a row become one. Its own conversation replaces
+    /// what precedes them.
+    private static func forSession(_ input: [ChatMessage], _ parameters: inout Parameters) -> [ChatMessage] {
+        guard let last = input.lastIndex(where: { $0.role == .user }) else { return input }
+        let first = input[..<last].lastIndex { $0.role == .assistant || $0.role == .tool }.map { $0 + 1 } ?? 0
+        for index in 0..<first where input[index].role != .system { parameters.passOver("input[\(index)]") }
+        let row = input[first...last].filter { $0.role == .user }
+        let joined = ChatMessage(
+            .user, row.map(\.content).joined(separator: "\n\n"), files: row.flatMap { $0.files ?? [] })
+        var input = input
+        input.replaceSubrange(first...last, with: input[first...last].filter { $0.role == .system } + [joined])
+        return input
+    }
+
     /// What the previous response was asked, without its instructions, and what it has answered.
     private mutating func previous(_ id: String) async throws -> (stored: [ChatMessage], output: [ChatMessage]) {
         let found: (response: AgentResponse, run: RunHistory, hasEnded: Bool)
@@ -143,8 +168,8 @@ struct ResponseRequest: Sendable {
                     .tool, content: item["output"] ?? .null, at: place + ".output", isLast: isLast)
                 result.toolCallID = item["call_id"]?.string
                 messages.append(result)
-            // Only the model that wrote it can read it.
-            case "reasoning": continue
+            // Only the model that wrote it can read it. An empty message keeps the positions of the others.
+            case "reasoning": messages.append(ChatMessage(.system, ""))
             default:
                 throw MeshError(
                     .invalidArgument, "\(place).type must be message, function_call, function_call_output or reasoning")

@@ -11,6 +11,8 @@ struct RunAnswer {
         /// Of the client's tools.
         var calls: [ToolCall] = []
         var isTruncated = false
+        /// The question that the text ends with.
+        var question: QuestionName?
     }
 
     private let run: String
@@ -45,6 +47,7 @@ struct RunAnswer {
             if let text = try self.add(event) { try await send(text) }
         }
         guard let end = self.end else { throw CancellationError() }
+        if let question = end.question { await service.noteShown(question) }
         return end
     }
 
@@ -64,7 +67,7 @@ struct RunAnswer {
             self.needsCancel = false
             guard self.asksInProse else { throw .inputRequired(run: self.run, prompt: data["prompt"]?.string) }
             let name = QuestionName(run: self.run, question: data["id"]?.text ?? "")
-            self.end = End(text: self.separator + name.message(asking: data))
+            self.end = End(text: self.separator + name.message(asking: data), question: name)
         case .completed:
             self.needsCancel = false
             self.end = self.end(of: data)
