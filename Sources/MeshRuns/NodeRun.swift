@@ -12,8 +12,8 @@ package protocol NodeRun: Sendable {
     /// The messages of the session's last exchanges before this run.
     func conversation(lastExchanges count: Int) async throws -> RawJSON
     func remember(_ message: RawJSON)
-    /// The session is deleted if no run enters it for `timeToLive` after this one.
-    func keepSession(for timeToLive: Duration?, withEpisodes: Bool) async throws
+    /// The session is deleted if no run enters it for `timeToLive` after this one. `shared` episodes outlast that.
+    func keepSession(for timeToLive: Duration?, withEpisodes: Bool, shared: Bool) async throws
     /// Of this run so far, and of the earlier runs of its session if they are wanted.
     func usage(withSession: Bool) async throws -> (run: Usage, session: Usage)
     /// The caller's key for a model provider, if it has sent one.

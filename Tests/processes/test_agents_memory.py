@@ -120,6 +120,14 @@ class Memory(MemoryCase):
         wait_until("its episodes end", lambda: not self.get(f"/v1/memory/{agent}/episodic?session=s")["episodes"])
         wait_until("the agent's log has none", lambda: not self.get(f"/v1/memory/{agent}/episodic")["episodes"])
 
+    def test_episodes_for_all_sessions_outlast_an_expired_one(self):
+        model = self.model(["Noted."])
+        agent = self.agent(model, memory={"conversational": {"ttl": "300ms"}, "episodic": {"scope": "agent"}})
+        self.ask(agent, "first", session="s")
+        wait_until("its own copy ends", lambda: not self.get(f"/v1/memory/{agent}/episodic?session=s")["episodes"])
+        self.ask(agent, "second", session="t")
+        self.assertIn("completed: first", model.requests[1].contents("system")[0])
+
     def test_episodes_are_recalled_and_can_be_queried(self):
         model = self.model(["one"], [Status(400, "no")], ["three"])
         agent = self.agent(model, memory={"episodic": {}})

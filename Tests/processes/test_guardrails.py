@@ -134,7 +134,8 @@ class Supplied(AgentCase):
         model = self.model([whole[start : start + 7] for start in range(0, len(whole), 7)])
         run = self.ask(self.agent(model, guardrails={"output": [PII]}))
         streamed = "".join(event.data for event in self.events(run["id"]) if event.name == "chunk")
-        self.assertEqual((run["output"].splitlines(), streamed.splitlines()), (expected, expected))
+        lines = "\n".join(expected).splitlines()
+        self.assertEqual((run["output"].splitlines(), streamed.splitlines()), (lines, lines))
 
 
 class Warnings(AgentCase):

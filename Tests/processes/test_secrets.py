@@ -17,7 +17,7 @@ PASSWORD = "Pw-of-the-database-77"
 SECRETS = {
     "OTHER_MODEL_KEY": "zk-model-4f9a1c77e0b2",
     "OTHER_EMBEDDINGS": "zk-embed-90d1e6a3c5f8",
-    "OTHER_CLIENT": "zk-oauth-1b7e44c09a6d",
+    "OTHER_CLIENT": "topsecret",
     "OTHER_HOOK": 'zk-hook/"7c3e+1f0a',
     "OTHER_HEADER": "zk-header-5e82b0d4a917",
     "OTHER_DATABASE": f"postgres://app:{PASSWORD}@127.0.0.1:1/shop",
@@ -161,6 +161,24 @@ class Secrets(AgentCase):
             message = self.ask(self.agent(self.model(echo), **spec), status="failed")["error"]["message"]
             self.assertEqual(("HTTP 500" in message, token in message), (True, False), message)
 
+    def test_names_and_ids_in_urls_and_headers_are_no_secrets(self) -> None:
+        service = self.enterContext(Service(lambda request: f"{request.path} {request.headers['X-Tenant-Id']}"))
+        tenant = "550e8400-e29b-41d4-a716-446655440000"
+        fields = {"type": "webhook", "headers": {"X-Tenant-Id": tenant}, "parameters": {}}
+        for name, path in (
+            ("createCustomerInvoice", "/createCustomerInvoice"),
+            ("get_token_balance", "/get_token_balance"),
+            ("show", "/reset-password-request/109876543210987"),
+            ("show", "/databases/8a3f09c1d2e44b7f9c10ab52e6d7f301/query?project_id=shop-7f3a91c2"),
+        ):
+            with self.subTest(path):
+                result = self.use({"name": name, "url": service.url + path, **fields}, name)
+                self.assertEqual((path.partition("?")[0] in result, tenant in result), (True, True), result)
+                self.assertNotIn("[redacted]", self.shown)
+        # It looks generated, but the model must be able to call it.
+        name = "office365_lookup"
+        self.assertIn(tenant, self.use({"name": name, "url": f"{service.url}/{name}", **fields}, name))
+
     def test_servers_behind_such_urls_still_work(self) -> None:
         path = "/Zr8Kq31xWn56Tb90"
 
@@ -195,7 +213,10 @@ class Secrets(AgentCase):
 
     def test_prompts_and_traces_lose_a_secret_that_a_user_has_pasted(self) -> None:
         model = self.model(echo)
-        run = self.ask(self.agent(model), f"is {KEY} valid?")
+        agent = self.agent(model, memory={"episodic": {}})
+        run = self.ask(agent, f"is {KEY} valid?", session="s")
+        kept = [self.conversation(agent, "s")[0][1], self.get(f"/v1/memory/{agent}/episodic")["episodes"][0]["input"]]
+        self.assertEqual(kept, ["is [redacted] valid?"] * 2)
         self.assertEqual(model.requests[0].contents("user"), ["is [redacted] valid?"])
         self.assertEqual(run["output"], "re: is [redacted] valid?")
         wait_until(

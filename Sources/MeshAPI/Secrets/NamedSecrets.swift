@@ -21,10 +21,16 @@ package struct NamedSecrets: Sendable {
     package var values: Set<String> = []
     /// All variables that occur as `${NAME}`, secret or not.
     package private(set) var references: Set<String> = []
+    /// Of the definition's tools, agents and models.
+    private var names: [String] = []
 
     package init() {}
 
-    package init(in definition: JSONValue) { self.add(definition) }
+    package init(in definition: JSONValue) {
+        self.add(definition)
+        // A URL often ends in its tool's name, and a model cannot call a tool whose name is redacted.
+        self.values = self.values.filter { value in !self.names.contains { $0.contains(value) } }
+    }
 
     package mutating func formUnion(_ other: NamedSecrets) {
         self.variables.formUnion(other.variables)
@@ -53,7 +59,9 @@ package struct NamedSecrets: Sendable {
     }
 
     private mutating func add(_ text: String, field: String) {
-        if field.hasSuffix("_env"), Self.secretFields.contains(String(field.dropLast(4))) {
+        if ["agent", "model", "name"].contains(field) {
+            self.names.append(text)
+        } else if field.hasSuffix("_env"), Self.secretFields.contains(String(field.dropLast(4))) {
             self.variables.formUnion(text.hasPrefix("${") ? Self.references(in: text) : [text])
         } else if field.hasSuffix("_file"), Self.secretFields.contains(String(field.dropLast(5))) {
             self.files.insert(text)

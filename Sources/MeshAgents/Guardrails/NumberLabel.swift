@@ -28,11 +28,15 @@ enum NumberLabel {
         "bestell", "rechnung", "auftrag", "kundenn", "sendung", "artikel", "konton", "ordern", "orderid", "référence",
         "referen", "factuurn",
     ]
+    /// They label a number only with "number" or "#". Alone they are prose: "call me any time", "the customer is".
+    private static let weakOtherWords = set("customer time case part")
+    /// They label a number only with "me" or "at": "sales will reach", or the key "text".
+    private static let weakPhoneWords = set("reach ring text")
     /// They stand between a label and its number.
     private static let fillers = set(
         """
         number numbers no nr num nummer numero número numéro n nº номер code is are was were ist lautet est es è é
-        de di do del of and or und oder et ou y o e the with
+        de di do del of and or und oder et ou y o e the with status
         """)
     /// They do so only after a word for phones: "call me at", but not "about your order at".
     private static let phoneFillers = set("me us him her back at on to mich uns unter moi au al para op")
@@ -73,8 +77,12 @@ enum NumberLabel {
             let digits = gap.count(where: \.isNumber)
             let isList = digits >= 7 && gap.last(where: { $0 != " " })?.isNumber != true || digits >= 7 && later != ""
             if digits > 0, !isList { return .none }
-            if gap.contains(where: { "\n;!?".contains($0) || $0 == "," && !isList }) { return .none }
+            // A form may have the value below its label.
+            let breaks = gap.first == ":" && gap.count(where: \.isNewline) == 1 ? ";!?" : "\n;!?"
+            if gap.contains(where: { breaks.contains($0) || $0 == "," && !isList }) { return .none }
             if gap.contains("."), !isAbbreviation, !isList || gap.contains(". ") { return .none }
+            if self.weakPhoneWords.contains(word), !isPhoneOnly { return .none }
+            if self.weakOtherWords.contains(word), !later.hasPrefix("n"), !gap.contains("#") { return .none }
             let label = self.label(of: word)
             if label != .none { return label == .other && isPhoneOnly ? .none : label }
             if self.possessives.contains(word), later.hasPrefix("n") || later == "номер" { return .phone }

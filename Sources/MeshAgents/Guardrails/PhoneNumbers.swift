@@ -150,7 +150,9 @@ struct PhoneNumbers {
             let isDecimal = separators == ["."] && sizes[1] < 8
             return 8...15 ~= count && !isDecimal
         }
-        guard label != .other, 7...17 ~= count else { return false }
+        // No order or account is written like "(415) 555-2671".
+        let hasAreaCode = groups[0].separator == "(" && separators.first?.contains(")") == true
+        guard label != .other || hasAreaCode && sizes.count > 2, 7...17 ~= count else { return false }
         // Dots beside spaces are decimals or times, and a dash between spaces is mostly a range.
         let hasDots = separators.contains(".")
         guard !hasDots || sizes.count > 2 && separators.dropFirst().allSatisfy({ $0 == "." }) else {
@@ -160,9 +162,7 @@ struct PhoneNumbers {
         if separators == [".", ".", "."], groups.allSatisfy({ Int($0.digits) ?? 256 < 256 }) { return false }
         if digits.hasPrefix("00") { return sizes.count > 1 && 11...15 ~= count && !digits.hasPrefix("000") }
         if digits.hasPrefix("0") { return Self.hasTrunkShape(digits, sizes, separators) }
-        if groups[0].separator == "(", separators.first?.contains(")") == true {
-            return 2...3 ~= sizes[0] && 9...11 ~= count
-        }
+        if hasAreaCode { return 2...3 ~= sizes[0] && 9...11 ~= count }
         return Self.hasLocalShape(groups, separators)
     }
 

@@ -15,7 +15,7 @@ struct AgentMemory: Sendable {
     let environment: ToolEnvironment
 
     func around(_ run: RunContext, _ pattern: () async throws -> JSONValue) async throws -> JSONValue {
-        let question = run.input["query"]?.string ?? run.input.text
+        let question = Secrets.redactor.redact(run.input["query"]?.string ?? run.input.text)
         let output: JSONValue
         do {
             try await self.prepareSession(in: run)
@@ -33,7 +33,9 @@ struct AgentMemory: Sendable {
     /// Not a step: repeating it changes nothing.
     private func prepareSession(in run: RunContext) async throws {
         let (ttl, episodes) = (self.spec.timeToLive, self.spec.episodic != nil)
-        if ttl != nil || episodes { try await run.host.node?.keepSession(for: ttl, withEpisodes: episodes) }
+        guard ttl != nil || episodes else { return }
+        try await run.host.node?.keepSession(
+            for: ttl, withEpisodes: episodes, shared: self.spec.episodic?.isPerSession == false)
     }
 
     // MARK: Recalling

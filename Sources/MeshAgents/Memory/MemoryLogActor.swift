@@ -13,7 +13,8 @@ struct MemoryLogActor: CommandActor {
         /// Replaces entries by `erased`.
         case erase(generation: String, indexes: [Int])
         /// Erases the entries whose member has this text, here and in the segments. Answers the segments' paths.
-        case forget(member: String, value: String, fromSegment: Int? = nil)
+        /// Segments that were full before `since` are left out.
+        case forget(member: String, value: String, since: UInt64? = nil, fromSegment: Int? = nil)
         /// Makes this the log of the end user with this key. `external` notes memories in an external store.
         case assign(user: String, external: Bool)
         /// Like `clear`, but the log stays its user's.
@@ -28,14 +29,24 @@ struct MemoryLogActor: CommandActor {
         var log = SegmentedLog()
         var user: String?
         var hasExternal: Bool?
+        /// When the last segments were begun. Earlier releases did not note it.
+        var begun: [UInt64]?
 
-        private enum CodingKeys: String, CodingKey { case generation, log, user, hasExternal }
+        private enum CodingKeys: String, CodingKey { case generation, log, user, hasExternal, begun }
+
+        /// The first segment that may have entries from this time or later.
+        fileprivate func firstSegment(since time: UInt64) -> Int {
+            let begun = self.begun ?? []
+            guard let last = begun.lastIndex(where: { $0 + MemoryLogActor.clockSkewMax < time }) else { return 0 }
+            return self.log.segmentCount - begun.count + last
+        }
     }
 
     static let erased = Array("null".utf8)
     /// Within the number of messages that a turn may send.
     static let erasuresMax = 200
     private static let key = "log"
+    private static let clockSkewMax: UInt64 = 3_600_000
 
     func handle(_ command: Command, in turn: inout ActorTurn) throws(MeshError) {
         var record = try turn.load(Self.key) ?? Record()
@@ -45,7 +56,9 @@ struct MemoryLogActor: CommandActor {
         case .append(let generation):
             guard let entry = turn.entries.first else { return }
             if record.log.count == 0 { record.generation = generation }
+            let segments = record.log.segmentCount
             record.log.append(entry, in: &turn)
+            if record.log.segmentCount > segments { record.begun = (record.begun ?? []) + [turn.now] }
             turn.store(record, as: Self.key)
         case .erase(let generation, let indexes):
             guard generation == record.generation else { return }
@@ -56,9 +69,9 @@ struct MemoryLogActor: CommandActor {
                     turn.state[SegmentedLog.key(index)] = Self.erased
                 }
             }
-        case .forget(let member, let value, let first):
+        case .forget(let member, let value, let since, let first):
             if first == nil { SegmentedLog.forget(member, value, in: &turn) }
-            let rest = record.log.segmentPaths.dropFirst(max(0, first ?? 0))
+            let rest = record.log.segmentPaths.dropFirst(max(0, first ?? record.firstSegment(since: since ?? 0)))
             for segment in rest.prefix(Self.erasuresMax) {
                 turn.tell(segment, SegmentActor.Command.forget(member: member, value: value))
             }

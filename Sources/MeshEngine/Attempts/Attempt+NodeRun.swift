@@ -17,14 +17,15 @@ extension Attempt: NodeRun {
     }
 
     func remember(_ message: RawJSON) {
-        guard let message = try? JSON.decode(ChatMessage.self, from: message.bytes) else { return }
-        self.state.withLock { $0.exchange.messages.append(message) }
+        guard var message = try? JSON.decode(ChatMessage.self, from: message.bytes) else { return }
+        message.content = Secrets.redactor.redact(message.content)
+        self.state.withLock { [message] in $0.exchange.messages.append(message) }
     }
 
-    func keepSession(for timeToLive: Duration?, withEpisodes: Bool) async throws {
+    func keepSession(for timeToLive: Duration?, withEpisodes: Bool, shared: Bool) async throws {
         guard let path = self.sessionPath else { return }
         let command = GateActor.Command.keep(
-            run: self.id, milliseconds: timeToLive?.timerMilliseconds, episodes: withEpisodes)
+            run: self.id, milliseconds: timeToLive?.timerMilliseconds, episodes: withEpisodes, shared: shared)
         // A canceled run still replays its steps, so this must not throw for a cancellation.
         _ = try await Task { try await self.actors.call(path, command, as: Bool.self).answer }.value
     }

@@ -93,5 +93,6 @@ extension AgentService {
 
 extension MeshError {
     static let sessionOfAnotherUser = MeshError(
-        .conflict, "the session belongs to another user", hint: "give each user sessions of their own")
+        .conflict, "the session belongs to another user",
+        hint: "give each user sessions of their own, or name no user in a conversation that people share")
 }

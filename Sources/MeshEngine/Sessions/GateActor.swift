@@ -27,7 +27,8 @@ struct GateActor: CommandActor {
         /// Answers the id of the shared files, which is the given one unless they have one.
         case openVolume(String)
         /// What the run's agent keeps. The session is deleted if no run enters for `milliseconds` after this one.
-        case keep(run: String, milliseconds: UInt64?, episodes: Bool)
+        /// Its `episodes` then leave the agent's log too, unless they are `shared` with other sessions.
+        case keep(run: String, milliseconds: UInt64?, episodes: Bool, shared: Bool? = nil)
         case expire
     }
 
@@ -48,11 +49,14 @@ struct GateActor: CommandActor {
         /// Of the runs that have left.
         var usage: Usage?
         var user: EndUser?
+        /// Since when it has episodes that expire with it. Nil if they outlast it in the agent's log.
+        var episodesSince: UInt64?
 
         var waitingCount: Int { self.waiting.count + (self.pages?.count ?? 0) + (self.lanes?.count ?? 0) }
 
         private enum CodingKeys: String, CodingKey {
             case capacity, running, waiting, returning, pages, lanes, timeToLive, hasEpisodes, conversation, usage, user
+            case episodesSince
         }
     }
 
@@ -145,24 +149,26 @@ struct GateActor: CommandActor {
             gate.running.removeAll { $0 == run }
             if gate.waiting.prefix(gate.returning ?? 0).contains(run) { gate.returning? -= 1 }
             gate.waiting.removeAll { $0 == run }
-        case .keep(let run, let milliseconds, let episodes):
+        case .keep(let run, let milliseconds, let episodes, let shared):
             guard gate.running.contains(run) else { return }
             gate.timeToLive = milliseconds
-            if episodes { gate.hasEpisodes = true }
+            guard episodes else { break }
+            if shared != false {
+                gate.episodesSince = nil
+            } else if gate.hasEpisodes != true {
+                gate.episodesSince = turn.now
+            }
+            gate.hasEpisodes = true
         case .expire:
-            if gate.running.isEmpty, gate.timeToLive != nil { try self.handle(.clear, in: &turn) }
-            return
+            guard gate.running.isEmpty, gate.timeToLive != nil else { return }
+            return try self.clear(gate, sharedEpisodes: gate.episodesSince != nil, in: &turn)
         case .clear:
             if let run = gate.running.first {
                 throw MeshError(
                     .conflict, "run \(run) of this session has not ended",
                     hint: "wait for it, or cancel it: 'meshnode runs cancel \(run)'")
             }
-            gate.conversation.removeSegments(in: &turn)
-            try FileTable.load(turn).release(in: &turn)
-            if gate.hasEpisodes == true { self.removeEpisodes(of: gate, in: &turn) }
-            turn.reply(gate.conversation.count > 0)
-            return Self.remove(gate, in: &turn)
+            return try self.clear(gate, sharedEpisodes: true, in: &turn)
         }
         self.admit(&gate, in: &turn)
         if gate.running.isEmpty, let milliseconds = gate.timeToLive {
@@ -186,13 +192,18 @@ struct GateActor: CommandActor {
         turn.removeState()
     }
 
-    /// Logs of episodes have the same commands.
-    private func removeEpisodes(of gate: Record, in turn: inout ActorTurn) {
-        turn.tell(SystemPath.episodes(ofSession: turn.path), Command.clear)
-        guard self.mayUsePages(), let session = SessionPath(turn.path) else { return }
-        for log in session.sharedEpisodes(of: gate.user) {
-            turn.tell(log, SegmentActor.Command.forget(member: "session", value: session.name))
+    /// With `sharedEpisodes`, the logs of the agent and the user lose the session's episodes too.
+    private func clear(_ gate: Record, sharedEpisodes: Bool, in turn: inout ActorTurn) throws(MeshError) {
+        gate.conversation.removeSegments(in: &turn)
+        try FileTable.load(turn).release(in: &turn)
+        // Logs of episodes have the same commands.
+        if gate.hasEpisodes == true { turn.tell(SystemPath.episodes(ofSession: turn.path), Command.clear) }
+        if gate.hasEpisodes == true, sharedEpisodes, self.mayUsePages(), let session = SessionPath(turn.path) {
+            let command = SegmentActor.Command.forget(member: "session", value: session.name, since: gate.episodesSince)
+            for log in session.sharedEpisodes(of: gate.user) { turn.tell(log, command) }
         }
+        turn.reply(gate.conversation.count > 0)
+        Self.remove(gate, in: &turn)
     }
 
     private func addToLane(_ run: String, rank: GateLanes.Rank, of gate: inout Record, in turn: inout ActorTurn) -> Bool

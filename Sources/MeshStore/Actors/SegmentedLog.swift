@@ -48,6 +48,8 @@ package struct SegmentedLog: Codable, Hashable {
         self.segments.last { $0 <= index }.map { SystemPath.segment(self.name, String($0)) }
     }
 
+    package var segmentCount: Int { self.segments.count }
+
     package var segmentPaths: [ActorPath] { self.segments.map { SystemPath.segment(self.name, String($0)) } }
 
     /// The owner removes its own entries with the rest of its state.
@@ -85,7 +87,8 @@ package struct SegmentActor: CommandActor {
     package enum Command: Codable {
         case put(index: Int, blob: Blob?, attached: Blob? = nil)
         case read(from: Int?)
-        case forget(member: String, value: String)
+        /// `since` tells a log's owner that no such entry is older.
+        case forget(member: String, value: String, since: UInt64? = nil)
         case remove
     }
 
@@ -98,7 +101,7 @@ package struct SegmentActor: CommandActor {
             turn.own(blob)
             turn.own(attached)
         case .read(let index): turn.reply(true, entries: SegmentedLog.page(from: index, in: turn.state))
-        case .forget(let member, let value):
+        case .forget(let member, let value, _):
             SegmentedLog.forget(member, value, in: &turn)
             turn.reply(true)
         case .remove: turn.removeState()
