@@ -4,6 +4,7 @@ package import MeshAPI
 package protocol NodeRun: Sendable {
     /// The caller that started the run or its root. Sessions of different owners may have the same name.
     var owner: String? { get }
+    var isChild: Bool { get }
     /// The run was canceled or has timed out. An attempt that merely ends is not stopping.
     var isStopping: Bool { get }
     /// The messages that the run will add to its session.

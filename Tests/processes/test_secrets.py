@@ -216,7 +216,7 @@ class Secrets(AgentCase):
         agent = self.agent(model, memory={"episodic": {}})
         run = self.ask(agent, f"is {KEY} valid?", session="s")
         kept = [self.conversation(agent, "s")[0][1], self.get(f"/v1/memory/{agent}/episodic")["episodes"][0]["input"]]
-        self.assertEqual(kept, ["is [redacted] valid?"] * 2)
+        self.assertEqual([run["input"], *kept], ["is [redacted] valid?"] * 3)
         self.assertEqual(model.requests[0].contents("user"), ["is [redacted] valid?"])
         self.assertEqual(run["output"], "re: is [redacted] valid?")
         wait_until(

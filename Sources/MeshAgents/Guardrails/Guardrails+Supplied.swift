@@ -65,7 +65,7 @@ extension Guardrails {
     /// context as it was sent.
     func prompt(in run: RunContext, _ render: (RunContext) throws -> String) async throws -> String {
         let original = try render(run)
-        let context = run.variables.filter { !["_conversation", "_request"].contains($0.key) }
+        let context = run.variables.filter { !["_conversation", "_request", "_response"].contains($0.key) }
         guard !self.inputRules.isEmpty, !context.isEmpty, !original.isEmpty else { return original }
         // The mesh writes `channel`, and its sender is often a phone number.
         let shown = JSONValue.object(context.filter { $0.key != "channel" }).texts.filter {

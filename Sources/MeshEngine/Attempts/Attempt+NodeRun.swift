@@ -4,6 +4,7 @@ public import MeshModels
 internal import Synchronization
 
 extension Attempt: NodeRun {
+    var isChild: Bool { self.record.parent != nil }
     var owner: String? { self.record.owner }
     var remembered: RawJSON { RawJSON(encoding: self.state.withLock { $0.exchange.messages }) }
 

@@ -96,7 +96,7 @@ public struct RunHistory: Sendable {
         let steps = self.orderedSteps.map(self.view)
         var view = RunView(
             id: self.id, agent: self.record.agent, session: self.record.session, owner: self.record.owner,
-            status: self.status, input: self.input, output: self.output,
+            status: self.status, input: Secrets.lastRedactor.redact(self.input), output: self.output,
             error: self.end?.error, usage: steps.reduce(Usage()) { $0 + $1.usage }, attempts: self.attempt?.number ?? 0,
             parent: self.record.parent?.run, question: self.questions.first, questions: self.questions, steps: steps,
             created: wallTime(self.record.created),
