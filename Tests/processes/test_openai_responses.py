@@ -213,6 +213,7 @@ class Responses(ChatCase):
             ("no response 'resp_1'", {"previous_response_id": "resp_1"}),
             ("'input' must be", {"input": 7}),
             ("role user", {"input": []}),
+            (r"input\[0\].role", {"input": [{"content": "hi"}]}),
             (r"input\[0\].type", {"input": [{"type": "computer_call"}]}),
             ("fetches no URLs", {"input": [user([{"type": "input_image", "image_url": "http://127.0.0.1/a.png"}])]}),
             (r"'tools\[1\]' needs a unique name", {"tools": TOOLS * 2}),

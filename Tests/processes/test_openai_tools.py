@@ -122,6 +122,14 @@ class Completions(ChatCase):
         self.assertEqual(self.say(agent, messages, tools=TOOLS).choices[0].message.content, "re: rain")
         self.assertEqual((offered(child.requests[0]), len(model.requests)), ([], 4))
 
+    def test_a_context_cannot_give_tools_to_a_child(self):
+        model = self.model(["child"])
+        child = self.agent(model)
+        parent = self.agent(self.model([Call("delegate", {"query": "x"})], echo), tools=[agent_tool(child)])
+        request = {"agent": child, "tools": [{**WEATHER, "strict": False}], "turn": 0}
+        self.ask(parent, context={"_request": {**request, "requires_call": False, "parallel_calls": True}})
+        self.assertEqual(offered(model.requests[0]), [])
+
     def test_guardrails_cover_the_arguments_the_results_and_the_descriptions(self):
         rules = [{"type": "pii_detection", "action": "redact"}]
         model = self.model([Call("weather", {"city": "ann@example.com"})], ["Done."])

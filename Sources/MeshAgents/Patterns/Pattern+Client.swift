@@ -4,9 +4,10 @@ internal import MeshModels
 
 // The tools and the format of a `ClientRequest`.
 extension Pattern {
-    /// The pattern as the run's caller has asked for it.
+    /// The pattern as the run's caller has asked for it. A child's caller is its parent, whatever its context says.
     func serving(_ run: RunContext) -> Pattern {
-        guard let client = ClientRequest(in: run.variables), client.agent == run.agent else { return self }
+        guard let client = ClientRequest(in: run.variables), client.agent == run.agent, run.host.node?.isChild != true
+        else { return self }
         var pattern = self
         pattern.client = client
         pattern.toolbox.tools.removeAll { client.has($0.name) }

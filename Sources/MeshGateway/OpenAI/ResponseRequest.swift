@@ -150,11 +150,11 @@ struct ResponseRequest: Sendable {
         var (messages, references) = ([ChatMessage](), 0)
         for (index, var item) in items.enumerated() {
             let (place, isLast) = ("input[\(index)]", index == items.count - 1)
-            if item["role"] == nil, item["type"] ?? "item_reference" == "item_reference",
+            if item["role"] == nil, item["type"] ?? "item_reference" == "item_reference", let id = item["id"]?.string,
                 references < Self.referencesMax
             {
                 references += 1
-                item = try await self.item(item["id"]?.string ?? "", at: place)
+                item = try await self.item(id, at: place)
             }
             switch item["type"]?.string ?? "message" {
             case "message": messages.append(try ChatMessage(item, at: place, isLast: isLast))
