@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import functools
-from collections.abc import AsyncGenerator
+from collections.abc import AsyncGenerator, Awaitable, Callable
 from typing import Any
 
 from .._network._http import ServerEvent
@@ -20,10 +20,14 @@ class Listening(Client):
         """The subscriptions and watches that the node has not confirmed yet."""
         return set()
 
-    async def _listen(self, path: str, **query: Any) -> AsyncGenerator[ServerEvent]:
+    async def _listen(
+        self, path: str, first: Callable[[], Awaitable[None]] | None = None, /, **query: Any
+    ) -> AsyncGenerator[ServerEvent]:
         opened = asyncio.get_running_loop().create_future()
         self._opening.add(opened)
         try:
+            if first is not None:
+                await first()
             async with contextlib.aclosing(self._transport.events(path, query=query)) as events:
                 async for event in events:
                     if event.name == "ready" and not opened.done():

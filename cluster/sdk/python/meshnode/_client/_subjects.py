@@ -9,7 +9,7 @@ from collections.abc import AsyncGenerator
 from dataclasses import dataclass, field
 from typing import Any, Generic, TypeVar
 
-from .._errors import MeshError, MeshTimeout, from_wire
+from .._errors import ConnectionDenied, MeshError, MeshTimeout, from_wire
 from .._network._http import segment
 from .._values import _json
 from ._entries import content_of
@@ -18,6 +18,8 @@ from ._listening import Listening
 T = TypeVar("T")
 END = {"X-Mesh-Stream-End": "true"}
 FAILED = {"X-Mesh-Status": "error"}
+LOGS_WANTED = "mesh.observe.wanted"
+"""Workers publish no log events while no key begins like this, since older subscribers of `mesh.>` expect none."""
 log = logging.getLogger("meshnode")
 
 
@@ -37,7 +39,13 @@ def events_subject(agent: str) -> str:
 async def receive(mesh: Listening, subject: str, group: str | None) -> AsyncGenerator[MeshMessage[bytes]]:
     if not subject:
         raise ValueError("the subject is empty")
-    async with contextlib.aclosing(mesh._listen(f"/v1/subjects/{segment(subject)}", group=group)) as events:
+
+    async def ask_for_logs() -> None:
+        with contextlib.suppress(ConnectionDenied):  # A key that may only read gets the events that others asked for.
+            await mesh._transport.request("PUT", f"/v1/kv/{LOGS_WANTED}", b"{}")
+
+    first = ask_for_logs if subject.startswith("mesh.logs.") else None
+    async with contextlib.aclosing(mesh._listen(f"/v1/subjects/{segment(subject)}", first, group=group)) as events:
         async for event in events:
             if event.name == "message":
                 yield MeshMessage(event.data["subject"], event.data["headers"], content_of(event.data))

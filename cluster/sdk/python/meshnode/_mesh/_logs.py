@@ -19,6 +19,7 @@ _QUEUED_MAX = 10_000
 _MESSAGE_MAX = 4000
 _REQUEST_SECONDS = 5
 _FLUSH_SECONDS = 1
+_PAUSE_SECONDS = 0.2
 
 
 class LogPublisher:
@@ -45,8 +46,14 @@ class LogPublisher:
     async def _publish(self) -> None:
         try:
             while self._queue:
-                if not self._observe._is_fresh:
+                if not self._observe._is_fresh or not self._observe._levels:
+                    known = len(self._queue)
                     await self._observe._refresh()
+                    if not self._observe._levels:  # Nobody has asked for events.
+                        for _ in range(known):
+                            self._queue.popleft()
+                        await asyncio.sleep(_PAUSE_SECONDS if len(self._queue) > 10 else 0)
+                        continue
                 time, level, agent, name, run, message, data = self._queue.popleft()
                 if self._observe._allows(agent, level):
                     fields = {"level": level, "agent": agent, "event": name, "request_id": run, "message": message}
