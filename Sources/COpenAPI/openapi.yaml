@@ -2270,6 +2270,21 @@ paths:
       parameters: [{$ref: '#/components/parameters/A2AVersion'}]
       requestBody: {required: true, content: {application/json: {schema: {type: object}}}}
       responses: {'200': {description: OK, content: {text/event-stream: {}}}, default: *a2a}
+  /a2a/{name}/v1/tasks:
+    parameters: [{$ref: '#/components/parameters/Name'}]
+    get:
+      operationId: listTasks03
+      tags: [A2A]
+      summary: List the latest tasks in A2A 0.3, which has no further pages.
+      parameters:
+        - {name: contextId, in: query, schema: {type: string}}
+        - {name: status, in: query, schema: {type: string}}
+        - {name: statusTimestampAfter, in: query, schema: {type: string}}
+        - {name: includeArtifacts, in: query, schema: {type: boolean}}
+        - {name: pageSize, in: query, schema: {type: integer, minimum: 1, maximum: 100}}
+        - {name: historyLength, in: query, schema: {type: integer, minimum: 0}}
+        - {$ref: '#/components/parameters/A2AVersion'}
+      responses: {'200': {description: OK, content: {application/json: {schema: {type: array, items: {type: object}}}}}, default: *a2a}
   /a2a/{name}/v1/tasks/{id}:
     parameters: [{$ref: '#/components/parameters/Name'}, {$ref: '#/components/parameters/Id'}]
     get:

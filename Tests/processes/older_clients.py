@@ -86,7 +86,7 @@ async def mcp(http: httpx.AsyncClient, url: str, approving: str, png: str) -> di
         result = await session.call_tool(name, {"input": "hello"}, progress_callback=on_progress)
         seen["text"], seen["progress"] = result.content[0].text, bool(progress)
         seen["asked again"] = ["invalid" in form for form in forms]
-        result = await session.call_tool("reflect", {"input": {"media_type": "image/png", "data": png}})
+        result = await session.call_tool("reflect", {"input": {"type": "image", "mimeType": "image/png", "data": png}})
         seen["image"] = [result.content[0].type, result.content[0].data]
         try:
             await session.call_tool("missing", {})

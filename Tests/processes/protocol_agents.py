@@ -24,7 +24,12 @@ async def describe(text: str, ctx: Context) -> dict[str, Any]:
 async def reverse(text: str, ctx: Context) -> Any:
     """Returns its text, and its files with their bytes reversed."""
     return [text] + [
-        {"name": file.name, "media_type": file.media_type, "data": base64.b64encode((await file.read())[::-1]).decode()}
+        {
+            "type": "file",
+            "name": file.name,
+            "media_type": file.media_type,
+            "data": base64.b64encode((await file.read())[::-1]).decode(),
+        }
         for file in ctx.files
     ]
 

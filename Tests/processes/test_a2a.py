@@ -117,7 +117,9 @@ class OfficialClient(ProtocolCase):
                 await a2a_send(client, a2a_message("perhaps", task_id=update.task_id))
             with self.assertRaisesRegex(errors.InvalidParamsError, "another context"):
                 await a2a_send(client, a2a_message("yes", task_id=update.task_id, context_id="other"))
-            events = await a2a_send(client, a2a_message("yes", task_id=update.task_id))
+            answer = a2a_message("yes", task_id=update.task_id)
+            answer.metadata.update({"question": "Only the message's own metadata names one."})
+            events = await a2a_send(client, answer)
         self.assertEqual((events[0].task.id, artifact_text(events)), (update.task_id, "re: shipped"))
 
     @asynchronous
@@ -268,6 +270,7 @@ class OfficialClient(ProtocolCase):
             with self.subTest(json.dumps(body, default=repr)[:80]):
                 self.assertEqual(self.post(path, body).json["error"]["code"], code)
         self.assertEqual(self.post(path, rpc("ListTasks"), {"A2A-Version": "2.0"}).json["error"]["code"], -32009)
+        self.assertEqual(self.post(path, b"hello", {"Content-Type": "text/plain"}).json["error"]["code"], -32005)
         self.assertEqual(self.post("/a2a/missing", rpc("SendMessage", {"message": TEXT})).status, 404)
         error = self.post(f"{path}/message:send", b"{").json["error"]
         self.assertEqual((error["code"], error["details"][0]["reason"]), (400, "INVALID_REQUEST"))

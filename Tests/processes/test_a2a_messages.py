@@ -40,7 +40,8 @@ def at_once(request):
 class PhotoHandler(http.server.BaseHTTPRequestHandler):
     def do_GET(self):
         self.server.paths.append(self.path)
-        self.send_response(200 if self.path.startswith("/a%20photo.png") else 404)
+        self.send_response({"/missing.png": 404, "/moved": 302}.get(self.path, 200))
+        self.send_header("Location", f"http://127.0.0.1:{self.server.server_port}/private")
         self.send_header("Content-Length", str(len(PNG)))
         self.end_headers()
         self.wfile.write(PNG)
@@ -71,11 +72,11 @@ class Messages(ProtocolCase):
         link = task.history[0].parts[1].url.removeprefix(self.node.addresses["http"])
         self.assertTrue(self.node.request("GET", link).body == content)
 
-    @each_interface
-    async def test_a_model_gets_a_file_and_the_files_of_its_tools_are_artifacts(self, connect):
+    @asynchronous
+    async def test_a_model_gets_a_file_and_the_files_of_its_tools_are_artifacts(self):
         model = self.model([Call("screenshot", {})], ["Seen."])
         camera = {"name": "camera", "type": "mcp_stdio", "command": [sys.executable, document_support.__file__]}
-        async with connect(self.agent(model, tools=[camera])) as client:
+        async with a2a_client(self.node, self.agent(model, tools=[camera])) as client:
             events = await a2a_send(client, with_parts("What is this?", PHOTO))
             task = await client.get_task(types.GetTaskRequest(id=events[0].task.id))
         self.assertIn(PNG_URL, json.dumps(model.requests[0].body))
@@ -95,24 +96,29 @@ class Messages(ProtocolCase):
                 part = types.Part(url=f"http://{host}:{server.server_port}/{path}")
                 return (await a2a_send(client, with_parts("", part)))[0].task.artifacts[0].parts[1]
 
-            with self.assertRaisesRegex(errors.InvalidParamsError, r"parts\[1\].*--file-host"):
-                await fetch("127.0.0.1", "a%20photo.png")
-            self.assertEqual(server.paths, [])
+            for place in ("127.0.0.1", "private"), ("localhost", "moved"):
+                with self.assertRaisesRegex(errors.InvalidParamsError, r"parts\[1\].*--file-host"):
+                    await fetch(*place)
+            self.assertEqual(server.paths, ["/moved"])
             file = await fetch("localhost", "a%20photo.png?v=1")
             self.assertEqual((file.filename, file.media_type, file.raw), ("a photo.png", "image/png", PNG[::-1]))
             with self.assertRaisesRegex(errors.InvalidParamsError, "HTTP 404"):
                 await fetch("localhost", "missing.png")
 
-    def test_only_values_in_the_form_of_a_file_become_files(self):
+    def test_an_output_stays_data_unless_it_declares_a_file_or_a_message(self):
         image = {"name": "a.png", "media_type": "image/png", "data": base64.urlsafe_b64encode(PNG).decode()}
         raw = {"filename": "a.png", "mediaType": "image/png", "raw": base64.b64encode(PNG).decode()}
         link = {"name": "b.txt", "media_type": "text/plain", "url": "https://files.example/b"}
         others = [{"name": "a", "data": "AAAA"}, {**image, "data": "?"}, {**image, "pages": 1}]
+        declared, message = {"type": "file", **image}, {"role": "agent", "parts": [{"text": "Hi"}]}
         for output, parts in [
-            (image, [raw]),
-            (link, [{"filename": "b.txt", "mediaType": "text/plain", "url": link["url"]}]),
-            ({"chart": image}, [{"data": {"chart": {"name": "a.png", "media_type": "image/png"}}}, raw]),
+            (declared, [raw]),
+            ({"type": "file", **link}, [{"filename": "b.txt", "mediaType": "text/plain", "url": link["url"]}]),
+            ({"a": declared}, [{"data": {"a": {"type": "file", "name": "a.png", "media_type": "image/png"}}}, raw]),
+            (image, [{"data": image}, raw]),
+            ([{"a": image}], [{"data": [{"a": image}]}, raw]),
             (others, [{"data": others}]),
+            (message, [{"data": message}]),
         ]:
             task = self.send("reflect", {"parts": [{"data": output}]})["task"]
             self.assertEqual(task["artifacts"][0]["parts"], parts)
@@ -124,6 +130,7 @@ class Messages(ProtocolCase):
             ("reverse", {"raw": "AAAA", "mediaType": "application/x-unheard-of"}, -32005),
             (agent, {"raw": "not base64!"}, -32602),
             (agent, {"raw": 5}, -32602),
+            (agent, {"text": "both", "data": {}}, -32602),
             (agent, {"raw": "AAAA", "text": "both"}, -32602),
             (agent, {"kind": "file", "file": {"name": "a.txt"}}, -32602),
             (agent, {"url": "ftp://localhost/a.txt"}, -32602),
@@ -230,7 +237,7 @@ class Messages(ProtocolCase):
             self.assertEqual((get_message_text(reply), reply.context_id, reply.task_id), ("Hello, Ann", "chat", ""))
             self.assertEqual(reply.role, types.Role.ROLE_AGENT)
         async with connect("reflect", streaming=False) as client:
-            (event,) = await a2a_send(client, a2a_message({"role": "agent", "parts": [{"text": "Hi"}]}))
+            (event,) = await a2a_send(client, a2a_message({"type": "message", "parts": [{"text": "Hi"}]}))
         self.assertEqual(get_message_text(event.message), "Hi")
 
     def test_fields_have_both_names_of_protojson(self):
@@ -247,9 +254,19 @@ class Messages(ProtocolCase):
 
     def test_http_json_of_0_3_has_the_bytes_of_a_file_once_for_other_clients(self):
         file = {"file": {"file_with_bytes": base64.b64encode(b"text").decode(), "name": "a.txt"}}
-        body = {"request": {"message_id": "m", "role": "ROLE_USER", "content": [file]}}
+        body = {"request": {"message_id": "m", "context_id": "old", "role": "ROLE_USER", "content": [file]}}
         task = self.request("POST", "/a2a/reverse/v1/message:send", body)["task"]
         self.assertEqual(base64.b64decode(task["artifacts"][0]["parts"][1]["file"]["fileWithBytes"]), b"txet")
+        self.assertEqual(self.get("/a2a/reverse/v1/tasks?contextId=old&includeArtifacts=true")[0]["id"], task["id"])
+
+    def test_the_files_of_a_remote_agent_reach_the_model(self):
+        url, key = f"{self.node.addresses['http']}/a2a/reflect", str(self.node.data / "admin.token")
+        tool = {"name": "remote", "type": "a2a", "url": url, "api_key_file": key, "parameters": {"type": "object"}}
+        file = {"type": "file", "name": "a.png", "media_type": "image/png", "data": base64.b64encode(PNG).decode()}
+        model = self.model([Call("remote", file)], ["Seen."])
+        run = self.ask(self.agent(model, tools=[tool]))
+        self.assertEqual([(each["name"], each["size"]) for each in run["files"]], [("a.png", len(PNG))])
+        self.assertIn(PNG_URL, json.dumps(model.requests[1].body))
 
 
 if __name__ == "__main__":

@@ -62,6 +62,7 @@ TABLE = {
         GET,POST /a2a/{name}/tasks/{id}:subscribe
         GET /a2a/{name}/extendedAgentCard
         GET /a2a/{name}/v1/card
+        GET /a2a/{name}/v1/tasks
         GET /a2a/{name}/v1/tasks/{id}
         GET,POST /a2a/{name}/v1/tasks/{id}:subscribe
         GET /v1/responses/{id}
@@ -355,6 +356,8 @@ class RouteTable(AccessCase):
                         self.assertEqual(response.json["error"]["code"], -32001)
                     elif path == "/a2a/{name}/tasks":
                         self.assertEqual(response.json["tasks"], [])
+                    elif path == "/a2a/{name}/v1/tasks":
+                        self.assertEqual(response.json, [])
                     elif "{id}" in path or "{name}" in path or path in bodies.keys() - BODIES.keys():
                         # A request without its body or its WebSocket headers fails before it looks for the name.
                         is_complete = path in bodies or (body is None and "/ws/" not in path)

@@ -126,13 +126,15 @@ class OfficialClient(ProtocolCase):
         self.wait_hang_up(model.requests[1])
 
     @each_version("http", "stdio")
-    async def test_questions_are_elicited_as_forms(self, connect):
-        callback = person({"city": "Oslo"}, {"answer": "[1, 2]"})
+    async def test_questions_are_elicited_as_forms_until_the_answer_is_valid(self, connect):
+        callback = person({"city": "Oslo"}, {"answer": 5}, {}, {"answer": "[1, 2]"})
         async with connect(elicitation_callback=callback) as client:
             self.assertEqual((await client.call_tool("interview")).content[0].text, "Oslo 3")
+        self.assertIn("the answer is invalid", callback.asked[2].message)
+        self.assertIn("lacks 'answer'", callback.asked[3].message)
         fields = [
             {name: field["type"] for name, field in form.requested_schema["properties"].items()}
-            for form in callback.asked
+            for form in callback.asked[:2]
         ]
         self.assertEqual(fields, [{"city": "string", "floor": "integer"}, {"answer": "string"}])
 
@@ -142,14 +144,6 @@ class OfficialClient(ProtocolCase):
         async with connect(elicitation_callback=person({"answer": True}, "decline", "cancel")) as client:
             for text in ["re: shipped", "rejected the call", "was canceled"]:
                 self.assertIn(text, (await client.call_tool(agent, HELLO)).content[0].text)
-
-    @each_version("http", "stdio")
-    async def test_an_invalid_answer_is_asked_again(self, connect):
-        callback = person({"answer": 5}, {}, {"answer": True})
-        async with connect(elicitation_callback=callback) as client:
-            self.assertEqual((await client.call_tool(self.approving_agent(), HELLO)).content[0].text, "re: shipped")
-        self.assertIn("the answer is invalid", callback.asked[1].message)
-        self.assertIn("lacks 'answer'", callback.asked[2].message)
 
     @asynchronous
     async def test_a_client_that_cannot_answer_leaves_the_run_open(self):
@@ -216,15 +210,20 @@ class OfficialClient(ProtocolCase):
     @each_version("http")
     async def test_files_of_the_output_and_images_of_tools_are_content(self, connect):
         data = base64.b64encode(PNG).decode()
-        files = [{"media_type": type, "data": data} for type in ("image/png", "audio/wav", "application/pdf")]
-        link = {"media_type": "text/plain", "url": "https://files.example/a"}
+        types = "image/png", "audio/wav", "application/pdf"
+        files = [{"type": "file", "media_type": type, "data": data} for type in types]
+        link = {"type": "file", "media_type": "text/plain", "url": "https://files.example/a"}
         camera = {"name": "camera", "type": "mcp_stdio", "command": [sys.executable, document_support.__file__]}
         agent = self.agent(self.model([Call("screenshot", {})], ["Seen."]), tools=[camera])
         async with connect() as client:
             content = (await client.call_tool("reflect", {"input": ["Here.", *files, link]})).content
+            value = {"media_type": "image/png", "data": data}
+            plain = await client.call_tool("reflect", {"input": value})
             text, image = (await client.call_tool(agent, HELLO, meta={"session_id": "s", "meshnode/user": "u"})).content
         self.assertEqual([each.type for each in content], ["text", "image", "audio", "resource", "resource_link"])
         self.assertEqual({content[1].data, content[2].data, content[3].resource.blob, image.data}, {data})
+        self.assertEqual((plain.structured_content, json.loads(plain.content[0].text)), (value, value))
+        self.assertEqual(plain.content[1].data, data)
         self.assertEqual((text.text, image.mime_type), ("Seen.", "image/png"))
         self.runs(f"agent={agent}&session=s&user=u", 1)
 
@@ -243,9 +242,27 @@ class OfficialClient(ProtocolCase):
         start = self.post("/mcp", rpc("initialize", {"protocolVersion": "2024-11-05"}))
         self.assertEqual(start.json["result"]["protocolVersion"], "2024-11-05")
         files = [{"media_type": "audio/wav", "data": "AAAA"}, {"media_type": "text/plain", "url": "https://a.example"}]
-        call = rpc("tools/call", {"name": "reflect", "arguments": {"input": files}})
+        call = rpc(
+            "tools/call", {"name": "reflect", "arguments": {"input": [{"type": "file", **each} for each in files]}}
+        )
         result = self.post("/mcp", call, {"Mcp-Session-Id": start.headers["Mcp-Session-Id"]}).json["result"]
         self.assertEqual([each["type"] for each in result["content"]], ["resource", "text"])
+
+    @asynchronous
+    async def test_arguments_are_compared_with_their_headers(self):
+        fields = {"zone": {"type": "string", "x-mcp-header": "Zone"}, "n": {"type": "integer", "x-mcp-header": "N"}}
+        agent = self.agent(self.model(echo), input_schema={"type": "object", "properties": fields})
+        headers = {"MCP-Protocol-Version": STATELESS, "Mcp-Method": "tools/call", "Mcp-Name": agent}
+        for arguments, mirrored, code in [
+            ({"zone": "é", "n": 7}, {"Mcp-Param-Zone": "=?base64?w6k=?=", "mcp-param-n": "7.0"}, None),
+            ({"zone": "a"}, {"Mcp-Param-Zone": "b"}, -32020),
+            ({}, {"Mcp-Param-Zone": "b"}, -32020),
+            ({"zone": "a"}, {}, -32020),
+        ]:
+            call = rpc("tools/call", {"_meta": META, "name": agent, "arguments": arguments})
+            self.assertEqual(self.post("/mcp", call, headers | mirrored).json.get("error", {}).get("code"), code)
+        async with self.connect(STATELESS, "stdio") as client:
+            self.assertFalse((await client.call_tool(agent, {"zone": "a"})).is_error)
 
     def session(self):
         response = self.post("/mcp", rpc("initialize", {"protocolVersion": "1999-01-01", "capabilities": {}}))

@@ -24,6 +24,16 @@ class Callers(AccessCase):
         public, missing = (self.fetch(None, "GET", card(name)).body for name in (agent, "missing"))
         self.assertEqual(public.replace(agent.encode(), b"missing"), missing)
 
+    def test_tasks_and_contexts_belong_to_their_caller(self):
+        owner, other, path = self.key(), self.key(), f"/a2a/{self.agent(self.model(echo))}"
+        message = {"messageId": "m", "contextId": "c", "role": "ROLE_USER", "parts": [{"text": "hello"}]}
+        task = self.fetch(owner, "POST", f"{path}/message:send", {"message": message}).json["task"]["id"]
+        params = {"id": task, "taskId": task, "url": "http://localhost", "message": {**message, "taskId": task}}
+        pushes = [f"{verb}TaskPushNotificationConfig" for verb in ("Create", "Get", "Delete")]
+        for method in "SendMessage", "GetTask", "CancelTask", "SubscribeToTask", *pushes:
+            self.assertEqual(self.fetch(other, "POST", path, rpc(method, params)).json["error"]["code"], -32001, method)
+        self.assertEqual(self.fetch(other, "GET", f"{path}/tasks?contextId=c").json["tasks"], [])
+
     def test_an_mcp_session_and_a_request_state_belong_to_their_caller(self):
         owner, other = self.key(), self.key("admin")
         start = self.fetch(owner, "POST", "/mcp", rpc("initialize", {"protocolVersion": "2025-11-25"}))

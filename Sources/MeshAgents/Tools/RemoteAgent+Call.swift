@@ -20,7 +20,9 @@ extension RemoteAgent {
                 suffix.isEmpty ? "tool" : "a2a", name: tool.name, key: key + suffix, input: arguments, once: once
             ) { step -> Reply in
                 do {
-                    return try await withTimeout(tool.timeout) { try await body(step.idempotencyKey) }
+                    return try await StepFindings.recording(step, in: run) {
+                        try await withTimeout(tool.timeout) { try await body(step.idempotencyKey) }
+                    }
                 } catch is TimedOut {
                     throw AgentError(
                         .toolTimeout, "\(self.subject) did not finish within \(tool.timeout)",
@@ -59,6 +61,12 @@ extension RemoteAgent {
         throw AgentError(
             .toolFailed,
             "the task of \(self.subject) is \(reply.state): \(excerpt(of: reply.text.utf8, hiding: nil))")
+    }
+
+    /// Those of a call's result, which any of its steps may have got.
+    static func files(ofCall key: String, in run: RunContext) -> [ChatFile] {
+        let later = (0...Self.questionsMax).flatMap { ["\(key)/wait/\($0)", "\(key)/answer/\($0)"] }
+        return ([key] + later).flatMap { run.files(ofStep: $0) }
     }
 
     /// Polls, since every agent supports that. A task may still show the question that was just answered.

@@ -1,6 +1,7 @@
 internal import AsyncHTTPClient
 internal import FoundationEssentials
 internal import MeshAPI
+internal import MeshCore
 internal import MeshDocuments
 internal import MeshModels
 internal import NIOCore
@@ -143,7 +144,8 @@ public struct RemoteAgent: Sendable {
         var interface = interface
         interface.url = Redactor(self.endpoint.url.credentials).redact(interface.url)
         guard json["parts"] == nil else {
-            return Reply(interface: interface, state: "completed", text: Self.text(of: [json]), status: "")
+            return Reply(
+                interface: interface, state: "completed", text: Self.text(of: [json], isResult: true), status: "")
         }
         guard let id = json["id"]?.string, let status = json["status"], let name = status["state"]?.string else {
             throw AgentError(.toolFailed, "\(self.subject) answered with neither a task nor a message")
@@ -153,18 +155,37 @@ public struct RemoteAgent: Sendable {
         let message = status["message"] ?? .null
         return Reply(
             interface: interface, task: id, context: json["contextId"]?.string, state: state,
-            text: Self.text(of: artifacts.isEmpty ? [message] : artifacts), schema: message["metadata"]?["schema"],
+            text: Self.text(of: artifacts.isEmpty ? [message] : artifacts, isResult: state == "completed"),
+            schema: message["metadata"]?["schema"],
             status: digest(status.canonical))
     }
 
-    /// The parts of an artifact may be the chunks of one text, so nothing goes between them.
-    private static func text(of containers: [JSONValue]) -> String {
+    /// The parts of an artifact may be the chunks of one text, so nothing goes between them. A file has its own line.
+    private static func text(of containers: [JSONValue], isResult: Bool) -> String {
         let texts = containers.map { container in
-            (container["parts"]?.array ?? []).map { part in
-                (part["text"] ?? part["data"] ?? part["url"] ?? part["file"]?["uri"])?.text ?? "[a file is left out]"
-            }.joined()
+            var (text, followsFile) = ("", false)
+            for part in container["parts"]?.array ?? [] {
+                let content = part["text"] ?? part["data"]
+                if !text.isEmpty, followsFile || content == nil { text += "\n" }
+                text += content?.text ?? Self.line(forFile: part["file"] ?? part, keeps: isResult)
+                followsFile = content == nil
+            }
+            return text
         }
         return ToolLimits.text(of: Array(texts.joined(separator: "\n\n").utf8))
+    }
+
+    /// If it `keeps` an inline file, that becomes a file of the current step.
+    private static func line(forFile file: JSONValue, keeps: Bool) -> String {
+        if let url = (file["url"] ?? file["uri"])?.string { return url }
+        guard keeps, let findings = StepFindings.current, let data = (file["raw"] ?? file["bytes"])?.string else {
+            return "[a file is left out]"
+        }
+        let name = (file["filename"] ?? file["name"])?.string.flatMap { $0.isEmpty ? nil : $0.clipped(to: 60) }
+        let type = (file["mediaType"] ?? file["mimeType"])?.string
+        do { return findings.add(try ChatFile(data: data, name: name, mediaType: type, stem: "file")) } catch {
+            return "[a file is left out: \(error.message)]"
+        }
     }
 
     private static func escaped(_ segment: String) -> String {

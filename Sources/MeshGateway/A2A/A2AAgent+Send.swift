@@ -1,6 +1,7 @@
 internal import MeshAPI
 internal import MeshAgents
 internal import MeshCore
+internal import MeshSupport
 
 // A message starts a task, answers its question, or joins it while it works.
 extension A2AAgent {
@@ -9,6 +10,8 @@ extension A2AAgent {
     private static let signalName = "message"
     /// How long code has to reach its first `receive` before a message is queued instead.
     private static let receiveWait = Duration.seconds(2)
+    /// For all files of a message.
+    private static let filesWait = Duration.seconds(60)
 
     func send(_ params: JSONValue, streams: Bool) async throws -> A2AReply {
         let options = try params.optionalObject("configuration") ?? [:]
@@ -85,7 +88,10 @@ extension A2AAgent {
         if !message.files.isEmpty {
             // Nothing is fetched for a request that would be refused.
             try self.service.check(start)
-            start.files = try await A2AFile.load(message.files, for: self.service.agent(self.name), using: self.service)
+            let late = RPCError(.invalidParams, "the message's files did not arrive within \(Self.filesWait)")
+            start.files = try await withTimeout(Self.filesWait, throwing: late) {
+                try await A2AFile.load(message.files, for: self.service.agent(self.name), using: self.service)
+            }
         }
         return try await self.service.start(start)
     }
@@ -102,7 +108,7 @@ extension A2AAgent {
                 .unsupportedOperation,
                 "task \(task.id) has ended as \(task.run.status.rawValue); send the message with only its contextId")
         }
-        if task.run.question != nil || message.metadata.member("question") != nil {
+        if task.run.question != nil || message.question != nil {
             try await self.answer(task.run, with: message)
         } else if try await self.service.note(Self.noteName(of: message, to: task.run)) != nil {
             return task.id
@@ -120,8 +126,7 @@ extension A2AAgent {
     }
 
     private func answer(_ run: RunView, with message: A2AMessage) async throws {
-        let named = try message.metadata.optionalString("question")
-        guard let question = run.questions.first(where: { $0.id == named ?? $0.id }) else {
+        guard let question = run.questions.first(where: { $0.id == message.question ?? $0.id }) else {
             throw RPCError(
                 run.questions.isEmpty ? .unsupportedOperation : .invalidParams,
                 "the question in 'metadata' is not open; get the task for its state")

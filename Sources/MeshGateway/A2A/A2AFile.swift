@@ -55,6 +55,8 @@ struct A2AFile: Sendable {
         guard files.count <= RunFile.countMax else {
             throw MeshError(.tooLarge, "a run takes at most \(RunFile.limits)")
         }
+        // Nothing is fetched for an agent that takes no files.
+        if Self.types(for: agent).isEmpty { try files.first?.check(files.first?.mediaType ?? "a file", for: agent) }
         var (loaded, room) = ([ChatFile](), RunFile.bytesMax)
         for part in files {
             let file: ChatFile

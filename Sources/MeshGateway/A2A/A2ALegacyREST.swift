@@ -36,7 +36,7 @@ struct A2ALegacyREST: Sendable {
     }
 
     private func rpcPart(_ part: JSONValue) -> JSONValue {
-        if let data = part["data"]?["data"] { return ["data": data] }
+        if let data = part["data"]?["data"] { return JSONValue(present: ["data": data, "metadata": part["metadata"]]) }
         guard var file = part["file"]?.object else { return part }
         (file["bytes"], file["uri"]) = (file["fileWithBytes"], file["fileWithUri"])
         if self.encodesBytesTwice, let bytes = file["bytes"]?.string.flatMap(Base64.decode),
@@ -44,7 +44,7 @@ struct A2ALegacyREST: Sendable {
         {
             file["bytes"] = .string(inner)
         }
-        return ["file": .object(file)]
+        return JSONValue(present: ["file": .object(file), "metadata": part["metadata"]])
     }
 
     // MARK: Responses
@@ -58,7 +58,8 @@ struct A2ALegacyREST: Sendable {
         case .listPush: return ["configs": .array((result.array ?? []).map(Self.configuration))]
         case .deletePush: return [:]
         case .get, .cancel: return self.proto(result)
-        case .list, .extendedCard: return result
+        case .list: return self.proto(result["tasks"] ?? [])
+        case .extendedCard: return result
         }
     }
 

@@ -11,6 +11,8 @@ struct A2AMessage: Sendable {
     let context: String?
     /// That of the request, and over it that of the message.
     let metadata: JSONValue
+    /// The question that it answers, if it names one.
+    let question: String?
     let files: [A2AFile]
     /// The texts and the data, in order.
     private let parts: [JSONValue]
@@ -27,6 +29,7 @@ struct A2AMessage: Sendable {
         (self.task, self.context) = (try json.optionalString("taskId"), try json.optionalString("contextId"))
         let (outer, own) = (try params.optionalObject("metadata"), try json.optionalObject("metadata"))
         self.metadata = .object((outer?.object ?? [:]).merging(own?.object ?? [:]) { $1 })
+        self.question = try own?.optionalString("question")
         guard let role = json["role"], ["ROLE_USER", "user", 1].contains(role) else {
             throw RPCError(.invalidParams, "the message's 'role' must be ROLE_USER, or 'user' in A2A 0.3")
         }
@@ -38,6 +41,9 @@ struct A2AMessage: Sendable {
             if let file = try A2AFile(part, at: index) {
                 files.append(file)
             } else if let text = part["text"]?.string {
+                guard part.member("data") == nil else {
+                    throw RPCError(.invalidParams, "parts[\(index)] has both 'text' and 'data'; make them two parts")
+                }
                 contents.append(.string(text))
                 texts.append(text)
             } else if let value = part["data"] {

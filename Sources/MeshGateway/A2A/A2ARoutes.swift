@@ -88,6 +88,7 @@ public struct A2ARoutes: RouteGroup {
         }
         let filters = ["contextId", "status", "statusTimestampAfter", "includeArtifacts"]
         add(.get, "tasks", .list, .read, query: filters + ["pageSize", "pageToken", "historyLength"])
+        add(.get, Self.legacyPrefix + "tasks", .list, .read, query: filters + ["pageSize", "historyLength"])
         add(.get, "extendedAgentCard", .extendedCard, .read)
         add(.get, Self.legacyPrefix + "card", .extendedCard, .read)
     }
@@ -96,7 +97,7 @@ public struct A2ARoutes: RouteGroup {
     private func call(_ request: RoutedRequest) async -> Response {
         let message: RPCMessage
         do { message = try RPCMessage(request.body, allowsNullID: true) } catch {
-            return A2ABinding.rpc(id: error.request).response(failing: error)
+            return A2ABinding.rpc(id: error.request).response(failing: Self.blamingType(for: error, of: request))
         }
         let binding = A2ABinding.rpc(id: message.id ?? .null)
         do {
@@ -130,8 +131,17 @@ public struct A2ARoutes: RouteGroup {
                 try await self.perform(
                     operation, legacy?.params(params) ?? params, legacy == nil ? .current : .legacy, request))
         } catch {
-            return binding.response(failing: error)
+            return binding.response(failing: Self.blamingType(for: error, of: request))
         }
+    }
+
+    /// JSON is read whatever its type. A body that is no JSON and does not claim to be has an error of its own.
+    private static func blamingType(for error: any Error, of request: RoutedRequest) -> any Error {
+        guard (error as? RPCError)?.code == .parse, let type = request.headers[.contentType],
+            !type.lowercased().contains("json")
+        else { return error }
+        return RPCError(
+            .contentTypeNotSupported, "the body is \(type.prefix(64)) and not valid JSON; send application/json")
     }
 
     private func perform(

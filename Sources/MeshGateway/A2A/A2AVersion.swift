@@ -81,9 +81,9 @@ enum A2AVersion: String, Sendable {
         }
     }
 
-    /// The parts of an output that has the form of an agent's message.
+    /// The parts of an output that declares itself a message.
     static func messageParts(in output: JSONValue) -> [JSONValue]? {
-        guard output.object?.count == 2, output["role"] == "agent", let parts = output["parts"]?.array, !parts.isEmpty
+        guard output.object?.count == 2, output["type"] == "message", let parts = output["parts"]?.array, !parts.isEmpty
         else { return nil }
         return parts.map { $0.object?.count == 1 ? $0["text"] ?? $0["data"] ?? $0 : $0 }
     }

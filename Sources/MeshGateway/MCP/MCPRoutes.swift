@@ -181,7 +181,9 @@ public struct MCPRoutes: RouteGroup {
             result["capabilities"] = Self.capabilities
         case "tools/list": result["tools"] = try Self.tools(of: service, message.params)
         case "tools/call":
-            try Self.check(.mcpName, in: headers, is: message.params.requiredString("name"))
+            let name = try message.params.requiredString("name")
+            try Self.check(.mcpName, in: headers, is: name)
+            try Self.check(MCPTool(named: name, of: service).mirrored(message.params["arguments"] ?? [:]), in: headers)
             return try await MCPStatelessCall(
                 message.params, id: id, canElicit: Self.canElicit(capabilities), service: service,
                 completing: { self.stateless($0) }
@@ -194,8 +196,22 @@ public struct MCPRoutes: RouteGroup {
     /// Proxies may route by these headers, so they must say what the body says.
     private static func check(_ name: HTTPField.Name, in headers: HTTPFields, is value: String) throws {
         let encoded = "=?base64?\(Base64.encode(Array(value.utf8)))?="
-        guard headers[name] == value || name == .mcpName && headers[name] == encoded else {
+        let mayBeEncoded = name != .mcpVersion && name != .mcpMethod
+        guard headers[name] == value || mayBeEncoded && headers[name] == encoded else {
             throw RPCError(.headerMismatch, "the header \(name.rawName) must be '\(value.prefix(64))', as in the body")
+        }
+    }
+
+    /// A client on stdio has no headers, and `meshnode mcp` does not know the schemas.
+    private static func check(_ arguments: [(header: String, value: JSONValue)], in headers: HTTPFields) throws {
+        for (header, value) in arguments {
+            guard let name = HTTPField.Name(header), headers[name] != nil || value != .null && headers[.stdio] == nil
+            else { continue }
+            guard value != .null else {
+                throw RPCError(.headerMismatch, "the header \(header) has no argument in the body")
+            }
+            let isSameNumber = value.double != nil && headers[name].flatMap { Double($0) } == value.double
+            if !isSameNumber { try Self.check(name, in: headers, is: value.text) }
         }
     }
 }
@@ -205,4 +221,5 @@ extension HTTPField.Name {
     fileprivate static let mcpVersion = Self("MCP-Protocol-Version") ?? .eTag
     fileprivate static let mcpMethod = Self("Mcp-Method") ?? .eTag
     fileprivate static let mcpName = Self("Mcp-Name") ?? .eTag
+    fileprivate static let stdio = Self("Meshnode-Stdio") ?? .eTag
 }

@@ -21,6 +21,19 @@ struct MCPTool: Sendable {
     private var wrapsInput: Bool { self.inputSchema["type"] != "object" }
     private var needsInput: Bool { self.inputSchema != [:] && !self.inputSchema.namesType("null") }
 
+    private var argumentsSchema: JSONValue {
+        self.wrapsInput ? Self.wrapping(self.inputSchema, as: "input", isRequired: self.needsInput) : self.inputSchema
+    }
+
+    /// The arguments that the schema marks with `x-mcp-header`, by their headers. One that is not given is null.
+    func mirrored(_ arguments: JSONValue) -> [(header: String, value: JSONValue)] {
+        func find(_ schema: JSONValue, _ value: JSONValue) -> [(header: String, value: JSONValue)] {
+            let own = schema["x-mcp-header"]?.string.map { [(header: "Mcp-Param-" + $0, value: value)] } ?? []
+            return own + (schema["properties"]?.object ?? [:]).flatMap { find($0.value, value[$0.key] ?? .null) }
+        }
+        return find(self.argumentsSchema, arguments)
+    }
+
     /// Nil if the output is text, or is not described.
     private var outputSchema: JSONValue? {
         let schema = self.agent.outputSchema
@@ -32,9 +45,7 @@ struct MCPTool: Sendable {
         JSONValue(present: [
             "name": .string(name), "title": name == self.agent.name ? nil : .string(self.agent.name),
             "description": self.agent.description.isEmpty ? nil : .string(self.agent.description),
-            "inputSchema": self.wrapsInput
-                ? Self.wrapping(self.inputSchema, as: "input", isRequired: self.needsInput) : self.inputSchema,
-            "outputSchema": self.outputSchema,
+            "inputSchema": self.argumentsSchema, "outputSchema": self.outputSchema,
         ])
     }
 
@@ -61,7 +72,7 @@ struct MCPTool: Sendable {
         }
         let parts = OutputPart.parts(of: output)
         // Some clients give a model the structured result, and base64 is of no use to it.
-        let isStructured = self.outputSchema != nil || parts.allSatisfy { $0.file == nil }
+        let isStructured = self.outputSchema != nil || parts.first?.value == output
         let structured: JSONValue? = wraps ? ["result": output] : output.object.map(JSONValue.object)
         let content = (parts + images.map(OutputPart.file)).enumerated().map { index, part in
             Self.content(part, uri: "meshnode://runs/\(run.id)/content/\(index)", version: version)

@@ -39,6 +39,16 @@ struct OutputFile: Sendable {
         default: return nil
         }
     }
+
+    init?(declaredBy value: JSONValue) {
+        guard Self.isDeclaration(value) else { return nil }
+        self.init(value)
+    }
+
+    /// Whether the object says that it is a file, in this project's way or in MCP's.
+    fileprivate static func isDeclaration(_ value: JSONValue) -> Bool {
+        value["type"] == "file" || (value["type"] == "image" || value["type"] == "audio") && value.member("data") != nil
+    }
 }
 
 /// A piece of a run's output, for a protocol that tells files from text and data.
@@ -46,24 +56,24 @@ enum OutputPart: Sendable {
     case value(JSONValue)
     case file(OutputFile)
 
-    var file: OutputFile? { if case .file(let file) = self { file } else { nil } }
+    var value: JSONValue? { if case .value(let value) = self { value } else { nil } }
 
-    /// A list with a file in it has a part for each element. Files that lie deeper follow the value, which keeps all of
-    /// them but their bytes.
+    /// A declared file replaces its object, alone or in a list. Any other output stays whole for the callers that read
+    /// it as data, and its files follow it. Only the bytes of declared files are not sent twice.
     static func parts(of output: JSONValue) -> [OutputPart] {
-        if let file = OutputFile(output) { return [.file(file)] }
-        if let elements = output.array, elements.contains(where: { OutputFile($0) != nil }) {
+        if let file = OutputFile(declaredBy: output) { return [.file(file)] }
+        if let elements = output.array, elements.contains(where: { OutputFile(declaredBy: $0) != nil }) {
             return elements.flatMap(Self.parts)
         }
         var files: [OutputPart] = []
-        func withoutBytes(_ value: JSONValue) -> JSONValue {
-            if let elements = value.array { return .array(elements.map(withoutBytes)) }
+        func collect(_ value: JSONValue) -> JSONValue {
+            if let elements = value.array { return .array(elements.map(collect)) }
             guard let members = value.object else { return value }
-            guard let file = OutputFile(value) else { return .object(members.mapValues(withoutBytes)) }
+            guard let file = OutputFile(value) else { return .object(members.mapValues(collect)) }
             files.append(.file(file))
-            return .object(members.filter { $0.key != "data" })
+            return OutputFile.isDeclaration(value) ? .object(members.filter { $0.key != "data" }) : value
         }
-        let rest = withoutBytes(output)
+        let rest = collect(output)
         return [.value(rest)] + files
     }
 }

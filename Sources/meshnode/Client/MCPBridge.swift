@@ -101,7 +101,7 @@ final class MCPBridge: Sendable {
         add("MCP-Protocol-Version", version)
         add("Mcp-Method", message["method"])
         add("Mcp-Name", message["params"]?["name"])
-        return headers
+        return headers + [("Meshnode-Stdio", "true")]
     }
 
     private func forward(_ line: [UInt8], _ message: JSONValue) async {
