@@ -117,7 +117,7 @@ class OfficialClient(ProtocolCase):
                 await a2a_send(client, a2a_message("perhaps", task_id=update.task_id))
             with self.assertRaisesRegex(errors.InvalidParamsError, "another context"):
                 await a2a_send(client, a2a_message("yes", task_id=update.task_id, context_id="other"))
-            answer = a2a_message("yes", task_id=update.task_id)
+            answer = a2a_message("Yes, please.", task_id=update.task_id)
             answer.metadata.update({"question": "Only the message's own metadata names one."})
             events = await a2a_send(client, answer)
         self.assertEqual((events[0].task.id, artifact_text(events)), (update.task_id, "re: shipped"))

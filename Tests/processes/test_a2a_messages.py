@@ -113,6 +113,7 @@ class Messages(ProtocolCase):
         declared, message = {"type": "file", **image}, {"role": "agent", "parts": [{"text": "Hi"}]}
         for output, parts in [
             (declared, [raw]),
+            ({**declared, "data": ""}, [{**raw, "raw": ""}]),
             ({"type": "file", **link}, [{"filename": "b.txt", "mediaType": "text/plain", "url": link["url"]}]),
             ({"a": declared}, [{"data": {"a": {"type": "file", "name": "a.png", "media_type": "image/png"}}}, raw]),
             (image, [{"data": image}, raw]),

@@ -223,7 +223,7 @@ class OfficialClient(ProtocolCase):
         self.assertEqual([each.type for each in content], ["text", "image", "audio", "resource", "resource_link"])
         self.assertEqual({content[1].data, content[2].data, content[3].resource.blob, image.data}, {data})
         self.assertEqual((plain.structured_content, json.loads(plain.content[0].text)), (value, value))
-        self.assertEqual(plain.content[1].data, data)
+        self.assertEqual((plain.content[1].data, content[3].resource.uri.split("/")[-1]), (data, "output.pdf"))
         self.assertEqual((text.text, image.mime_type), ("Seen.", "image/png"))
         self.runs(f"agent={agent}&session=s&user=u", 1)
 

@@ -134,7 +134,7 @@ extension A2AAgent {
         guard message.files.isEmpty else {
             throw RPCError(.contentTypeNotSupported, "the task waits for an answer, which is text or data and no file")
         }
-        let answer = Answer(
+        let answer = try Answer(
             message.answer(to: question), by: self.service.caller.name, comment: message.metadata["comment"]?.string)
         try await self.service.leave(note: true, as: Self.noteName(of: message, to: run), for: .seconds(86_400))
         _ = try await self.service.resume(run.id, with: answer, to: question.id)

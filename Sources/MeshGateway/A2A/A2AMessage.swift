@@ -99,7 +99,14 @@ struct A2AMessage: Sendable {
         return (members?.dictionary ?? [:]).merging([Self.contextName: self.details]) { $1 }
     }
 
-    func answer(to question: Question) -> JSONValue { self.onlyData ?? question.input(from: self.text) }
+    func answer(to question: Question) throws(RPCError) -> JSONValue {
+        let input = self.onlyData ?? question.input(from: self.text)
+        guard question.schema["type"] == "boolean", let text = input.string else { return input }
+        guard let agrees = QuestionName.yesOrNo(text) else {
+            throw RPCError(.invalidParams, "the question is still open; answer yes or no")
+        }
+        return .bool(agrees)
+    }
 }
 
 extension JSONValue {

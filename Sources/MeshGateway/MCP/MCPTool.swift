@@ -93,9 +93,10 @@ struct MCPTool: Sendable {
             case .base64(let data) where kind == "image" || kind == "audio" && version >= "2025-03-26":
                 return ["type": .string(kind), "data": .string(data), "mimeType": type]
             case .base64(let data):
-                return [
-                    "type": "resource", "resource": ["uri": .string(uri), "mimeType": type, "blob": .string(data)],
-                ]
+                // A resource has no name, and clients take the end of its URI.
+                let name = file.name.map { $0.isASCII && ($0.isLetter || $0.isNumber || ".-".contains($0)) ? $0 : "_" }
+                let resource: JSONValue = ["uri": "\(uri)/\(String(name))", "mimeType": type, "blob": .string(data)]
+                return ["type": "resource", "resource": resource]
             case .url(let url) where version >= "2025-06-18" && url.contains("://"):
                 return ["type": "resource_link", "uri": .string(url), "name": .string(file.name), "mimeType": type]
             case .url(let url): return ["type": "text", "text": "\(file.name): \(url)"]

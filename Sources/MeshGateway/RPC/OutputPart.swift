@@ -29,6 +29,8 @@ struct OutputFile: Sendable {
         else { return nil }
         let name = value["name"]?.string
         switch (value.member("data"), value.member("url")) {
+        case (.string("")?, nil) where Self.isDeclaration(value):
+            self.init(name: name ?? "output", mediaType: type, content: .base64(""))
         case (.string(let data)?, nil):
             guard let file = try? ChatFile(data: data.standardBase64, name: name, mediaType: type, stem: "output")
             else { return nil }
