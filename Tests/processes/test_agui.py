@@ -81,7 +81,7 @@ class Threads(ChatCase):
                 gate.set()
         self.assertEqual((thread.shown, len(model.requests)), (["hi", "one two"], 1))
         other = json.loads(thread.add(role="user", content="bye").body(runId="r"))
-        self.request("POST", f"/agui/{thread.agent}", other, status=409)
+        self.assertIn("new runId", str(self.request("POST", f"/agui/{thread.agent}", other, status=409)))
 
     def test_a_snapshot_withdraws_text(self):
         gate = self.gate()

@@ -172,6 +172,10 @@ class Responses(ChatCase):
         )
         self.assertEqual(self.create(agent, "bye", previous_response_id=answer.id).output_text, "re: bye")
 
+    def test_a_caller_that_waits_for_json_gets_a_question_as_an_error(self):
+        with self.assertRaisesRegex(openai.ConflictError, "run [0-9a-f]{32} needs input: Approve the call"):
+            self.client.responses.parse(model=self.approving()[0], input="hi", text_format=City)
+
     def test_a_conversation_is_a_session(self):
         model = self.model(echo)
         agent = self.agent(model)
@@ -219,6 +223,8 @@ class Responses(ChatCase):
             (r"'tools\[1\]' needs a unique name", {"tools": TOOLS * 2}),
             ("'tool_choice' needs a function", {"tool_choice": "required"}),
             ("'text.format' must", {"text": {"format": {"type": "json_schema"}}}),
+            ("invalid schema", {"text": {"format": {"type": "json_schema", "schema": {"type": "objekt"}}}}),
+            ("or previous_response_id", {"input": [{"type": "function_call_output", "call_id": "a", "output": ""}]}),
             ("'store' must be true", {"background": True, "store": False}),
             ("nested more than", {"extra_body": {"tools": json.loads("[" * 200 + "]" * 200)}}),
         ]:

@@ -13,7 +13,8 @@ extension Pattern {
         pattern.toolbox.tools.removeAll { client.has($0.name) }
         if let format = client.format, format != ClientRequest.anyObject || self.spec.outputSchema == nil {
             // A schema that this node cannot check is still shown to the model.
-            pattern.spec.outputSchema = (try? JSONSchema(format)) ?? (try? JSONSchema([:]))
+            let outline: JSONValue = format["type"] == "array" ? ["type": "array"] : ClientRequest.anyObject
+            pattern.spec.outputSchema = (try? JSONSchema(format)) ?? (try? JSONSchema(outline))
             pattern.format = format
         }
         return pattern

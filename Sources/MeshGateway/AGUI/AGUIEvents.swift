@@ -21,6 +21,10 @@ struct AGUIEvents: Sendable {
     /// The keys of the steps whose calls the client has, and of those among them that have no result yet.
     private var announced: Set<String> = []
     private var unanswered: Set<String> = []
+    /// Those among them whose arguments and result the client may see.
+    private var shown: Set<String> = []
+    /// How many steps of a function have each key, without its number.
+    private var counts: [String: Int] = [:]
     private var callsClient = false
     private var usage = Usage()
     /// The event is from before the part, so the client gets nothing of it.
@@ -109,6 +113,9 @@ struct AGUIEvents: Sendable {
 
     private mutating func add(step: JSONValue, key: String) async throws {
         let (kind, hasEnded) = (step["kind"]?.string, step["ended"]?.string != nil)
+        if let mark = key.lastIndex(of: "#"), let number = Int(key[mark...].dropFirst()), number < .max {
+            self.counts[String(key[..<mark])] = max(self.counts[String(key[..<mark])] ?? 0, number + 1)
+        }
         // A guardrail's classifier is no business of the user.
         if kind == "tool" || kind == "agent", !key.hasSuffix("/classifier"), !self.announced.contains(key) {
             self.announce(step["name"]?.text ?? "", step["arguments"]?.json ?? "{}", at: key)
@@ -124,19 +131,25 @@ struct AGUIEvents: Sendable {
             let (reply, tools) = (run.outcome(of: key).result, ClientRequest(in: run.context)?.tools.map(\.name) ?? [])
             for (index, call) in (reply?["calls"]?.array ?? []).enumerated() {
                 guard let name = call["name"]?.string, !tools.contains(name) else { continue }
-                self.announce(
-                    name, reply?["isGuarded"] == true ? "{}" : call["arguments"]?.text ?? "{}", at: "\(key)/\(index)")
+                let (step, isShown) = (self.key(ofCall: name, at: index, of: key), reply?["isGuarded"] != true)
+                if isShown { self.shown.insert(step) }
+                self.announce(name, isShown ? call["arguments"]?.text ?? "{}" : "{}", at: step)
             }
         } else if self.unanswered.contains(key) {
-            // Only the model's own step says whether the guardrails let a result be shown.
-            let run = try await self.call.service.run(self.part.run)
-            let reply = run.outcome(of: Self.parent(of: key)).result
-            let isShown = reply?["calls"] != nil && reply?["isGuarded"] != true
+            let (run, isShown) = (try await self.call.service.run(self.part.run), self.shown.contains(key))
             let error = step["error"]?[isShown ? "message" : "code"]?.string.map { "Error: \($0)" }
             self.answer(key, with: error ?? (isShown ? run.outcome(of: key).result?.text : nil) ?? "")
         } else if key.hasSuffix("/approval"), step["answer"]?["input"] != true {
             self.answer(Self.parent(of: key), with: "Error: the call was not approved")
         }
+    }
+
+    /// The step that will execute a model's call. A function numbers the steps of one name beside the model's step.
+    private mutating func key(ofCall name: String, at index: Int, of model: String) -> String {
+        guard self.call.agent.kind != AgentDefinitions.kind else { return "\(model)/\(index)" }
+        let stem = (model.contains("/") ? Self.parent(of: model) + "/" : "") + name
+        defer { self.counts[stem, default: 0] += 1 }
+        return "\(stem)#\(self.counts[stem] ?? 0)"
     }
 
     private static func parent(of key: String) -> String { String(key[..<(key.lastIndex(of: "/") ?? key.startIndex)]) }
@@ -176,7 +189,8 @@ struct AGUIEvents: Sendable {
         interrupt["message"] = question["prompt"]
         interrupt["responseSchema"] = question["schema"]?.object.map(JSONValue.object)
         interrupt["expiresAt"] = question["deadline"]?.string.map(JSONValue.string)
-        if let step = question["step"]?.string, step.hasSuffix("/approval"), question["run"]?.string == self.part.run,
+        if let step = question["step"]?.string, question["schema"]?["type"] == "boolean",
+            question["run"]?.string == self.part.run,
             self.announced.contains(Self.parent(of: step))
         {
             interrupt["reason"] = "tool_call"

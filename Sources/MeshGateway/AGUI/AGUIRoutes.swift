@@ -40,13 +40,13 @@ public struct AGUIRoutes: RouteGroup {
             (part, isRepeat) = try await Self.resume(answers, call)
         } else {
             let conversation = try Self.conversation(in: messages)
-            if call.clientObstacle == nil, conversation.count(where: { $0.role == .user }) > 1 {
+            if service.isUpgraded, conversation.count(where: { $0.role == .user }) > 1 {
                 call.client.hasHistory = true
             }
             try await call.read(instructions + conversation)
             call.start.id = id
             isRepeat = try await service.run(id, continuedBy: call.start) != nil
-            part = RunPart(run: try await Self.start(call))
+            part = RunPart(run: try await Self.start(call, isRepeat: isRepeat))
         }
         var headers = parameters.headers
         headers[.run] = part.run
@@ -86,12 +86,14 @@ public struct AGUIRoutes: RouteGroup {
         }
     }
 
-    private static func start(_ call: ChatCall) async throws -> String {
+    private static func start(_ call: ChatCall, isRepeat: Bool) async throws -> String {
         do { return try await call.service.start(call.start) } catch let busy as InputRequired {
             let name = QuestionName(run: busy.run.id, question: busy.run.question?.id ?? "")
             throw HTTPFailure(
                 .conflict, "input_required", "the thread waits for the interrupt \(name.text)",
                 hint: "answer or cancel it with an entry in 'resume'")
+        } catch let error as MeshError where isRepeat && error.code == .conflict {
+            throw MeshError(.conflict, "this 'runId' belongs to a run with other messages", hint: "send a new runId")
         }
     }
 

@@ -1,6 +1,7 @@
 internal import MeshAPI
 internal import MeshAgents
 internal import MeshCore
+internal import MeshDocuments
 
 // Client-side tools and formats. Chat completions nest a definition below its type's name, and the others do not.
 extension ChatCall {
@@ -78,6 +79,8 @@ extension ChatCall {
             return try parameters.refuse(name, "must have the type text, json_object, or json_schema with a schema")
         }
         guard let obstacle = self.clientObstacle else {
+            // A completion is not refused for it, so there the model still sees the schema.
+            do { _ = try JSONSchema(schema) } catch { try parameters.refuse(name, "has an invalid schema: \(error)") }
             self.client.format = schema
             return
         }

@@ -64,13 +64,16 @@ struct ChatCall: Sendable {
         guard dialog.last?.role != .assistant, let position = dialog.lastIndex(where: { $0.role == .user }) else {
             throw MeshError(
                 .invalidArgument,
-                "the conversation must end with a message of the role user, or with the results of tools after one")
+                "the conversation must end with a message of the role user, or with the results of tools after one",
+                hint: dialog.last?.role == .tool ? "send the earlier messages too, or previous_response_id" : "")
         }
         let (question, turn) = (dialog[position], Array(dialog[(position + 1)...]))
         try self.check(turn)
         var earlier = self.start.session == nil || self.client.hasHistory == true ? Array(dialog[..<position]) : []
         if self.clientObstacle != nil {
             earlier = earlier.filter { $0.role != .tool }.map { ChatMessage($0.role, $0.content, files: $0.files) }
+            // A function's history is then this conversation.
+            if self.service.isUpgraded, earlier.contains(where: { $0.role == .user }) { self.client.hasHistory = true }
         }
         self.client.turnCount = turn.paired.count
         let supplied = SuppliedConversation((system + earlier).paired + turn.paired)
@@ -92,7 +95,10 @@ struct ChatCall: Sendable {
             throw MeshError(
                 .invalidArgument,
                 "a tool's result answers the call '\(id.prefix(64))', which is not in the conversation",
-                hint: "send the assistant's message with that call before it")
+                hint: calls.filter { !answered.contains($0) }.first.map {
+                    "the open call has the id '\($0.prefix(64))'"
+                }
+                    ?? "send the assistant's message with that call before it")
         }
         if let id = calls.first(where: { !answered.contains($0) }) {
             throw MeshError(

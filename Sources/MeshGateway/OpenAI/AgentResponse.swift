@@ -45,6 +45,8 @@ struct AgentResponse: Sendable {
     let part: RunPart
     let settings: Settings
     let created: Int
+    /// Otherwise a question is an error, as for a caller that waits for JSON.
+    var asksInProse = true
 
     /// Ends the ids of the response and of its items.
     var suffix: String { self.part.run + (self.part.after.map { "_" + $0 } ?? "") }
@@ -77,7 +79,7 @@ struct AgentResponse: Sendable {
     /// - Parameter owns: the run is canceled if this call ends first.
     func outcome(owns: Bool = false, send: (String) async throws -> Void = { _ in }) async throws -> Outcome {
         var (answer, outcome) = (RunAnswer(run: self.part.run, streams: self.settings.streams), Outcome())
-        answer.isShaped = self.settings.isShaped
+        (answer.isShaped, answer.asksInProse) = (self.settings.isShaped, self.asksInProse)
         do {
             try await send("")
             let end = try await answer.read(self.part, from: self.service, skipsAnswered: false) { text in

@@ -219,6 +219,7 @@ struct ResponseRequest: Sendable {
     private func begin(unless known: RunPart?) async throws -> AgentResponse {
         AgentResponse(
             service: self.call.service, part: try await self.call.begin(unless: known), settings: self.settings,
-            created: Int(clamping: wallClock() / 1_000))
+            created: Int(clamping: wallClock() / 1_000),
+            asksInProse: self.settings.isBackground || !self.call.needsStructure)
     }
 }

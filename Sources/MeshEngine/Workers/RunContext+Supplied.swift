@@ -1,0 +1,32 @@
+internal import MeshAPI
+internal import MeshModels
+
+// What a function gets of the messages that a client of the OpenAI API or AG-UI has sent with its run.
+extension RunContext {
+    /// Any caller can write them, so only their texts and the names of their files count.
+    private var supplied: [ChatMessage] {
+        guard self.host.node?.isChild == false, let json = self.variables["_conversation"],
+            let messages = try? JSON.decode([ChatMessage].self, from: JSON.encode(json))
+        else { return [] }
+        return messages.filter { $0.role != .tool }.map { message in
+            let files = message.files?.map { ChatFile(name: $0.name, mediaType: $0.mediaType, size: 0, blob: nil) }
+            return ChatMessage(message.role, message.content, files: files ?? [])
+        }
+    }
+
+    /// The last exchanges of the session, or of the client's conversation if that replaces it.
+    func history(lastExchanges count: Int) async throws -> [ChatMessage] {
+        guard self.variables["_request"]?["history"] == true, self.host.node?.isChild == false else {
+            return try await self.conversation(lastExchanges: count)
+        }
+        let messages = self.supplied.filter { $0.role != .system }
+        let starts = messages.indices.filter { messages[$0].role == .user }
+        return Array(messages[(starts.suffix(count).first ?? messages.endIndex)...])
+    }
+
+    /// One system message with `own` and then the client's, or none.
+    func instructions(after own: [ChatMessage]) -> [ChatMessage] {
+        let texts = (own + self.supplied.filter { $0.role == .system }).map(\.content)
+        return texts.isEmpty ? [] : [ChatMessage(.system, texts.joined(separator: "\n\n"))]
+    }
+}
