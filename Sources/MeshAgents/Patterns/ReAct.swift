@@ -40,6 +40,7 @@ extension Pattern {
 
     func result(of call: ToolCall, key: String, in run: RunContext) async throws -> ChatMessage {
         let text = try await self.toolbox.result(of: call, key: key, in: run)
-        return ChatMessage(.tool, text, toolCallID: call.id, toolName: call.name, files: run.files(ofStep: key))
+        let files = RemoteAgent.files(ofCall: key, in: run)
+        return ChatMessage(.tool, text, toolCallID: call.id, toolName: call.name, files: files)
     }
 }
