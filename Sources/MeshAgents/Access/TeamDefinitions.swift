@@ -12,12 +12,9 @@ package struct TeamDefinitions: Sendable {
     }
 
     package func adopting(_ definitions: [ActorDefinition]) async throws -> [ActorDefinition] {
-        var adopted: [ActorDefinition] = []
-        for definition in definitions {
-            adopted.append(try self.adopting(definition))
-            try await self.namespaces.checkMayDefine(definition, in: self.namespace)
-            try self.checkReferences(of: definition)
-        }
+        let adopted = try definitions.map { try self.adopting($0) }
+        for definition in definitions { try self.checkReferences(of: definition) }
+        try await self.namespaces.checkMayDefine(definitions, in: self.namespace)
         return adopted
     }
 

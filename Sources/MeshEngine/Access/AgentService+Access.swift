@@ -15,7 +15,7 @@ extension AgentService {
         // The routes for files admit only the namespace's own agents, whose workers see those files anyway.
         let isServing = admitsWorkers && [.worker, .admin].contains(self.caller.role)
         if let namespace = self.caller.namespace, !isServing, self.namespaces.namespace(ofOwner: owner) != namespace {
-            throw AccessError(.forbidden, "the owner must be an API key of the namespace \(namespace)")
+            throw AccessError(.forbidden, "the owner must be a caller of the namespace \(namespace)")
         }
         var service = self
         service.caller.id = owner.isEmpty ? nil : owner

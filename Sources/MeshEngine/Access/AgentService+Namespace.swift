@@ -31,21 +31,31 @@ extension AgentService {
     /// Nil if the agent has none, or does not exist.
     public func namespace(of agent: String) -> String? { self.namespaces.namespace(of: AgentCatalog.key(of: agent)) }
 
-    /// The service for the runs of a schedule, which is limited if a team has applied the schedule.
+    /// Whether the served models of a team's agent are still open to that team. True for an admin's agent.
+    func mayUseModels(of agent: Agent) -> Bool {
+        guard let team = self.namespaces.mesh.definition(named: AgentCatalog.key(of: agent.contract.name))?.team
+        else { return true }
+        let models = agent.needs.filter { $0.hasPrefix(Namespaces.key(ofModel: "")) }
+        return models.allSatisfy { self.namespaces.isOpen($0, to: team) }
+    }
+
+    /// The service for the runs of a schedule. A team's schedules are limited to its namespace, and are an owner of their
+    /// own: without one they would reach the sessions and the memory of the admin token and of channels.
     package func forSchedule(_ name: String) -> AgentService {
+        guard let team = self.namespaces.mesh.definition(named: "schedule/" + name)?.team else { return self }
         var service = self
-        service.caller.namespace = self.namespaces.mesh.definition(named: "schedule/" + name)?.team
+        service.caller.enter(team, as: "node:schedules")
         return service
     }
 
-    /// A row of usage is in the namespace of its API key, or else in that of its agent.
+    /// A row of usage is in the namespace of its owner, or else in that of its agent.
     func maySee(usageOf agent: String, owner: String?) -> Bool {
         guard self.caller.maySee(runOf: agent, owner: owner) else { return false }
         guard let namespace = self.caller.namespace, self.caller.seesOthers else { return true }
         return owner.flatMap(self.namespaces.namespace(ofOwner:)) ?? self.namespace(of: agent) == namespace
     }
 
-    /// A child has its parent's owner. If that is not one of the team's keys, the team's code must not enter the owner's
+    /// A child has its parent's owner. If that is outside the namespace, the team's code must not enter the owner's
     /// conversations with an agent that is only shared with the team, so it gets sessions of its own.
     func session(of start: RunStart) -> String? {
         guard let session = start.session, let team = self.caller.namespace, self.caller.run != nil,

@@ -9,7 +9,7 @@ public struct Caller: Sendable {
     public static let anonymous = Caller(id: nil, role: .observer, agents: [])
 
     /// The name of an API key, or `jwt:` and the subject of a JWT. It owns the runs and sessions that it starts.
-    /// A key that has taken the name of an earlier one has a suffix, as in `shop~2`.
+    /// A key that has taken the name of an earlier one has a suffix, as in `shop~2`. For a prefix, see `enter`.
     public var id: String?
     public var role: Role
     /// Patterns for the names of agents and served models, in which `*` matches any text. Nil allows all.
@@ -30,8 +30,23 @@ public struct Caller: Sendable {
         self.tokensPerDay = tokensPerDay
     }
 
-    /// `id` without the suffix of a key whose name was used before.
-    public var name: String? { self.id.map { $0.hasPrefix("jwt:") ? $0 : String($0.prefix { $0 != "~" }) } }
+    /// `id` without the prefix of a namespace, or the suffix of a key whose name was used before.
+    public var name: String? {
+        guard let id = self.id else { return nil }
+        if let namespace = Self.namespace(in: id) { return String(id.dropFirst(namespace.count + 1)) }
+        return id.hasPrefix("jwt:") ? id : String(id.prefix { $0 != "~" })
+    }
+
+    /// For a caller without an API key. It may have the same name in several namespaces, and is another owner in each.
+    package mutating func enter(_ namespace: String, as name: String) {
+        (self.namespace, self.id) = (namespace, namespace + "/" + name)
+    }
+
+    /// The one that `enter` has put into an id. Other ids have no slash before their first colon.
+    static func namespace(in id: String) -> String? {
+        let head = id.utf8.prefix { $0 != UInt8(ascii: ":") }
+        return head.firstIndex(of: UInt8(ascii: "/")).map { String(decoding: head[..<$0], as: UTF8.self) }
+    }
 
     /// An admin that is not limited to a namespace.
     public var isMeshAdmin: Bool { self.role == .admin && self.namespace == nil }

@@ -7,6 +7,10 @@ extension Namespaces {
     /// Of the definitions that record which namespace had a name when it was deleted.
     package static let reservationKind = "Reservation"
     private static let actorPagesMax = 16
+    /// Of one namespace, with the deleted ones.
+    private static let namesMax = 512
+    /// The table never frees a place, so teams leave its last ones to API keys and the admin's definitions.
+    private static let entriesMax = DefinitionTable.countMax - 512
 
     private struct Reservation: Codable {
         var namespace: String
@@ -19,8 +23,27 @@ extension Namespaces {
         static func key(for key: String) -> String { "reserved-" + (key.contains("/") ? key : "actor/" + key) }
     }
 
-    /// Throws unless the definition's name, and an actor's path, are free or the namespace's own.
-    package func checkMayDefine(_ definition: ActorDefinition, in namespace: String) async throws {
+    /// Throws unless the names, and the paths of actors, are the namespace's own, or free and within its limit.
+    package func checkMayDefine(_ definitions: [ActorDefinition], in namespace: String) async throws {
+        try self.checkHasRoom(for: definitions, in: namespace)
+        for definition in definitions { try await self.checkMayDefine(definition, in: namespace) }
+    }
+
+    private func checkHasRoom(for definitions: [ActorDefinition], in namespace: String) throws(MeshError) {
+        let table = self.mesh.allDefinitions
+        let new = definitions.count { table[$0.name] == nil }
+        guard new > 0 else { return }
+        let used = table.entries.count { ($0.definition?.team ?? self.reservation(of: $0)?.namespace) == namespace }
+        guard used + new > Self.namesMax || table.entries.count + new > Self.entriesMax else { return }
+        throw MeshError(
+            .conflict,
+            used + new > Self.namesMax
+                ? "a namespace has at most \(Self.namesMax) names, with the deleted ones"
+                : "the mesh keeps its last names for callers without a namespace",
+            hint: "use a name that the namespace has had before, or ask an admin to apply it with metadata.namespace")
+    }
+
+    private func checkMayDefine(_ definition: ActorDefinition, in namespace: String) async throws {
         let (table, name) = (self.mesh.allDefinitions, ActorDefinition.name(inKey: definition.name))
         let known = table[definition.name]
         if let existing = known?.definition, existing.namespace != namespace {
@@ -42,12 +65,14 @@ extension Namespaces {
         }
     }
 
-    /// What to apply before a definition is deleted, so that its namespace can use the name again.
+    /// What to apply before a definition is deleted, so that its namespace can use the name again. A table that is nearly
+    /// full gets none, and the deletion goes ahead.
     package func reservation(for key: String, deletedBy caller: Caller) throws -> ActorDefinition? {
-        guard let applied = self.mesh.allDefinitions[key], let definition = applied.definition,
-            let namespace = definition.team ?? caller.namespace
+        let (table, name) = (self.mesh.allDefinitions, Reservation.key(for: key))
+        guard let applied = table[key], let definition = applied.definition,
+            let namespace = definition.team ?? caller.namespace,
+            table[name] != nil || table.entries.count < Self.entriesMax
         else { return nil }
-        let name = Reservation.key(for: key)
         let spec = Reservation(namespace: namespace, path: definition.path.description, version: applied.version + 1)
         return ActorDefinition(
             name: name, path: try PathPattern("/meshnode/" + name),

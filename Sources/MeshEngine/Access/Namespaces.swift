@@ -29,8 +29,9 @@ package struct Namespaces: Sendable {
         self.mesh.definitions(ofKind: Share.kind).compactMap(Share.init).contains { $0.opens(key, to: namespace) }
     }
 
-    /// That of the API key with this `Caller.id`.
+    /// That of the caller with this `Caller.id`.
     package func namespace(ofOwner id: String) -> String? {
+        if let namespace = Caller.namespace(in: id) { return namespace }
         guard let key = self.mesh.definition(named: "apikey/" + id.prefix { $0 != "~" })?.json,
             (key["owner"] ?? key["name"])?.string == id
         else { return nil }

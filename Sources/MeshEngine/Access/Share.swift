@@ -14,9 +14,17 @@ package struct Share: Codable, Sendable {
 
     private enum CodingKeys: String, CodingKey { case agents, models, with }
 
+    private var keys: [String] { self.agents.map(AgentCatalog.key) + self.models.map(Namespaces.key) }
+
     func opens(_ key: String, to namespace: String) -> Bool {
-        (self.with.contains(namespace) || self.with.contains(Self.everyNamespace))
-            && (self.agents.map(AgentCatalog.key) + self.models.map(Namespaces.key)).contains(key)
+        (self.with.contains(namespace) || self.with.contains(Self.everyNamespace)) && self.keys.contains(key)
+    }
+
+    /// About the names that do not exist. Empty for a definition of another kind.
+    package static func warnings(for definition: ActorDefinition, exists: (_ key: String) -> Bool) -> [String] {
+        (Share(definition)?.keys ?? []).filter { !exists($0) }.map {
+            "\($0) does not exist; whatever is applied or registered with that name will be shared"
+        }
     }
 
     /// A `DefinitionReader.KindReader`.

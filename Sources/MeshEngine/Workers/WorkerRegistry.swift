@@ -198,13 +198,13 @@ public struct WorkerRegistry: Sendable {
         let definitions =
             try specs.map { try Self.definition(of: self.specToStore(for: $0, isNew: true)) }
             + actors.map { try self.definition(ofActor: $0, worker: hello.worker, in: namespace) }
+        if let namespace { try await Namespaces(self.mesh).checkMayDefine(definitions, in: namespace) }
         var changed: [ActorDefinition] = []
         for definition in definitions {
             let name = ActorDefinition.name(inKey: definition.name)
             guard definitions.count(where: { $0.name == definition.name }) == 1 else {
                 throw MeshError(.invalidArgument, "the worker registers '\(name)' twice", hint: "rename one of the two")
             }
-            if let namespace { try await Namespaces(self.mesh).checkMayDefine(definition, in: namespace) }
             let existing = self.mesh.definition(named: definition.name)
             if let existing, StoredAgent(existing)?.kind != StoredAgent(definition)?.kind {
                 throw MeshError(

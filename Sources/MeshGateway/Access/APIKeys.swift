@@ -30,6 +30,13 @@ public struct APIKeys: Sendable {
                 .conflict, "the API key '\(request.name)' exists",
                 hint: "choose another name, or give it a new secret with --replace")
         }
+        // A flag that was forgotten must not give a team the whole mesh.
+        if request.replace == true, let namespace = existing?.namespace, request.namespace != namespace {
+            throw MeshError(
+                .conflict,
+                "the API key '\(request.name)' is in the namespace \(namespace), and stays there if it is replaced",
+                hint: "give --namespace \(namespace), or revoke the key and create a new one without --replace")
+        }
         guard existing != nil || self.all.count < Self.countMax else {
             throw MeshError(
                 .conflict, "the mesh has \(Self.countMax) API keys",

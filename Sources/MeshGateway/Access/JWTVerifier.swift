@@ -68,7 +68,7 @@ public struct JWTVerifier: Sendable {
             guard let name = claim.string, ActorDefinition.isDottedName(name) else {
                 throw Self.refusal("needs the name of one namespace in 'meshnode_namespace'")
             }
-            caller.namespace = name
+            caller.enter(name, as: "jwt:" + subject)
         }
         return Credential(
             caller: caller, requestsPerMinute: try limit("meshnode_requests_per_minute"),

@@ -20,7 +20,11 @@ struct CallerDefinitions {
 
     @discardableResult
     func apply(_ given: [ActorDefinition], isDryRun: Bool = false) async throws -> [DefinitionView] {
-        var (definitions, warnings) = (given, given.map(self.warnings(aboutLeaving:)))
+        func exists(_ key: String) -> Bool {
+            self.namespaces?.mesh.definition(named: key) != nil || given.contains { $0.name == key }
+        }
+        var definitions = given
+        var warnings = given.map { self.warnings(aboutLeaving: $0) + Share.warnings(for: $0, exists: exists) }
         if let namespace = self.caller.namespace {
             guard let namespaces = self.namespaces else { throw AccessError(.forbidden, "this node has no namespaces") }
             let team = TeamDefinitions(of: namespace, namespaces)

@@ -134,9 +134,13 @@ private struct UnknownRoutes: RouterMiddleware {
 
 extension GatewayContext {
     fileprivate var notFound: HTTPFailure {
-        HTTPFailure(
-            .notFound, MeshError.Code.notFound.rawValue, "there is no \(self.exchange.path.prefix(200))",
-            hint: "the routes begin with /v1/, such as /v1/status")
+        let path = self.exchange.path
+        // OpenAI's clients show only the message.
+        let advice = OpenAIRoutes.covers("/v1" + path) ? "; the base URL must end with /v1" : ""
+        return HTTPFailure(
+            .notFound, MeshError.Code.notFound.rawValue, "there is no \(path.prefix(200))\(advice)",
+            hint: path.hasPrefix("/v1/")
+                ? "GET /openapi.json lists the routes" : "the routes begin with /v1/, such as /v1/status")
     }
 
     /// The decoded values of `{name}`, and the undecoded value of `**`. A path with an invalid value is not found.
