@@ -17,7 +17,8 @@ enum StepMatch {
         var reason: String?
         if old.kind != start.kind || check != nil && old.name != start.name {
             reason = "step \(key) was recorded as \(Self.title(old)), and is now \(Self.title(start))"
-        } else if check != nil, let prompt, let asked = history.question(at: key)?.prompt,
+        } else if check != nil, let prompt,
+            let asked = history.question(at: key).map({ Secrets.redactor.redact($0.prompt) }),
             asked != prompt
                 && (isChanged && history.record.writer?.source != nil
                     || Self.withoutTimes(asked) != Self.withoutTimes(prompt))
