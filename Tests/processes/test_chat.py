@@ -6,13 +6,14 @@ import sys
 from dataclasses import dataclass
 from pathlib import Path
 
-from agent_support import API_KEY, AgentCase
+from access_support import AccessCase
+from agent_support import API_KEY
 from scripted import TOKENS_IN, TOKENS_OUT, Call, ModelHandler, ScriptedServer, Status, echo
 from sdk_support import eventually, with_mesh
 from support import Mesh
 
 # isort: split
-from meshnode import BlockingContext, Context, InputFile, MeshError
+from meshnode import AgentMesh, BlockingContext, ConnectionDenied, Context, InputFile, MeshError
 
 logging.getLogger("meshnode").setLevel(logging.ERROR)
 
@@ -22,16 +23,20 @@ class Verdict:
     spam: bool
 
 
-class Chat(AgentCase):
+class Chat(AccessCase):
     @classmethod
     def setUpClass(cls):
         cls.provider = ScriptedServer(ModelHandler, [echo])
         cls.addClassCleanup(cls.provider.close)
+        cls.refuser = ScriptedServer(ModelHandler, [[Status(400, "no such model")]])
+        cls.addClassCleanup(cls.refuser.close)
         cls.mesh = Mesh()
         cls.addClassCleanup(cls.mesh.close)
         environment = {"OPENAI_BASE_URL": f"{cls.provider.url}/v1", "OPENAI_API_KEY": API_KEY}
-        cls.node = cls.mesh.create("alpha", environment=environment)
-        cls.nodes = [cls.node]
+        environment |= {"ANTHROPIC_BASE_URL": cls.refuser.url, "OLLAMA_BASE_URL": cls.refuser.url}
+        environment |= {"ANTHROPIC_API_KEY": "key-of-anthropic"}
+        cls.node = cls.mesh.create("alpha", "--http", f"{cls.mesh.address}:0", environment=environment)
+        cls.nodes, cls.url = [cls.node], cls.node.addresses["http"]
         cls.mesh.wait_replicas()
 
     @with_mesh
@@ -50,6 +55,55 @@ class Chat(AgentCase):
         self.assertEqual([each["content"] for each in request.body["messages"]], ["Be brief.", "one", "re: one", "two"])
         self.assertEqual([request.body[name] for name in ("model", "temperature", "max_tokens")], ["mini", 0.5, 9])
         self.assertEqual(request.headers["Authorization"], f"Bearer {API_KEY}")
+
+    @with_mesh
+    async def test_each_provider_gets_its_own_request_and_key(self, mesh):
+        @mesh.agent
+        async def pick(model: str, ctx: Context) -> str:
+            return await ctx.chat(model, "Hi")
+
+        async with mesh:
+            for name in ("anthropic:large", "ollama:llama3:8b"):
+                with self.assertRaisesRegex(MeshError, "no such model"):
+                    await mesh.call(pick, name)
+        seen = {
+            (each.path, each.body["model"], each.headers["X-Api-Key"], each.headers["Authorization"])
+            for each in self.refuser.requests
+        }
+        self.assertEqual(
+            seen, {("/v1/messages", "large", "key-of-anthropic", None), ("/api/chat", "llama3:8b", None, None)}
+        )
+
+    @with_mesh
+    async def test_a_teams_worker_cannot_use_the_nodes_keys(self, admin):
+        model, before = self.model(echo), len(self.provider.requests)
+        team = AgentMesh(self.url, token=self.key("worker", namespace="sales"), drain_timeout=1)
+
+        @team.agent
+        async def spend(name: str, ctx: Context) -> str:
+            return await ctx.chat(name, "Hi")
+
+        async with team, admin:
+            for caller in (team, admin):
+                for name in ("openai:mini", self.agent(model)):
+                    with self.assertRaisesRegex(MeshError, "there is no model"):
+                        await caller.call("spend", name)
+        self.assertEqual((len(self.provider.requests), model.requests), (before, []))
+
+    @with_mesh
+    async def test_only_an_approver_answers(self, mesh):
+        @mesh.agent
+        async def approve(ctx: Context) -> str:
+            return (await ctx.ask("Go?", bool, approvers=["boss"])).credential
+
+        boss = AgentMesh(self.url, token=self.key("approver", name="boss"))
+        async with mesh, boss, AgentMesh(self.url, token=self.key()) as owner:
+            run = await owner.start("approve")
+            await run.wait()
+            with self.assertRaises(ConnectionDenied):
+                await run.resume(True)
+            await boss.get_run(run.id).resume(True)
+            self.assertEqual(await run.result(), "boss")
 
     @with_mesh
     async def test_a_run_parks_while_a_tool_waits_and_repeats_no_call(self, mesh):

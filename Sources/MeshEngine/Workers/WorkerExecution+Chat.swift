@@ -48,13 +48,14 @@ extension WorkerExecution {
         let (given, streams) = (request.messages, frame.stream == true)
         let instructions = given.prefix { $0.role == .system }
         let count = max(0, frame.history ?? 0)
-        var earlier = count == 0 ? [] : try await self.run.conversation(lastExchanges: count)[...]
+        var earlier = count == 0 ? [] : try await self.run.history(lastExchanges: count)[...]
+        let system = count == 0 ? Array(instructions) : self.run.instructions(after: Array(instructions))
         @Sendable func retry(because reason: String, after pause: Duration) {
             step.reset()
             step.progress(["retry": .string(reason), "after_ms": .integer(Int(clamping: pause.wholeMilliseconds))])
         }
         while true {
-            request.messages = Array(instructions) + earlier + given.dropFirst(instructions.count)
+            request.messages = system + earlier + given.dropFirst(instructions.count)
             do {
                 return try await model.chat(request) { event in
                     switch event {

@@ -36,7 +36,7 @@ extension WorkerExecution {
         case .peek:
             self.attempt.change { $0.replay?.peek(at: $0.history.steps[key]) }
             return self.attempt.recordedEnd(of: key).flatMap(NodeFrame.Answer.init) ?? .absent
-        case .history(let count): return result(try await self.attempt.conversation(lastExchanges: max(0, count ?? 50)))
+        case .history(let count): return result(try await self.run.history(lastExchanges: max(0, count ?? 50)))
         }
     }
 
