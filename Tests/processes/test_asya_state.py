@@ -85,11 +85,11 @@ class SharedFiles(AgentCase):
         (self.mesh.folder / "keeper.py").write_text(KEEPER)
         released = released_sdk(self.mesh, FIXTURES / "67b6fa7")
 
-        def turn(environment, payload):
+        def turn(environment, payload, **fields):
             arguments = ["-B", "-m", "meshnode", "worker", "keeper.py:keeper"]
             worker = spawn_python(self.mesh, *arguments, MESHNODE_NODE=sockets([self.node]), **environment)
             self.node.wait_until("the worker is attached", lambda: "serving" in worker.text())
-            output = self.output("keeper", payload)
+            output = self.output("keeper", payload, **fields)
             self.node.wait_until(
                 "the count is stored",
                 lambda: self.node.request("GET", "/v1/agents/keeper/files/old/count").body == output["count"].encode(),
@@ -98,7 +98,7 @@ class SharedFiles(AgentCase):
             self.node.wait_until("the worker has left", lambda: self.get("/v1/agents/keeper")["workers"] == 0)
             return output
 
-        self.assertEqual(turn(released, {}), {"count": "1", "kept": "kept"})
+        self.assertEqual(turn(released, {}, user="ann"), {"count": "1", "kept": "kept"})
         self.assertEqual(turn({}, {}), {"count": "2", "kept": "kept"})
         self.assertEqual(turn({}, {"remove": True}), {"count": "3"})
         self.output("put", {"put": {"old/other": ""}})

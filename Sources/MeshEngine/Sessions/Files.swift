@@ -1,6 +1,7 @@
 internal import FoundationEssentials
 internal import MeshAPI
 internal import MeshCore
+internal import MeshWorkers
 
 /// What a completed run does to one file.
 struct FileChange: Codable, Sendable {
@@ -87,7 +88,10 @@ extension AgentContract {
 extension RunRecord {
     /// The `GateActor` that has this run's files.
     var filesOwner: ActorPath? {
-        self.session == nil ? self.userFilesPath ?? SystemPath.files(self.agent) : self.open?.gates.first?.actor
+        guard self.session == nil else { return self.open?.gates.first?.actor }
+        // An SDK that reports no source reads the agent's files, whoever the user is.
+        let knowsUsers = (self.open?.claim?.code ?? self.code)?.source != nil
+        return (knowsUsers ? self.userFilesPath : nil) ?? SystemPath.files(self.agent)
     }
 }
 
