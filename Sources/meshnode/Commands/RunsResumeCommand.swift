@@ -32,6 +32,14 @@ struct RunsResumeCommand: FolderCommand {
         let question = open.first
         if let text = self.text {
             input = question?.input(from: text) ?? .string(text)
+            // A graph's interrupt has no type, and a node that expects a boolean would take this text for an approval.
+            if let question, question.schema == [:], question.step.contains("/interrupt."),
+                ["n", "no", "reject"].contains(text.lowercased())
+            {
+                throw CommandFailure(
+                    "the question takes any value, so '\(text)' could mean false or that text",
+                    hint: "use --reject for false, or --input '\"\(text)\"' for the text", status: .usage)
+            }
         } else if let json = self.input {
             guard let value = try? JSON.decode(JSONValue.self, from: json.utf8) else {
                 throw CommandFailure(

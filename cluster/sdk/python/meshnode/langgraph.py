@@ -63,8 +63,8 @@ class MeshSaver(BaseCheckpointSaver[str]):
     ) -> None:
         """`mesh` says which nodes to use; by default they are found as `AgentMesh()` finds them.
 
-        `ask` says whether an `interrupt` inside a run becomes a question. By default it does, unless the code that
-        calls the graph has a `Command(resume=...)` of its own.
+        `ask` says whether an `interrupt` inside a run becomes a question. By default it does, unless the call names a
+        thread and the calling file has a `Command(resume=...)`, `"__interrupt__"` or `.interrupts` of its own.
         """
         super().__init__(serde=serde)
         self.ask = ask
@@ -215,6 +215,11 @@ class MeshSaver(BaseCheckpointSaver[str]):
         ) as found:
             newest = await anext(found, None)
         if (context := current_context.get()) is not None:
+            if _hook_failure is not None:
+                raise RuntimeError(
+                    f"with this version of LangGraph a graph would start over after a crash ({_hook_failure!r}); "
+                    "run: pip install 'langgraph>=1.2,<1.4'"
+                )
             steps = self._steps[thread] = steps_of(context)
             if newest is not None:
                 stored = []
@@ -325,11 +330,18 @@ class MeshSaver(BaseCheckpointSaver[str]):
         return self._load(base64.b64decode(text))
 
 
-# The checkpointer also serves versions of LangGraph that lack what the hooks need.
-with contextlib.suppress(ImportError):
-    from ._run._graph_hooks import install
+def _install_hooks() -> Exception | None:
+    """Outside runs, the checkpointer also serves versions of LangGraph that lack what the hooks need."""
+    try:
+        from ._run._graph_hooks import install
 
-    install(MeshSaver)
+        install(MeshSaver)
+    except (ImportError, KeyError, AttributeError) as error:
+        return None if getattr(error, "name", None) == "langgraph.pregel" else error  # There are no graphs then.
+    return None
+
+
+_hook_failure = _install_hooks()
 
 
 async def _each(items: Iterable[T], action: Callable[[T], Awaitable[object]]) -> None:

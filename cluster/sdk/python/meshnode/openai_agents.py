@@ -5,10 +5,11 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import functools
+import inspect
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
 from contextvars import ContextVar
 from dataclasses import dataclass, replace
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import openai
 from agents.agent import Agent
@@ -16,9 +17,6 @@ from agents.items import ModelResponse
 from agents.result import RunResult, RunResultStreaming
 from agents.run import Runner
 from agents.run_config import RunConfig
-from agents.run_internal import run_loop, tool_execution
-from agents.run_state import RunState
-from agents.tool import _FunctionToolInvocationResult
 from agents.usage import Usage
 from openai.types.responses import Response, ResponseStreamEvent
 from pydantic import TypeAdapter
@@ -28,6 +26,23 @@ from ._run._scope import Scope, current_scope
 from ._run._steps import run_step, run_tool
 from ._threads import block
 from ._values._typed import Packer, Unpackable, Unpacker
+
+if TYPE_CHECKING:
+    from agents.run_state import RunState
+
+# The SDK has no public hook that reaches every agent of a run, including handoffs, guardrails and MCP tools.
+try:
+    from agents.run_internal import run_loop, tool_execution
+    from agents.tool import _FunctionToolInvocationResult
+
+    _original_get_model = vars(run_loop)["get_model"]
+    _original_invoke = vars(tool_execution)["_invoke_function_tool_with_metadata"]
+    inspect.signature(_original_get_model).bind(None, None)
+    inspect.signature(_original_invoke).bind(function_tool=None, context=None, arguments=None)
+except (ImportError, KeyError, TypeError) as error:
+    raise ImportError(
+        f"MeshRunner cannot record this version of the SDK ({error!r}); run: pip install 'openai-agents==0.28.*'"
+    ) from error
 
 __all__ = ["MeshRunner"]
 
@@ -306,8 +321,5 @@ def _packed(fields: dict[str, Any]) -> dict[str, Any]:
     return packed
 
 
-# The SDK has no public hook that reaches every agent of a run, including handoffs, guardrails and MCP tools.
-_original_get_model = vars(run_loop)["get_model"]
-_original_invoke = vars(tool_execution)["_invoke_function_tool_with_metadata"]
 vars(run_loop)["get_model"] = _get_model
 vars(tool_execution)["_invoke_function_tool_with_metadata"] = _invoke_tool

@@ -2,6 +2,7 @@
 
 import asyncio
 import operator
+import uuid
 from collections.abc import Iterator
 from typing import Annotated, Any, TypedDict
 
@@ -14,7 +15,8 @@ from langgraph.graph import END, START, StateGraph
 from langgraph.prebuilt import create_react_agent
 from langgraph.types import Command, interrupt
 
-from meshnode import AgentMesh, BlockingContext, Context
+import meshnode.langgraph
+from meshnode import AgentMesh, BlockingContext, Context, MeshError
 from meshnode.langgraph import MeshSaver
 from meshnode.testing import FakeNode, Trial, crash_at_every_step
 
@@ -205,3 +207,108 @@ async def test_other_ways_to_call_a_graph(mesh: AgentMesh, saver: MeshSaver) -> 
 
     trials = await crash_at_every_step(mesh, mixed, effects=effects, answer=lambda question: question.prompt)
     check(trials, [{"log": ["paid"]}, ["1", "2", "more"]])
+
+
+def paying(saver: MeshSaver, effects: list[str]) -> Any:
+    def pay(state: Log) -> Log:
+        effects.append("pay")
+        return {"log": ["paid"]}
+
+    def ship(state: Log) -> Log:
+        return {"log": [] if state["log"][-2] == "now" else [interrupt("Ship?")]}
+
+    builder = StateGraph(Log).add_node(pay).add_node(ship)
+    return builder.add_edge(START, "pay").add_edge("pay", "ship").compile(checkpointer=saver)
+
+
+async def test_a_thread_id_may_differ_in_each_execution(mesh: AgentMesh, saver: MeshSaver) -> None:
+    effects: list[str] = []
+    graph = paying(saver, effects)
+
+    @mesh.agent
+    async def order(ctx: Context) -> Any:
+        config = {"configurable": {"thread_id": str(uuid.uuid4())}}
+        await graph.ainvoke({"log": ["later"]}, config)
+        await ctx.sleep(1)
+        return (await graph.aget_state(config)).values
+
+    trials = await crash_at_every_step(mesh, order, effects=effects, answer=lambda _: "yes")
+    check(trials, {"log": ["later", "paid", "yes"]})
+    assert not any(trial.repeated_effects for trial in trials)
+
+
+@pytest.mark.parametrize("crashes", [False, True])
+async def test_another_run_may_use_the_thread_meanwhile(mesh: AgentMesh, saver: MeshSaver, crashes: bool) -> None:
+    effects: list[str] = []
+    graph = paying(saver, effects)
+
+    @mesh.agent
+    async def order(when: str) -> Any:
+        return (await graph.ainvoke({"log": [when]}, {"configurable": {"thread_id": "ann"}}))["log"]
+
+    async with FakeNode(mesh) as node:
+        run = await mesh.start(order, "later")
+        await run.wait()
+        await mesh.call(order, "now")
+        if crashes:
+            node.crash()
+        await run.resume("yes")
+        assert (await run.result(), effects) == (["later", "paid", "yes"], ["pay", "pay"])
+
+
+async def test_a_call_without_a_thread_asks_and_leaves_nothing(mesh: AgentMesh) -> None:
+    with MeshSaver(mesh) as saver:
+        graph = paying(saver, [])
+
+        @mesh.agent
+        async def order(ctx: Context) -> Any:
+            return (await graph.ainvoke({"log": ["later"]}, {"configurable": {"thread_id": ctx.session}}))["log"]
+
+        async with FakeNode(mesh):
+            for _ in range(2):
+                run = await mesh.start(order)
+                await run.wait()
+                await run.resume("yes")
+                assert await run.result() == ["later", "paid", "yes"]
+            assert [each async for each in saver.alist(None)] == []
+
+
+@pytest.mark.parametrize(
+    ("result", "expected"),
+    [
+        ("state['__interrupt__'][0].value", "Ship?"),
+        ("(await graph.aget_state(config)).interrupts[0].value", "Ship?"),
+        ("(await graph.ainvoke(Command(resume='own'), config))['log'][-1]", "own"),
+        ("state['log'][-1]", "asked"),
+    ],
+)
+async def test_code_without_a_file_keeps_the_interrupts_that_it_handles(
+    mesh: AgentMesh, result: str, expected: str
+) -> None:
+    with MeshSaver(mesh) as saver:
+        names = {"graph": paying(saver, []), "config": {"configurable": {"thread_id": "t"}}, "Command": Command}
+        body = f"state = await graph.ainvoke({{'log': ['later']}}, config); return {result}"
+        exec(f"async def order() -> str: {body}", names)
+        mesh.agent(names["order"])
+        async with FakeNode(mesh):
+            run = await mesh.start("order")
+            if (await run.wait()).questions:
+                await run.resume("asked")
+            assert await run.result() == expected
+
+
+async def test_a_version_without_the_hooks_fails_only_runs(
+    mesh: AgentMesh, saver: MeshSaver, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.delattr("langgraph.pregel._runner.run_with_retry")
+    monkeypatch.setattr(meshnode.langgraph, "_hook_failure", meshnode.langgraph._install_hooks())
+    graph, config = paying(saver, []), {"configurable": {"thread_id": "t"}}
+
+    @mesh.agent
+    async def order() -> Any:
+        return await graph.ainvoke({"log": ["now"]}, config)
+
+    async with FakeNode(mesh):
+        assert await graph.ainvoke({"log": ["now"]}, config) == {"log": ["now", "paid"]}
+        with pytest.raises(MeshError, match="pip install 'langgraph"):
+            await mesh.call(order)

@@ -1,7 +1,9 @@
 """The adapter for the OpenAI Agents SDK, with the real package and its OpenAI client."""
 
 import contextlib
+import importlib
 import json
+import sys
 from collections.abc import AsyncIterator
 from dataclasses import dataclass, field
 from typing import Any
@@ -162,3 +164,10 @@ async def test_tokens_stream_usage_counts_and_a_rejection_reaches_the_model(mesh
             assert (await run.get()).usage.tokens_in == 10
             assert [chunk async for chunk in mesh.stream(plain, "Hi")] == ["Done:"]
         assert (await MeshRunner.run(billing, "Hi")).interruptions
+
+
+def test_another_version_of_the_sdk_is_refused(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.delattr("agents.run_internal.run_loop.get_model")
+    monkeypatch.delitem(sys.modules, "meshnode.openai_agents")
+    with pytest.raises(ImportError, match="pip install 'openai-agents=="):
+        importlib.import_module("meshnode.openai_agents")

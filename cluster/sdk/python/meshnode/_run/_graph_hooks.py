@@ -9,13 +9,14 @@ import asyncio
 import contextlib
 import functools
 import re
+import sys
 from collections.abc import AsyncGenerator, Callable, Generator, Iterator
 from typing import Any
 
 from langchain_core.runnables.config import var_child_runnable_config
 from langgraph.pregel import Pregel, _runner
 
-from .._threads import block, on_loop
+from .._threads import block, invoke, on_loop
 from .._values import _json
 from ._context import Context, current_context
 from ._graph_calls import GraphCall
@@ -79,13 +80,13 @@ async def _astream(
                 yield chunk
         return
     call = GraphCall(context, graph, input, config, options)
-    if (recorded := await on_loop(loop, call.recorded)) is not None:
+    if (recorded := await on_loop(loop, call.begin)) is not None:
         for chunk in recorded:
             yield chunk
         return
-    interrupts = call.continue_from(await graph.aget_state(call.head)) if call.is_replay else ()
+    interrupts = await invoke(call.find_progress)
     if call.has_bare_answer:
-        await on_loop(loop, functools.partial(call.address_answer, await graph.aget_state(call.head)))
+        await on_loop(loop, call.address_answer)
     try:
         while True:
             if interrupts:
@@ -98,7 +99,7 @@ async def _astream(
                         break
                     if call.passes(chunk):
                         yield chunk
-            if not call.may_have_questions or not (interrupts := (await graph.aget_state(call.head)).interrupts):
+            if not call.may_have_questions or not (interrupts := await invoke(call.interrupts)):
                 break
     except Exception as error:
         await on_loop(loop, functools.partial(call.end, error))
@@ -118,15 +119,16 @@ def _stream(
         yield from start(input, config, **options)
         return
     call = GraphCall(context, graph, input, config, options)
-    call.asks = call.asks and records
-    if records and (recorded := block(loop, call.recorded)) is not None:
+    if records and (recorded := block(loop, call.begin)) is not None:
         yield from recorded
         return
-    interrupts = call.continue_from(graph.get_state(call.head)) if call.is_replay else ()
+    interrupts = call.find_progress()
     if records and call.has_bare_answer:
-        block(loop, functools.partial(call.address_answer, graph.get_state(call.head)))
+        block(loop, call.address_answer)
     try:
         while True:
+            if interrupts and not records:
+                raise TypeError("the graph has a question, which `invoke` cannot ask in an `async def`; use `ainvoke`")
             if interrupts:
                 block(loop, functools.partial(call.ask, interrupts))
             with contextlib.closing(start(call.input, call.config, **call.options)) as chunks:
@@ -137,7 +139,7 @@ def _stream(
                         break
                     if call.passes(chunk):
                         yield chunk
-            if not call.may_have_questions or not (interrupts := graph.get_state(call.head).interrupts):
+            if not call.may_have_questions or not (interrupts := call.interrupts()):
                 break
     except Exception as error:
         if records:
@@ -177,8 +179,12 @@ def _scope_of(task: Any) -> Iterator[None]:
     place = _json.digest((outer, namespace, task.path), {})[:8]
     name = f"{escaped(task.name[:40])}.{metadata.get('langgraph_step')}.{place}"
     scope, inner = current_scope.set(call.below(call.prefix + name)), managed_scope.set((call, name))
+    # On Python 3.10, LangGraph gives the nodes of `ainvoke` no configuration, and `interrupt` needs that.
+    config = var_child_runnable_config.set(task.config) if sys.version_info < (3, 11) else None
     try:
         yield
     finally:
+        if config is not None:
+            var_child_runnable_config.reset(config)
         managed_scope.reset(inner)
         current_scope.reset(scope)
