@@ -92,6 +92,9 @@ class Call(Coroutine[Any, Any, T]):
         return types.CoroutineType
 
     def __getattr__(self, name: str) -> Any:
+        if not name.startswith("_") and not hasattr(self._coroutine, name):
+            # An AttributeError, because libraries probe what they are given.
+            raise AttributeError(f"{self._place} has no attribute '{name}' until it is awaited; put `await` before it")
         return getattr(self._coroutine, name)
 
     def _start(self) -> None:

@@ -70,6 +70,8 @@ class Chat:
                 raise ValueError(f"{name} is a whole number of at least {least}, not {count!r}")
         if temperature is not None and not (isinstance(temperature, int | float) and 0 <= temperature < math.inf):
             raise ValueError(f"temperature is a number that is not negative, not {temperature!r}")
+        if callable(tools):
+            raise TypeError("tools is a list of functions, as in tools=[lookup]")
         self._context, self._blocking, self._max_turns = context, blocking, max_turns
         listed = [Tool(function) for function in tools]
         self._tools = {tool.name: tool for tool in listed}
@@ -127,7 +129,11 @@ class Chat:
         messages = _json.encode_lossy(self._messages, "the conversation", InvalidInput)
         answer = await self._context._execution.request("chat", key, self._fields, "messages", messages)
         if answer.get("error"):
-            raise from_wire(answer["error"])
+            error = from_wire(answer["error"])
+            provider, colon, _ = str(self._fields["model"]).partition(":")
+            if colon and "api_key_env" in (error.hint or ""):
+                error.hint = f"set {provider.upper()}_API_KEY for the node; `meshnode dev` reads it from .env"
+            raise error
         reply: Frame = answer["value"]
         return reply
 
@@ -181,7 +187,8 @@ class _Format:
         value = _json_in(text)
         if self._is_wrapped and isinstance(value, dict) and list(value) == ["value"]:
             value = value["value"]
-        return _json.convert(value, self._adapter, "the model's answer", InvalidOutput)
+        what = f"the model's answer {value!r:.80}" if isinstance(value, str) else "the model's answer"
+        return _json.convert(value, self._adapter, what, InvalidOutput)
 
 
 def _json_in(text: str) -> Any:

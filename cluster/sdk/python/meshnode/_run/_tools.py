@@ -9,10 +9,10 @@ from collections.abc import Callable
 from typing import Annotated, Any
 
 from pydantic import ConfigDict, Field, PydanticUserError, TypeAdapter, create_model
-from pydantic_core import to_json
+from pydantic_core import PydanticSerializationError, to_json
 
 from .. import _threads
-from .._errors import InvalidInput
+from .._errors import InvalidInput, InvalidOutput
 from .._values import _json
 from ._blocking import BlockingMethods
 from ._methods import Methods
@@ -62,7 +62,12 @@ class Tool:
             else:
                 keywords[parameter.name] = value
         result = await _threads.invoke(self._function, *positional, **keywords)
-        return result if isinstance(result, str) else to_json(result, by_alias=True, fallback=str).decode()
+        try:
+            return result if isinstance(result, str) else to_json(result, by_alias=True, fallback=_text_of).decode()
+        except PydanticSerializationError as error:
+            raise InvalidOutput(
+                f"the tool '{self.name}' has run, but its result is neither text nor JSON: {error}"
+            ) from None
 
     def _read_parameters(self) -> TypeAdapter[Any]:
         fields: dict[str, Any] = {}
@@ -74,6 +79,15 @@ class Tool:
                 default = ... if parameter.default is _EMPTY else parameter.default
                 fields[f"field{index}"] = (Annotated[annotation, Field(alias=parameter.name)], default)
         return TypeAdapter(create_model(self.name, __config__=ConfigDict(extra="forbid"), **fields))
+
+
+def _text_of(value: object) -> str:
+    if inspect.isawaitable(value):
+        getattr(value, "close", int)()
+        raise TypeError("it has a call that was not awaited")
+    if type(value).__str__ is object.__str__ and type(value).__repr__ is object.__repr__:
+        raise TypeError(f"it has a {type(value).__name__}; return a dict, a dataclass or a model")
+    return str(value)
 
 
 def _is_context(annotation: Any) -> bool:
