@@ -11,7 +11,7 @@ extension AgentService {
             return model
         }
         // Sharing an agent does not share its models, which may have an admin's keys.
-        if let agent = (try? self.definition(of: name))?.agent, let model = agent.model,
+        if let agent = (try? self.definition(of: name))?.agent, let model = agent.model, self.mayUseModels(of: agent),
             self.caller.sees(namespace: agent.contract.namespace) || self.adminsAgent != nil
         {
             return model
