@@ -75,15 +75,22 @@ struct LargeValueTests {
             _ = try await service.finish("a", "first", session: "ann")
             _ = try await service.finish("a", "shared")
             _ = try await mesh.settledActors("files")
-            #expect(try await service.file("note", of: "a", session: nil) == Array("shared".utf8))
-            #expect(try await service.file("note", of: "a", session: "ann") == Array("first".utf8))
+            func files(_ session: String?) async throws -> FileService {
+                let scope = FileScope(agent: "a", session: session, run: nil, isShared: nil)
+                return try await FileService(scope, for: service, in: FileService.Storage(service.engine))
+            }
+            func paths() async throws -> [String] {
+                try await files("ann").list(prefix: "", from: "", limit: 10).files.map(\.path)
+            }
+            #expect(try await files(nil).piece(0, of: files(nil).read("note")) == Array("shared".utf8))
+            #expect(try await files("ann").piece(0, of: files("ann").read("note")) == Array("first".utf8))
             _ = try await service.finish("a", "delete", session: "ann")
-            #expect(try await service.files(of: "a", session: "ann").map(\.path) == ["large"])
+            #expect(try await paths() == ["large"])
             try await service.deleteSession("ann", of: "a")
-            try await service.deleteFiles(of: "a")
+            try await files(nil).clear()
             try await eventually { try await mesh.settledActors("blob").isEmpty }
             #expect(try await service.finish("a", "fail", session: "ann").status == .failed)
-            #expect(try await service.files(of: "a", session: "ann").isEmpty)
+            #expect(try await paths().isEmpty)
         }
     }
 }
