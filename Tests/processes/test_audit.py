@@ -40,6 +40,8 @@ class Approvers(AccessCase):
         [entry] = self.audit(f"subject={run}")
         self.assertEqual((entry["action"], entry["credential"]), ("question.answered", self.name_of(intern)))
         self.assertEqual(entry["details"]["prompt"], 'Approve the call of pay with {"order":7}?')
+        for subject in run[:8], entry["details"]["agent"], "agent/" + entry["details"]["agent"]:
+            self.assertEqual(self.audit(f"action=question&subject={subject}"), [entry])
         self.request("DELETE", f"/v1/runs/{run}", status=204)
         self.assertEqual(self.audit(f"subject={run}"), [entry])
 
@@ -96,6 +98,14 @@ class Approvers(AccessCase):
         # An erasure of the user could not reach the log.
         details = [entry["details"] for entry in self.audit(f"subject={run}", 2)]
         self.assertEqual([each.keys() - {"agent", "question"} for each in details], [set(), {"answer"}])
+
+    def test_a_name_that_no_key_has_gets_a_warning_and_shows_in_the_run(self):
+        self.key("approver", name="treasurer")
+        rule = {"approval": "?", "approvers": ["treas*", "tresurer", "jwt:ann"]}
+        said = json.dumps(self.request("POST", "/v1/definitions", flow("typo", rule)))
+        self.assertEqual((said.count("no API key matches"), "the approver 'tresurer'" in said), (1, True), said)
+        run = self.ask("typo", status="input_required")["id"]
+        self.assertIn("only treas*, tresurer, jwt:ann", self.node.command("runs", "show", run).stdout)
 
     def test_mistakes_in_a_rule_are_refused(self):
         for rule, message in ({"approvers": []}, "must list 1 to 32"), ({"approvers": "cfo"}, "must be a list"):

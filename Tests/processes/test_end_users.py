@@ -207,5 +207,10 @@ class EndUsers(AccessCase):
         erased = self.fetch(first, "DELETE", path).json
         self.assertEqual((erased["runs"], erased["other_owners"]), (1, []))
         self.get(f"/v1/runs/{runs[1]}")
+        self.request("DELETE", f"{path}?owner=misspelled", status=404)
+        self.refuse(self.node.command("users", "erase", self.ann), 1, "only other owners have this user")
         self.request("DELETE", f"{path}?owner={self.name_of(second)}")
+        [entry] = self.get(f"/v1/audit?action=user&subject={self.name_of(second)}")["entries"]
+        details = {"runs": 1, "sessions": 1, "complete": True}
+        self.assertEqual((entry["credential"], entry["details"]), ("node:admin", details))
         self.get(f"/v1/runs/{runs[1]}", status=404)

@@ -2,6 +2,7 @@ internal import MeshAPI
 internal import MeshAgents
 internal import MeshCore
 internal import MeshDocuments
+internal import MeshGateway
 internal import MeshRuntime
 internal import MeshServing
 
@@ -59,7 +60,10 @@ struct MeshDefinitions: Sendable {
         let kinds = [RAGSpec.kind, ScheduleSpec.kind] + ServingDefinitions.readers.keys
         let others = kinds.flatMap { self.runtime.definitions(ofKind: $0) }
         let ofAgents = AgentDefinitions.warnings(for: definitions, beside: self.agents + others)
-        let ofActors = definitions.map { $0.pathWarnings + $0.commandWarnings }
+        let ofActors = definitions.map {
+            $0.pathWarnings + $0.commandWarnings
+                + $0.approverWarnings(keys: self.runtime.definitions(ofKind: APIKeys.kind))
+        }
         let all = definitions.indices.map { ofAgents[$0] + unplaceable[$0] + ofActors[$0] + more[$0] }
         return zip(views, all).map { view, warnings in
             var view = view

@@ -5,6 +5,7 @@ internal import MeshCore
 public struct AuditFilter: Sendable {
     /// An action, or the part before its dot.
     public var action: String?
+    /// Also the start of a run's id, a definition's name without its kind, or the agent that asked a question.
     public var subject: String?
     public var credential: String?
     /// In milliseconds since 1970. `until` is the first time that does not match.
@@ -14,7 +15,7 @@ public struct AuditFilter: Sendable {
     public init() {}
 
     fileprivate func matches(_ entry: AuditEntry) -> Bool {
-        self.action.map { Self.matches($0, entry.action) } ?? true && entry.subject == self.subject ?? entry.subject
+        self.action.map { Self.matches($0, entry.action) } ?? true && self.subject.map(entry.isAbout) ?? true
             && entry.credential == self.credential ?? entry.credential
             && self.since.map { entry.time >= wallTime($0) } ?? true
             && self.until.map { entry.time < wallTime($0) } ?? true
@@ -22,6 +23,15 @@ public struct AuditFilter: Sendable {
 
     fileprivate static func matches(_ wanted: String, _ action: String) -> Bool {
         action == wanted || action.hasPrefix(wanted + ".")
+    }
+}
+
+extension AuditEntry {
+    fileprivate func isAbout(_ name: String) -> Bool {
+        guard let agent = self.details["agent"]?.string else {
+            return self.subject == name || self.subject.hasSuffix("/" + name)
+        }
+        return name == agent || name == "agent/" + agent || name.utf8.count >= 8 && self.subject.hasPrefix(name)
     }
 }
 
@@ -58,6 +68,19 @@ extension AgentService {
             }
         }
         return AuditPage(entries: entries, next: end > 0 ? String(end) : nil)
+    }
+
+    /// Nothing can erase the log, so the entry names the owner and not the user.
+    func audit(_ erasure: Erasure, isComplete: Bool) async throws {
+        var entry = AuditEntry(
+            .userErased, self.caller.id ?? self.caller.credential,
+            details: [
+                "runs": .integer(erasure.runs), "sessions": .integer(erasure.sessions), "complete": .bool(isComplete),
+            ])
+        entry.namespace = self.caller.id.flatMap(self.namespaces.namespace(ofOwner:))
+        entry = entry.signed(by: AuditLog.caller ?? self.caller, on: self.engine.mesh)
+        let command = AuditActor.Command.settle(id: randomID(), [entry])
+        _ = try await self.actors.call(AuditActor.path, command, as: Ignored.self)
     }
 
     private func maySee(_ entry: AuditEntry) -> Bool {

@@ -11,6 +11,7 @@ public struct AuditEntry: Codable, Sendable {
         case apiKeyCreated = "apikey.created"
         case apiKeyReplaced = "apikey.replaced"
         case apiKeyRevoked = "apikey.revoked"
+        case userErased = "user.erased"
         case keyInstalled = "key.installed"
         case keyUsed = "key.used"
         case keyRemoved = "key.removed"

@@ -70,8 +70,20 @@ extension AgentService {
             _ = try await self.actors.call(path, GateActor.Command.clear, as: Ignored.self)
         } then: {
         }
+        if failure == nil, erasure.runs == 0, traces.isEmpty { try self.checkOwnerExists() }
+        do { try await self.audit(erasure, isComplete: failure == nil) } catch { failure = failure ?? error }
         if let failure { throw failure }
         return erasure
+    }
+
+    /// An erasure under a misspelled owner must not look done. The subjects of JWTs are unknown.
+    private func checkOwnerExists() throws(MeshError) {
+        guard let name = self.caller.name, !name.contains(":"),
+            self.actors.mesh.definition(named: "apikey/" + name) == nil
+        else { return }
+        throw MeshError(
+            .notFound, "there is no API key '\(name.prefix(64))', so nothing was erased",
+            hint: "name the 'owner' that the user's runs show")
     }
 
     /// A caller's own data is within its reach even if the agent no longer is.

@@ -162,13 +162,25 @@ struct RunClient: Sendable {
     }
 }
 
+extension Question {
+    /// Who may answer, if the question says so.
+    var restriction: String? {
+        let parts = [
+            self.approvers.map { "only " + $0.joined(separator: ", ") },
+            self.excludesOwner == true ? "not the run's owner" : nil,
+        ].compactMap(\.self)
+        return parts.isEmpty ? nil : parts.joined(separator: "; ")
+    }
+}
+
 extension RunView {
     /// Why a run that has ended or needs input did not complete.
     var failure: CommandFailure? {
         guard self.status != .completed else { return nil }
         guard self.status != .inputRequired else {
+            let who = self.question?.restriction.map { " (\($0))" } ?? ""
             return CommandFailure(
-                "run \(self.id) needs input", hint: "answer it: meshnode runs resume \(self.id) ANSWER",
+                "run \(self.id) needs input", hint: "answer it\(who): meshnode runs resume \(self.id) ANSWER",
                 status: .accepted)
         }
         if let retry = self.retriedAs {

@@ -11,10 +11,11 @@ struct AuditCommand: FolderCommand {
     @OptionGroup var folder: FolderOptions
     @Option(
         help: ArgumentHelp(
-            "Only this action, or all of a kind: question, definition, apikey, key, member, mesh.", valueName: "ACTION")
+            "Only this action, or all of a kind: question, definition, apikey, user, key, member, mesh.",
+            valueName: "ACTION")
     )
     var action: String?
-    @Option(help: ArgumentHelp("Only this run, definition (KIND/NAME), key or member.", valueName: "NAME"))
+    @Option(help: ArgumentHelp("Only this run, agent, definition, key or member.", valueName: "NAME"))
     var subject: String?
     @Option(help: ArgumentHelp("Only what this API key or JWT subject did.", valueName: "NAME")) var credential: String?
     @Option(help: ArgumentHelp("Only entries since: 2h, 2026-11-21 or 2026-11-21T12:00:00Z.", valueName: "TIME"))

@@ -26,6 +26,9 @@ struct UsersEraseCommand: FolderCommand {
             let path = "/v1/users/" + percentEncoded(self.user) + query(["owner": self.owner])
             let (erasure, bytes) = try await node.decoded(Erasure.self, path, method: "DELETE", timeout: .seconds(600))
             try self.output.show(bytes) { for line in Self.lines(of: erasure) { printLine(printable(line)) } }
+            let isEmpty = erasure.runs + erasure.sessions == 0 && erasure.memories.isEmpty
+            guard isEmpty, self.owner == nil, !erasure.otherOwners.isEmpty else { return }
+            throw CommandFailure("nothing was erased, since only other owners have this user", hint: "add --owner")
         }
     }
 

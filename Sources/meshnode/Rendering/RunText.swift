@@ -57,7 +57,10 @@ struct RunText {
         fields.append(("files", files?.joined(separator: "\n")))
         fields.append(("sources", run.sources?.map(\.source).joined(separator: "\n")))
         fields.append(("traceback", run.error?.details?["traceback"]?.string))
-        fields += run.questions.map { ("question", "\($0.id): \($0.prompt)\nexpects \($0.schema.json)") }
+        for question in run.questions {
+            fields.append(("question", "\(question.id): \(question.prompt)\nexpects \(question.schema.json)"))
+            fields.append(("may answer", question.restriction))
+        }
         for step in run.steps {
             guard let question = step.question, let answer = step.answer else { continue }
             let credential = answer.credential.flatMap { $0 == answer.by ? nil : " with the credential \($0)" } ?? ""
