@@ -89,7 +89,7 @@ public struct Budget: Codable, Hashable, Sendable {
             if let tokens = self.tokens, used > tokens {
                 "\(used) tokens, and its budget is \(tokens)"
             } else if let cost = self.cost, usage.cost > cost {
-                "a cost of \(usage.cost), and its budget is \(cost)"
+                "a cost of \((usage.cost * 1e9).rounded() / 1e9), and its budget is \(cost)"
             } else { nil }
         return excess.map { AgentError(.budgetExceeded, "the run has used \($0)", hint: "raise the budget") }
     }
