@@ -93,6 +93,13 @@ class Pages(BrowserCase):
         expect(self.page.locator("nav a")).to_have_text(["Agents", "Runs", "Inbox"])
         expect(self.visit("deadletters").get_by_role("alert")).to_contain_text("Your key does not allow this")
 
+    def test_a_teams_admin_sees_only_its_namespace(self):
+        self.flow([])
+        key = {"name": "team", "role": "admin", "namespace": "a"}
+        self.sign_in(self.request("POST", "/v1/apikeys", key, status=201)["key"])
+        expect(self.page.locator("nav a")).to_have_text(["Agents", "Runs", "Inbox"])
+        expect(self.page.locator(".empty")).to_contain_text("No agents yet")
+
     def test_chat_streams_obeys_reset_and_keeps_its_conversation(self):
         first, second = self.gate(), self.gate()
         model = self.model(["Withdrawn ", first, CUT], ["Kept ", second, "text"], echo)

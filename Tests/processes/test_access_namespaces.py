@@ -144,7 +144,21 @@ class Namespaces(AccessCase):
         self.fetch(self.b, "POST", "/v1/chat/completions", chat, status=404)
         self.apply_as(self.a, "Agent", "uses-tiny", spec)
         self.assertEqual(self.run_as(self.a, "uses-tiny")["status"], "completed")
-        unshare()
+
+        async def main():
+            worker = self.sdk(self.a)
+
+            @worker.agent
+            async def asks_tiny(text: str, ctx: Context) -> str:
+                return await ctx.chat("uses-tiny", text)
+
+            async with worker:
+                await worker.call("asks_tiny", "hi")
+                unshare()
+                with self.assertRaisesRegex(MeshError, "there is no model"):
+                    await worker.call("asks_tiny", "hi")
+
+        asyncio.run(asyncio.wait_for(main(), PATIENCE))
         self.assertIn("model/tiny", self.run_as(self.token, "uses-tiny", status=403)["error"]["message"])
 
     def test_an_agent_uses_only_the_pipelines_of_its_namespace(self):
@@ -232,6 +246,52 @@ class Namespaces(AccessCase):
         runs = self.node.wait_until("a run fails", lambda: self.fetch(self.a, "GET", failed).json["runs"])
         self.fetch(self.a, "DELETE", "/v1/definitions/often?kind=schedule", status=204)
         self.assert_not_found(runs[0], private)
+
+    def test_a_teams_schedule_does_not_enter_the_sessions_of_the_admin_token(self):
+        model = self.model(echo)
+        shared = self.agent(model)
+        self.share(agents=[shared])
+        self.ask(shared, "private words", session="s")
+        self.apply_as(self.a, "Schedule", "visits", {"agent": shared, "input": "hi", "session": "s", "every": "1s"})
+        done = f"/v1/runs?agent={shared}&status=completed"
+        runs = self.node.wait_until("a run ends", lambda: self.fetch(self.a, "GET", done).json["runs"])
+        self.fetch(self.a, "DELETE", "/v1/definitions/visits?kind=schedule", status=204)
+        self.assertEqual(model.requests[1].contents("user"), ["hi"])
+        for key, status in [(self.a, 200), (self.b, 403)]:
+            self.fetch(key, "GET", f"/v1/agents/{shared}/sessions/s?owner={runs[0]['owner']}", status=status)
+
+    def test_a_replaced_key_stays_in_its_namespace(self):
+        replace = ("apikey", "create", self.name_of(self.a), "--role", "admin", "--replace")
+        for flags in ((), ("--namespace", "b")):
+            self.refuse(self.node.command(*replace, *flags), 1, "give --namespace a")
+        key = self.succeed(self.node.command(*replace, "--namespace", "a")).stdout.strip()
+        self.assertEqual(self.fetch(key, "GET", "/v1/whoami").json["namespace"], "a")
+
+    def test_a_team_keeps_the_data_of_a_key_whose_name_was_used_again(self):
+        self.run_as(self.key(name="chat", namespace="a"), self.flow(self.a, []), user="bob", session="s")
+        for _ in range(2):
+            self.request("DELETE", "/v1/apikeys/chat")
+            self.key(name="chat", namespace="b")
+        self.assertIn("chat~3", self.succeed(self.node.command("apikey", "list")).stdout)
+        self.fetch(self.b, "DELETE", "/v1/users/bob?owner=chat", status=403)
+        self.assertEqual(self.fetch(self.a, "DELETE", "/v1/users/bob?owner=chat").json["runs"], 1)
+
+    def test_a_team_cannot_use_up_the_names_of_the_mesh(self):
+        key, folder = self.key("admin", namespace="busy"), self.mesh.folder / "busy"
+        self.fetch(key, "DELETE", f"/v1/definitions/{self.flow(key, [])}?kind=flow", status=204)
+        folder.mkdir()
+        document = "apiVersion: meshnode/v1\nkind: Flow\nmetadata: {name: NAME}\nspec: {flow: []}\n"
+        for part in "ab":
+            texts = (document.replace("NAME", f"busy-{part}{number}") for number in range(256))
+            (folder / f"{part}.yaml").write_text("---\n".join(texts))
+        client = {"MESHNODE_NODE": self.url, "MESHNODE_API_KEY": key}
+        self.refuse(self.mesh.command("apply", "-f", folder, environment=client), 1, "at most 512 names")
+
+    def test_a_share_warns_of_a_name_that_does_not_exist(self):
+        spec = {"agents": [self.flow(self.b, []), "misspelled"], "with": ["a", "nobody"]}
+        (view,) = self.apply_as(None, "Share", "early", spec)["definitions"]
+        expected = ["agent/misspelled does not exist", "no API key or definition has the namespace 'nobody'"]
+        self.assertEqual([each.split(";")[0] for each in view["warnings"]], expected)
 
     def test_a_worker_serves_and_calls_only_in_its_namespace(self):
         private, own = self.flow(self.b, {"map": "'private'"}), self.flow(self.a, {"map": "'own'"})

@@ -198,6 +198,20 @@ class TLSAndJWT(AccessCase):
         self.assertEqual(self.fetch(approver, "GET", "/v1/whoami").json["role"], "approver")
         self.fetch(approver, "GET", "/v1/agents", status=403)
 
+    def test_a_subject_is_another_owner_in_each_namespace(self):
+        self.apply_as(None, "Flow", "common", {"flow": {"approval": "Go?"}})
+        self.apply_as(None, "Share", "common", {"agents": ["common"], "with": ["x", "y"]})
+        ann, session = token(meshnode_namespace="x"), "/v1/agents/common/sessions/s"
+        run = self.run_as(ann, "common", status=None, session="s")
+        self.assertEqual(run["owner"], "x/jwt:ann")
+        self.fetch(ann, "POST", f"/v1/runs/{run['id']}/resume", {"input": True})
+        steps = self.wait_run(run["id"], "completed")["steps"]
+        self.assertIn('"credential": "jwt:ann"', json.dumps(steps))
+        for other in (token(meshnode_namespace="y"), token()):
+            self.fetch(other, "GET", session, status=404)
+        for namespace, status in [("x", 200), ("y", 403)]:
+            self.fetch(self.key("admin", namespace=namespace), "GET", f"{session}?owner=x/jwt:ann", status=status)
+
     def test_a_bad_jwt_is_refused_with_its_reason(self):
         for bad, reason in [
             (token(exp=time.time() - 60), "has expired"),

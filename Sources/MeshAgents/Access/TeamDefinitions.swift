@@ -31,7 +31,10 @@ package struct TeamDefinitions: Sendable {
 
     private func adopting(_ definition: ActorDefinition) throws -> ActorDefinition {
         guard let fields = TeamFields.kinds[definition.kind], var document = definition.json?.object else {
-            throw self.refusal(of: definition, "the kind \(definition.kind)")
+            let isTeamless = [Share.kind, ActorDefinition.actorKind].contains(definition.kind)
+            throw self.refusal(
+                of: definition, "the kind \(definition.kind)",
+                hint: isTeamless ? "only an admin without a namespace applies it" : nil)
         }
         if let field = fields.violation(in: .object(document)) { throw self.refusal(of: definition, field) }
         if let tool = Self.builtins(of: definition).first(where: { !TeamFields.builtins.contains($0) }) {
@@ -88,15 +91,13 @@ package struct TeamDefinitions: Sendable {
         return named + steps.flatMap(\.builtins)
     }
 
-    private func refusal(
-        of definition: ActorDefinition, _ what: String,
-        hint: String =
-            "a team's definitions run no programs on a node and read neither its environment nor its files; ask an admin to apply it"
-    ) -> AccessError {
+    private func refusal(of definition: ActorDefinition, _ what: String, hint: String? = nil) -> AccessError {
         let name = ActorDefinition.name(inKey: definition.name)
         return AccessError(
             .forbidden, "\(name): the namespace \(self.namespace) may not use \(printable(String(what.prefix(200))))",
-            hint: hint)
+            hint: hint
+                ?? "a team's definitions run no programs on a node and read neither its environment nor its files; "
+                + "ask an admin to apply it with metadata.namespace: \(self.namespace)")
     }
 }
 

@@ -15,7 +15,9 @@ extension AgentService {
         // The routes for files admit only the namespace's own agents, whose workers see those files anyway.
         let isServing = admitsWorkers && [.worker, .admin].contains(self.caller.role)
         if let namespace = self.caller.namespace, !isServing, self.namespaces.namespace(ofOwner: owner) != namespace {
-            throw AccessError(.forbidden, "the owner must be a caller of the namespace \(namespace)")
+            throw AccessError(
+                .forbidden, "the owner must be a caller of the namespace \(namespace)",
+                hint: "an admin without a namespace can name any owner")
         }
         var service = self
         service.caller.id = owner.isEmpty ? nil : owner
@@ -24,7 +26,12 @@ extension AgentService {
 
     /// Throws `notFound` if the caller may not use the name, whether or not such an agent exists.
     public func checkMayUse(_ agent: String) throws {
-        guard self.mayUse(agent) else { throw MeshError.noAgent(agent) }
+        guard !self.mayUse(agent) else { return }
+        var error = MeshError.noAgent(agent)
+        if let namespace = self.caller.namespace {
+            error.message += " in the namespace \(namespace), or shared with it"
+        }
+        throw error
     }
 
     /// Throws if the caller has used up today's tokens. Only a caller with a budget waits for the mesh.

@@ -54,7 +54,8 @@ extension Namespaces {
         if let known, known.definition == nil, self.reservation(of: known)?.namespace != namespace {
             throw MeshError(
                 .conflict, "the name '\(name)' was used outside the namespace \(namespace), and its data may remain",
-                hint: "choose another, or ask an admin to apply it once with metadata.namespace: \(namespace)")
+                hint: "choose another, or ask an admin to apply a definition of that name with metadata.namespace: "
+                    + "\(namespace), such as an empty Flow for a function, and then delete that yourself")
         }
         if definition.name.hasPrefix("schedule/") {
             if known == nil { try await self.checkHasNoData(PathPattern("/meshnode/" + definition.name)) }

@@ -32,10 +32,17 @@ package struct Namespaces: Sendable {
     /// That of the caller with this `Caller.id`.
     package func namespace(ofOwner id: String) -> String? {
         if let namespace = Caller.namespace(in: id) { return namespace }
-        guard let key = self.mesh.definition(named: "apikey/" + id.prefix { $0 != "~" })?.json,
-            (key["owner"] ?? key["name"])?.string == id
-        else { return nil }
-        return key["namespace"]?.string
+        guard let key = self.mesh.definition(named: "apikey/" + id.prefix { $0 != "~" })?.json else { return nil }
+        if (key["owner"] ?? key["name"])?.string == id { return key["namespace"]?.string }
+        return key["earlier"]?.array?.compactMap(\.array).first { $0.first?.string == id }?.last?.string
+    }
+
+    /// Those of definitions and API keys.
+    package var known: Set<String> {
+        Set(
+            self.mesh.allDefinitions.entries.compactMap(\.definition).compactMap {
+                $0.namespace ?? $0.json?["namespace"]?.string
+            })
     }
 
     package func namespace(ofActor path: ActorPath) -> String? {

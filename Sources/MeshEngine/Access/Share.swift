@@ -20,11 +20,20 @@ package struct Share: Codable, Sendable {
         (self.with.contains(namespace) || self.with.contains(Self.everyNamespace)) && self.keys.contains(key)
     }
 
-    /// About the names that do not exist. Empty for a definition of another kind.
-    package static func warnings(for definition: ActorDefinition, exists: (_ key: String) -> Bool) -> [String] {
-        (Share(definition)?.keys ?? []).filter { !exists($0) }.map {
-            "\($0) does not exist; whatever is applied or registered with that name will be shared"
+    /// About the names that neither the mesh nor `given` has. Empty for a definition of another kind.
+    package static func warnings(for definition: ActorDefinition, among given: [ActorDefinition], _ all: Namespaces)
+        -> [String]
+    {
+        guard let share = Share(definition) else { return [] }
+        let missing = share.keys.filter { key in
+            all.mesh.definition(named: key) == nil && !given.contains { $0.name == key }
         }
+        let known = all.known.union(given.compactMap(\.namespace) + [Self.everyNamespace])
+        return missing.map { "\($0) does not exist; whatever is applied or registered with that name will be shared" }
+            + share.with.filter { !known.contains($0) }.map { name in
+                "no API key or definition has the namespace '\(name)'"
+                    + (nearest(to: name, among: known.sorted()).map { "; did you mean '\($0)'?" } ?? "")
+            }
     }
 
     /// A `DefinitionReader.KindReader`.

@@ -105,6 +105,8 @@ public struct APIKeyView: Codable, Sendable {
 
 /// An API key, as the mesh stores it. Add only optional fields.
 struct APIKey: Codable, Sendable {
+    private static let earlierMax = 256
+
     var name: String
     /// `Caller.id`, if that is not the name.
     var owner: String?
@@ -121,10 +123,12 @@ struct APIKey: Codable, Sendable {
     var revoked: UInt64?
     /// The SHA-256 of the secret, in hexadecimal. The secret has 256 random bits, so it needs no salt or slow hash.
     var hash: String
+    /// The owner and the namespace of each earlier key of this name that had one, whose admins still reach its data.
+    var earlier: [[String]]?
 
     private enum CodingKeys: String, CodingKey {
         case name, owner, role, namespace, agents, requestsPerMinute, meshRequestsPerMinute, tokensPerDay
-        case userTokensPerDay, created, expires, revoked, hash
+        case userTokensPerDay, created, expires, revoked, hash, earlier
     }
 
     var caller: Caller {
@@ -136,6 +140,12 @@ struct APIKey: Codable, Sendable {
 
     /// The owner of the next key with this name, which gets none of this one's data.
     var nextOwner: String { "\(self.name)~\((self.owner?.split(separator: "~").last.flatMap { Int($0) } ?? 1) + 1)" }
+
+    /// The `earlier` of that key.
+    var nextEarlier: [[String]]? {
+        guard let namespace = self.namespace else { return self.earlier }
+        return ((self.earlier ?? []) + [[self.owner ?? self.name, namespace]]).suffix(Self.earlierMax)
+    }
 
     /// An older member would ignore these fields, and so give the key more than it should have.
     var needsUpgrade: Bool {

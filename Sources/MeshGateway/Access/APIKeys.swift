@@ -50,7 +50,8 @@ public struct APIKeys: Sendable {
             role: request.role, namespace: request.namespace, agents: request.agents,
             requestsPerMinute: request.requestsPerMinute, meshRequestsPerMinute: request.meshRequestsPerMinute,
             tokensPerDay: request.tokensPerDay, userTokensPerDay: request.userTokensPerDay, created: now,
-            expires: request.expiresInSeconds.map { now + UInt64($0) * 1_000 }, hash: Self.hash(secret))
+            expires: request.expiresInSeconds.map { now + UInt64($0) * 1_000 }, hash: Self.hash(secret),
+            earlier: request.replace == true ? existing?.earlier : existing?.nextEarlier)
         if key.needsUpgrade {
             try await self.namespaces.checkUpgraded(
                 for: "keys with a namespace, the role approver, a new kind of limit or the name of an earlier key")

@@ -20,11 +20,11 @@ struct CallerDefinitions {
 
     @discardableResult
     func apply(_ given: [ActorDefinition], isDryRun: Bool = false) async throws -> [DefinitionView] {
-        func exists(_ key: String) -> Bool {
-            self.namespaces?.mesh.definition(named: key) != nil || given.contains { $0.name == key }
-        }
         var definitions = given
-        var warnings = given.map { self.warnings(aboutLeaving: $0) + Share.warnings(for: $0, exists: exists) }
+        var warnings = given.map { definition in
+            self.warnings(aboutLeaving: definition)
+                + (self.namespaces.map { Share.warnings(for: definition, among: given, $0) } ?? [])
+        }
         if let namespace = self.caller.namespace {
             guard let namespaces = self.namespaces else { throw AccessError(.forbidden, "this node has no namespaces") }
             let team = TeamDefinitions(of: namespace, namespaces)

@@ -93,11 +93,12 @@ struct APIKeyListCommand: FolderCommand {
                 return warn(raw: "There are no API keys; 'meshnode apikey create NAME' adds one.")
             }
             let hasNamespaces = list.keys.contains { $0.namespace != nil }
+            let hasOwners = list.keys.contains { $0.owner ?? $0.name != $0.name }
             var table = Table(
                 [
                     .left("NAME"), .left("ROLE"), .left("STATUS"), .flexible("AGENTS", min: 8), .right("REQUESTS/MIN"),
                     .right("TOKENS/DAY"), .left("EXPIRES"),
-                ] + (hasNamespaces ? [.left("NAMESPACE")] : []))
+                ] + (hasNamespaces ? [.left("NAMESPACE")] : []) + (hasOwners ? [.left("OWNER")] : []))
             for key in list.keys {
                 let limits = [
                     [key.requestsPerMinute.map { "\($0)" }, key.meshRequestsPerMinute.map { "\($0)/mesh" }],
@@ -107,7 +108,7 @@ struct APIKeyListCommand: FolderCommand {
                     [
                         key.name, key.role.rawValue, key.status.rawValue, key.agents?.joined(separator: ",") ?? "*",
                         limits[0], limits[1], key.expires.map { "\($0.prefix(16))Z" } ?? "never",
-                    ] + (hasNamespaces ? [key.namespace ?? "-"] : []))
+                    ] + (hasNamespaces ? [key.namespace ?? "-"] : []) + (hasOwners ? [key.owner ?? key.name] : []))
             }
             printLine(table.text(width: Terminal.width, color: Terminal.hasColor))
         }
