@@ -45,7 +45,7 @@ struct DefinitionTable: Sendable {
 
     private static func entry(for definition: ActorDefinition, old: ActorDefinition?) -> AuditEntry {
         var entry = Self.change(to: definition, old: old)
-        entry.namespace = Self.namespace(of: definition)
+        entry.namespace = Self.namespace(of: definition) ?? old.flatMap(Self.namespace)
         return entry
     }
 
