@@ -58,9 +58,10 @@ public struct FlowInterpreter: Sendable {
         case .branch(let cases, let key, let otherwise):
             let name = try key?.value(run.scope(of: input)).plainText ?? input["type"]?.string ?? input.kindName
             guard let chosen = cases[name] ?? otherwise ?? (key == nil ? cases[input.kindName] : nil) else {
+                let fix = key == nil && name == "object" ? "name a case in the value's member 'type', or " : ""
                 throw AgentError(
                     .noBranch, "branch has no case '\(name.prefix(64))'",
-                    hint: "add 'otherwise'; the cases are: \(cases.keys.sorted().joined(separator: ", "))")
+                    hint: fix + "add 'otherwise'; the cases are: \(cases.keys.sorted().joined(separator: ", "))")
             }
             return try await self.run(chosen, input, in: run)
         case .branchOn(let test, let then, let otherwise):
