@@ -9,8 +9,8 @@ from typing import Annotated, Any, Literal
 import pytest
 from pydantic import Field
 
-from meshnode import AgentMesh, BlockingContext, Budget, BudgetExceeded, Context, InvalidOutput, MeshError
-from meshnode.testing import ChatRequest, FakeNode, ToolCall, crash_at_every_step
+from meshnode import AgentMesh, BlockingContext, Budget, BudgetExceeded, Context, InvalidOutput, MeshError, MeshTimeout
+from meshnode.testing import Boundary, ChatRequest, FakeNode, ToolCall, crash_at_every_step
 
 pytestmark = pytest.mark.fake_only("the model is the fake node's")
 
@@ -154,6 +154,7 @@ async def test_an_answer_has_its_type(mesh: AgentMesh, returns: Any, replies: li
         ([{"role": "user", "content": [{"type": "image_url"}]}], {}, "files=ctx.files"),
         ("Hi", {"tools": [lambda: 1]}, "a tool is a function"),
         ("Hi", {"tools": [results, results]}, "the same name"),
+        ("Hi", {"tools": results}, "a list of functions"),
         ("Hi", {"max_turns": 0}, "max_turns"),
         ("Hi", {"files": ["a.png"]}, "ctx.files"),
         ("Hi", {"endpoint": "elsewhere"}, "endpoint"),
@@ -169,3 +170,61 @@ async def test_a_mistake_fails_the_run(mesh: AgentMesh, prompt: Any, options: di
         with pytest.raises(MeshError, match=message):
             await mesh.call(careless)
         assert not node.chats
+
+
+async def test_a_tools_result_is_not_the_address_of_an_object(mesh: AgentMesh) -> None:
+    async def fetch(kind: str) -> Any:
+        return {"row": asyncio.sleep(0)} if kind == "call" else {"plain": object(), "text": [KeyError(7)]}[kind]
+
+    @mesh.agent
+    async def support(ctx: Context) -> str:
+        return await ctx.chat("small", "Hi", tools=[fetch])
+
+    calls = [ToolCall("fetch", kind=kind) for kind in ("plain", "call", "text")]
+    async with FakeNode(mesh, replies=[calls, "Done."]) as node:
+        await mesh.call(support)
+        plain, call, text = results(node.chats[1])
+    assert plain.startswith("Error: the tool 'fetch' has run")
+    assert ("not awaited" in call, text) == (True, '["7"]')
+
+
+async def test_errors_name_the_fix(mesh: AgentMesh) -> None:
+    @mesh.agent
+    async def judge(awaits: bool, ctx: Context) -> bool:
+        verdict: Any = ctx.chat("openai:mini", "Well?", returns=Verdict)
+        return bool((await verdict if awaits else verdict).urgent)
+
+    refusal = MeshError("model_authentication_failed", "401", hint="name a key with api_key_env or api_key_file")
+    async with FakeNode(mesh, replies=[refusal, *['{"urgent": tru'] * 3]):
+        for awaits, fix in ((True, "set OPENAI_API_KEY"), (True, '{"urgent": tru'), (False, "put `await`")):
+            with pytest.raises(MeshError, match=fix):
+                await mesh.call(judge, awaits)
+
+
+async def test_a_reader_starts_over_if_a_replay_words_its_text_differently(mesh: AgentMesh) -> None:
+    @mesh.agent
+    async def writer(ctx: Context) -> None:
+        await ctx.step("first", ctx.chunk, "Hi. ")
+        for word in ("It ", "rains.") if ctx.attempt == 1 else ("It ", "is ", "wet."):
+            await ctx.chunk(word)
+        await ctx.step("end", int)
+
+    shown: list[str] = []
+    async with FakeNode(mesh, crash_at=Boundary("writer", "end#0", "before")):
+        async for word in mesh.stream(writer, on_reset=shown.clear):
+            shown.append(word)
+    assert "".join(shown) == "Hi. It is wet."
+
+
+async def test_a_reader_answers_questions_or_hears_of_them(mesh: AgentMesh) -> None:
+    @mesh.agent
+    async def support(ctx: Context) -> str:
+        return " ".join([await ctx.ask_human("One?"), await ctx.ask_human("Two?")])
+
+    async with FakeNode(mesh):
+        assert [each async for each in mesh.stream(support, on_question=lambda asked: asked.prompt)] == ["One? Two?"]
+        message = ""
+        while "waits for an answer to 'One" not in message:  # On a slow machine the timeout may come first.
+            with pytest.raises(MeshTimeout) as caught:
+                await anext(mesh.stream(support, timeout=0.5))
+            message = str(caught.value)

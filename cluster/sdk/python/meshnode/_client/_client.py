@@ -6,7 +6,7 @@ import asyncio
 import contextlib
 import os
 import time
-from collections.abc import AsyncGenerator, Mapping, Sequence
+from collections.abc import AsyncGenerator, Callable, Mapping, Sequence
 from typing import Any, Literal
 from urllib.parse import quote
 
@@ -20,7 +20,7 @@ from .._values._durations import Seconds, milliseconds
 from .._values._input_files import Files, with_files
 from .._values._targets import Target, agent_name
 from .._values._usage import Budget, OnBusy, run_options, start_options
-from ._runs import Run, chunks_of, outcome
+from ._runs import Question, Run, chunks_of, outcome
 from ._schedules import Schedules
 
 Delivery = Literal["durable", "ephemeral"]
@@ -104,13 +104,17 @@ class Client(Schedules):
         on_busy: OnBusy | None = None,
         delivery: Delivery = "durable",
         idempotency_key: str | None = None,
+        on_reset: Callable[[], object] | None = None,
+        on_question: Callable[[Question], Any] | None = None,
     ) -> AsyncGenerator[Any]:
         """Runs an agent, and yields each of its chunks once, also across crashes.
 
             async for word in mesh.stream("writer", "a poem"):
                 print(word, end="")
 
-        It raises `ChunkSequenceError` if the agent streams something else after a crash than before.
+        If the agent streams something else after a crash than before, as a model does, it calls `on_reset` and yields
+        the run's chunks from the start; without that it raises `ChunkSequenceError`. `on_question` returns the answer
+        to a question. Without it, the stream waits until someone else answers.
         """
         options = run_options(session, context, budget) | start_options(labels, priority, user, on_busy)
         path, body = await self._prepare(name, "stream", payload, options, files)
@@ -126,13 +130,18 @@ class Client(Schedules):
         )
         contract = await self._checked_contract(agent_name(name), "stream")
         or_output = contract.kind == "Function" and not contract.streaming
+        chunks = chunks_of(self._transport, events, root, timeout, or_output, on_reset, on_question)
         try:
-            async with contextlib.aclosing(chunks_of(self._transport, events, root, timeout, or_output)) as chunks:
+            async with contextlib.aclosing(chunks):
                 async for chunk in chunks:
                     yield chunk
         except MeshError as error:
             error.request_id = root[0] if root else ""
             _attribute(error, agent_name(name), headers)
+            if isinstance(error, GaveUp) and root:
+                with contextlib.suppress(MeshError, asyncio.TimeoutError):
+                    for question in (await asyncio.wait_for(self.get_run(root[0]).questions(), 1))[:1]:
+                        error.hint = f"run {root[0]} waits for an answer to {question.prompt!r:.200}; see `on_question`"
             raise
 
     async def start(

@@ -4,15 +4,16 @@ from __future__ import annotations
 
 import contextlib
 import os
-from collections.abc import AsyncGenerator, Mapping
+from collections.abc import AsyncGenerator, Callable, Mapping
 from dataclasses import dataclass
 from datetime import datetime
 from typing import Any, Literal
 
 from pydantic import BaseModel, ConfigDict, Field
 
-from .._errors import Conflict, InputRequired, RunCanceled, from_wire
+from .._errors import ChunkSequenceError, Conflict, InputRequired, RunCanceled, from_wire
 from .._network._http import Deadline, ServerEvent, Transport, segment
+from .._threads import invoke
 from .._values import _json
 from .._values._chunks import ChunkFilter
 from .._values._usage import Usage
@@ -228,6 +229,8 @@ async def chunks_of(
     root: list[str],
     timeout: float | None,
     or_output: bool = False,
+    on_reset: Callable[[], object] | None = None,
+    on_question: Callable[[Question], Any] | None = None,
 ) -> AsyncGenerator[Any]:
     """The chunks of the run whose id is in `root`, and of the runs that continue it.
 
@@ -240,18 +243,29 @@ async def chunks_of(
             async for name, _, event in events:
                 if not root:
                     root.append(event["run"])
+                if name == "input_required" and on_question is not None:
+                    await _answer_all(Run(transport, root[0]), on_question)
                 if not _names(root[0], event["run"]):
                     continue
                 chunks = chunks or ChunkFilter(event["agent"])
-                if name == "chunk":
-                    for chunk in chunks.accept(event.get("step"), event["data"]):
-                        or_output = False
-                        yield chunk
-                elif name == "reset":
-                    chunks.reset(event.get("step"))
-                elif name in FINAL:
-                    outcome(event["data"])
-                    chunks.finish()
+                new: tuple[Any, ...] = ()
+                try:
+                    if name == "chunk":
+                        new = chunks.accept(event.get("step"), event["data"])
+                    elif name == "reset":
+                        chunks.reset(event.get("step"))
+                    elif name in FINAL:
+                        outcome(event["data"])
+                        chunks.finish()
+                except ChunkSequenceError as error:
+                    if on_reset is None or error.request_id:  # With an id, it is the run's own error.
+                        raise
+                    await invoke(on_reset)
+                    new = chunks.start_over()
+                for chunk in new:
+                    or_output = False
+                    yield chunk
+                if name in FINAL:
                     break
         if not (successor := event["data"].get("continued_as")):
             if or_output and event["data"].get("output") is not None:
@@ -259,6 +273,14 @@ async def chunks_of(
             return
         root[0] = successor
         events = Run(transport, successor)._events(None, deadline.remaining())
+
+
+async def _answer_all(run: Run, answer: Callable[[Question], Any]) -> None:
+    """The stream also has the questions that are already answered, so the run says which are open."""
+    for question in await run.questions():
+        value = await invoke(answer, question)
+        with contextlib.suppress(Conflict):  # Someone else was faster.
+            await run.resume(value, question=question)
 
 
 def _names(given: str, id: str) -> bool:

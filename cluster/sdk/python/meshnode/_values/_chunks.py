@@ -18,14 +18,18 @@ class ChunkFilter:
         self._agent = agent
         self._delivered: defaultdict[str | None, list[Any]] = defaultdict(list)
         self._expected: dict[str | None, deque[Any]] = {}
+        self._valid: list[tuple[str | None, Any]] = []
+        """The chunks that no reset has withdrawn, with their steps."""
 
     def reset(self, step: str | None) -> None:
         step = _first_try(step)
         self._expected[step] = deque(chunk for chunk in self._delivered[step] if chunk != "")
+        self._valid = [each for each in self._valid if each[0] != step]
 
     def accept(self, step: str | None, chunk: Any) -> tuple[Any, ...]:
         """The part of the chunk that is new, if any."""
         step = _first_try(step)
+        self._valid.append((step, chunk))
         expected = self._expected.get(step)
         while expected:
             old = expected.popleft()
@@ -43,6 +47,14 @@ class ChunkFilter:
         self._delivered[step].append(chunk)
         return (chunk,)
 
+    def start_over(self) -> tuple[Any, ...]:
+        """After an error: all chunks that count, for a reader that drops those it has."""
+        self._expected.clear()
+        self._delivered.clear()
+        for step, chunk in self._valid:
+            self._delivered[step].append(chunk)
+        return tuple(chunk for _, chunk in self._valid)
+
     def finish(self) -> None:
         for step, expected in self._expected.items():
             if expected:
@@ -53,7 +65,7 @@ class ChunkFilter:
             f"'{self._agent}' was interrupted, and then streamed something other than it had before",
             agent=self._agent,
             details={"step": step},
-            hint="read the run's events and obey `reset`, or wait for its result",
+            hint="give stream() an `on_reset` that clears what it has shown, or wait for the run's result",
         )
 
 
