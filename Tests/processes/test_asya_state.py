@@ -1,11 +1,16 @@
 """The files that Asya actors share, and their input from A2A and MCP. The SDK's tests cover the file calls."""
 
+import contextlib
 import json
 import pathlib
 
+from access_support import AccessCase
 from agent_support import NUMBERS, AgentCase
 from released_support import FIXTURES, released_sdk
-from sdk_support import sockets, spawn_python, start_worker
+from sdk_support import sockets, spawn_python, start_worker, with_mesh
+
+# isort: split
+from meshnode import AgentMesh
 
 HANDLERS = pathlib.Path(__file__).resolve().with_name("state_handlers.py")
 KEEPER = """
@@ -150,3 +155,22 @@ class SharedFiles(AgentCase):
         for arguments, payload in [({"size": 2},) * 2, ({"input": "text"},) * 2, ({"input": {"a": 1}}, {"a": 1})]:
             result = self.rpc("/mcp", "tools/call", session, name="echo", arguments=arguments).json["result"]
             self.assertEqual(result["structuredContent"]["payload"], payload)
+
+
+class Teams(AccessCase):
+    @with_mesh
+    async def test_each_namespace_has_its_own_shared_files(self, admin):
+        def diary(line: str) -> str:
+            with open("/state/diary", "a") as file:
+                file.write(line)
+            return pathlib.Path("/state/diary").read_text()
+
+        async with contextlib.AsyncExitStack() as stack:
+            for team, fields in {"a": {"namespace": "a"}, "b": {"namespace": "b"}, "none": {}}.items():
+                worker = AgentMesh(self.url, token=self.key("worker", **fields), state="shared", drain_timeout=1)
+                for name in ("first", "second"):
+                    worker.agent(f"{name}-{team}")(diary)
+                await stack.enter_async_context(worker)
+                self.assertEqual(await worker.call(f"first-{team}", team), team)
+                self.assertEqual(await admin.call(f"second-{team}", "!"), f"{team}!")
+        self.fetch(self.key("worker", namespace="b"), "GET", "/v1/agents/first-a/files/diary?shared=true", status=404)
