@@ -44,6 +44,7 @@ enum PythonWorker {
             os.read(input, 1)
             os.kill(os.getpid(), signal.SIGTERM)
             time.sleep(3)
+            os.write(2, b"dev ends a worker after 3 s; its unfinished steps will execute again\\n")
             os._exit(0)
         threading.Thread(target=watch, args=(os.dup(0),), daemon=True).start()
         os.dup2(os.open(os.devnull, os.O_RDONLY), 0)

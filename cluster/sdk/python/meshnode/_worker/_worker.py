@@ -111,8 +111,9 @@ class Worker:
             if error.status not in (401, 403):
                 hint = "its version may be too old for workers" if error.status == 404 else None
                 return ConnectionFailed(f"the node at {node} answered {error.status} to a worker", hint=hint)
-            hint = "set MESHNODE_API_KEY to a key with the role worker, or set MESHNODE_ADMIN_TOKEN"
-            denied = ConnectionDenied(f"the node at {node} refused the token", hint=hint)
+            reason = "it is missing, unknown, revoked or expired" if error.status == 401 else "its role may not serve"
+            hint = "set MESHNODE_API_KEY to a key with the role worker"
+            denied = ConnectionDenied(f"the node at {node} refused the token: {reason}", hint=hint)
             if self.attached.is_set():
                 return denied
             raise denied from None
