@@ -77,6 +77,7 @@ enum NamespacedRoutes {
         GET /a2a/{name}/v1/card
         POST /a2a/{name}/v1/message:send
         POST /a2a/{name}/v1/message:stream
+        GET /a2a/{name}/v1/tasks
         GET /a2a/{name}/v1/tasks/{id}
         GET,POST /a2a/{name}/v1/tasks/{id}:subscribe
         POST /a2a/{name}/v1/tasks/{id}:cancel
