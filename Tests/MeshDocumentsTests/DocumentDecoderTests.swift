@@ -35,7 +35,7 @@ func decode<Value: Decodable>(_ type: Value.Type, _ text: String) throws -> Valu
         ("books: a", "line 1, column 8: books must be a list"),
         ("books: [{title: [a]}]", "line 1, column 17: books[0].title must be a string"),
         ("books: [{title: a, pages: '1'}]", "line 1, column 27: books[0].pages must be a whole number"),
-        ("books: [{title: a, pages: 256}]", "line 1, column 27: books[0].pages must be within"),
+        ("books: [{title: a, pages: 256}]", "line 1, column 27: books[0].pages must be from 0 to 255"),
         ("books: [{title: a, color: pink}]", "line 1, column 27: books[0].color: "),
         ("books: []\nopen: yes", "line 2, column 7: open must be true or false"),
         ("books: []\nextra: [.inf]", "line 2, column 9: extra[0] must be a finite number"),
