@@ -28,7 +28,7 @@ class ExamplePage(Browser, ChatCase):
         self.assertEqual(len(hook.requests), 1)
 
     def test_an_invalid_answer_is_asked_for_again(self):
-        spec = {"flow": {"ask": "Age?", "schema": {"type": "integer"}}}
+        spec = {"flow": [{"ask": "Age?", "schema": {"type": "integer"}}, {"map": "input.input"}]}
         flow = {"apiVersion": "meshnode/v1", "kind": "Flow", "metadata": {"name": "age"}, "spec": spec}
         self.request("POST", "/v1/definitions", flow)
         page, answers = self.page, iter(["old", "7"])

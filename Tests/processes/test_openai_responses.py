@@ -203,6 +203,11 @@ class Responses(ChatCase):
         parsed = self.client.responses.parse(model="city", input="Oslo", text_format=City)
         self.assertEqual(parsed.output_parsed, City(city="Oslo"))
 
+    def test_a_base_url_without_its_version_is_named(self):
+        client = self.client.with_options(base_url=self.node.addresses["http"])
+        with self.assertRaisesRegex(openai.NotFoundError, "must end with /v1"):
+            client.responses.create(model="any", input="hi")
+
     def test_mistakes_are_named(self):
         agent = self.agent(self.model(echo))
         raw = self.client.responses.with_raw_response.create(

@@ -138,7 +138,10 @@ struct AGUIEvents: Sendable {
         } else if self.unanswered.contains(key) {
             let (run, isShown) = (try await self.call.service.run(self.part.run), self.shown.contains(key))
             let error = step["error"]?[isShown ? "message" : "code"]?.string.map { "Error: \($0)" }
-            self.answer(key, with: error ?? (isShown ? run.outcome(of: key).result?.text : nil) ?? "")
+            // The Python package records a tool's result as JSON text in `typed`.
+            let result = isShown ? run.outcome(of: key).result : nil
+            let typed = result?["typed"]?.string.flatMap { try? JSON.decode(JSONValue.self, from: $0.utf8) }
+            self.answer(key, with: error ?? (typed ?? result)?.text ?? "")
         } else if key.hasSuffix("/approval"), step["answer"]?["input"] != true {
             self.answer(Self.parent(of: key), with: "Error: the call was not approved")
         }
