@@ -29,7 +29,7 @@ public struct Raft: Sendable {
         case snapshot(SnapshotInput)
         /// Another node's heartbeats or streams say something.
         case peer(PeerInput)
-        /// Drops the applied entries up to this index, however few they are and whoever lacks them.
+        /// Drops the applied entries up to this index, even if they are few or a follower lacks them.
         case purge(through: LogIndex)
     }
 

@@ -43,7 +43,7 @@ extension WorkerRegistry {
         if let version = code.version, stored.seen?.contains(version) != true {
             stored.seen = ((stored.seen ?? []) + [version]).suffix(Self.seenMax)
         }
-        // The agent stays limited while a team's worker may execute it, whoever else serves it.
+        // The agent stays limited while a team's worker may execute it, even beside other workers.
         stored.team = (isNew ? own.team : nil) ?? stored.team
         (own.seen, own.pinned, own.team) = (stored.seen, stored.pinned, stored.team)
         let attached = self.hub.versions(of: own.name) + (isNew ? [code] : [])
