@@ -57,7 +57,8 @@ final class OpenAPIRoutes: RouteGroup {
                 undocumented.append("\(method) \(path)")
                 continue
             }
-            let known = (operation["parameters"]?.array ?? []).compactMap { parameter -> String? in
+            let parameters = (paths[path]?["parameters"]?.array ?? []) + (operation["parameters"]?.array ?? [])
+            let known = parameters.compactMap { parameter -> String? in
                 guard let name = parameter["$ref"]?.string?.split(separator: "/").last else {
                     return parameter["name"]?.string
                 }
