@@ -159,6 +159,8 @@ class Observing(AgentCase):
 
     def test_without_the_default_only_agents_that_opt_in_are_offered(self):
         pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "stderr": subprocess.PIPE}
+        # A shell makes its background jobs ignore SIGINT.
+        pipes["preexec_fn"] = lambda: signal.signal(signal.SIGINT, signal.SIG_DFL)
         server = self.enterContext(subprocess.Popen(self.command("chosen"), text=True, **pipes))
         self.addCleanup(server.kill)
 
