@@ -70,8 +70,9 @@ let testable: Set = [
 
 func module(_ name: String, _ dependencies: [Target.Dependency] = [], resources: [Resource]? = nil) -> Target {
     let flags = ["-cross-module-optimization"] + (testable.contains(name) ? ["-enable-testing"] : [])
-    // Unoptimized, the JSON coder would take most of the time of the process tests.
-    let optimized: [SwiftSetting] = name == "MeshAPI" ? [.unsafeFlags(["-O"], .when(configuration: .debug))] : []
+    // Unoptimized, the JSON coder and the core would take most of the time of the process tests.
+    let isOptimized = ["MeshAPI", "MeshCore"].contains(name)
+    let optimized: [SwiftSetting] = isOptimized ? [.unsafeFlags(["-O"], .when(configuration: .debug))] : []
     return .target(
         name: name, dependencies: dependencies, resources: resources,
         swiftSettings: settings + optimized + [.unsafeFlags(flags, .when(configuration: .release))])
