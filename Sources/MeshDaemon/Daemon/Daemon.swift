@@ -18,7 +18,7 @@ internal import UnixSignals
 
 /// The daemon: network, storage, runtime and gateway put together. Decides nothing that a part could decide.
 package struct Daemon: Sendable {
-    package static let version = "0.1.0"
+    package static let version = "0.2.0"
 
     /// Closer together, two signals are one wish.
     private static let signalsApart = Duration.milliseconds(500)
