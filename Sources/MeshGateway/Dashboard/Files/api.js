@@ -10,9 +10,9 @@ export const credentials = {
 
 /** `status` is 0 if the node did not answer. */
 export class ApiError extends Error {
-  constructor(status, { message, hint }, retryAfter = 0) {
+  constructor(status, { message, hint, code, details }, retryAfter = 0) {
     super(message);
-    Object.assign(this, { status, hint, retryAfter });
+    Object.assign(this, { status, hint, code, details, retryAfter });
   }
 
   get isTransient() { return this.status === 0 || this.status === 429 || this.status >= 500; }
@@ -33,13 +33,25 @@ export const parse = (text) => JSON.parse(text, (_, value, context) =>
 export const randomID = () =>
   Array.from(crypto.getRandomValues(new Uint8Array(8)), (byte) => byte.toString(16).padStart(2, "0")).join("");
 
-async function send(path, { body, headers, signal }) {
+/** `path?query`, without empty values. A list repeats its name. */
+export function withQuery(path, values) {
+  const query = String(new URLSearchParams(Object.entries(values).flatMap(([name, list]) =>
+    [list].flat().filter((value) => value || value === 0).map((value) => [name, value]))));
+  return query ? `${path}?${query}` : path;
+}
+
+/** Puts a page's state into its address, without showing the page anew. */
+export const remember = (values) => history.replaceState(null, "", withQuery(location.hash.split("?")[0], values));
+
+/** The response, or an `ApiError`. A `body` is sent as JSON, unless it is a Blob or FormData. */
+export async function send(path, { method, body, headers, signal } = {}) {
   const { token } = credentials;
+  const isJSON = body && !(body instanceof Blob || body instanceof FormData);
   const response = await fetch(path, {
-    method: body ? "POST" : "GET",
-    body: body && JSON.stringify(body),
+    method: method ?? (body ? "POST" : "GET"),
+    body: isJSON ? JSON.stringify(body) : body,
     headers: {
-      ...(token && { Authorization: `Bearer ${token}` }), ...(body && { "Content-Type": "application/json" }), ...headers,
+      ...(token && { Authorization: `Bearer ${token}` }), ...(isJSON && { "Content-Type": "application/json" }), ...headers,
     },
     credentials: "omit",
     cache: "no-store",
@@ -54,11 +66,11 @@ async function send(path, { body, headers, signal }) {
   throw error;
 }
 
-/** The JSON of a GET, or of a POST if there is a `body`. */
+/** The JSON of a GET, or of a POST if there is a `body`, or of `method`. Null for an empty answer. */
 export async function api(path, options = {}) {
   const signal = AbortSignal.any([AbortSignal.timeout(TIMEOUT_MS), options.signal].filter(Boolean));
   try {
-    return parse(await (await send(path, { ...options, signal })).text());
+    return parse(await (await send(path, { ...options, signal })).text() || "null");
   } catch (error) {
     throw error instanceof ApiError ? error : unreachable();
   }
@@ -103,9 +115,7 @@ export function poll(signal, milliseconds, action, report = () => {}) {
 export async function listRuns({ after, ...filter }, limit, signal) {
   const runs = [];
   for (let page = 0; page < 20 && runs.length < limit; page++) {
-    const query = new URLSearchParams(Object.entries({ ...filter, after, limit: limit - runs.length })
-      .flatMap(([name, values]) => [values].flat().filter(Boolean).map((value) => [name, value])));
-    const list = await api(`/v1/runs?${query}`, { signal });
+    const list = await api(withQuery("/v1/runs", { ...filter, after, limit: limit - runs.length }), { signal });
     runs.push(...list.runs);
     after = list.next;
     if (!after) break;
@@ -152,7 +162,7 @@ export async function follow(id, signal, receive, report) {
 }
 
 // EventSource cannot send an Authorization header.
-async function* serverSentEvents(body) {
+export async function* serverSentEvents(body) {
   const reader = body.pipeThrough(new TextDecoderStream()).getReader();
   let rest = "";
   for (let piece; !(piece = await reader.read()).done;) {

@@ -48,7 +48,8 @@ function morph(old, node) {
     if (name === "style") old.style.cssText = node.style.cssText;
     else old.setAttribute(name, value);
   }
-  old.onclick = node.onclick;
+  for (const handler of ["onclick", "onchange", "oninput", "onsubmit"]) old[handler] = node[handler];
+  if (old.type === "checkbox") Object.assign(old, { checked: node.checked, indeterminate: node.indeterminate });
   patch(old, [...node.childNodes]);
 }
 

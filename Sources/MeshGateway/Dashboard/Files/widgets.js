@@ -9,6 +9,17 @@ const ICONS = {
   runs: "M3 6h9M7 12h10M13 18h8",
   inbox: "M3 13l3-8h12l3 8v6H3zM3 13h5l1.5 3h5l1.5-3h5",
   deadletters: "M13 19H3V5h18v7M3 6l9 7 9-7M17 16l4 4M21 16l-4 4",
+  sessions: "M4 5h16v11H10l-4 4v-4H4zM8 9h8M8 12h5",
+  builder: "M4 20l1-4L16 5l3 3L8 19zM14 7l3 3M13 20h7",
+  evaluate: "M4 7l2 2 3-4M4 16l2 2 3-4M13 7h7M13 16h7",
+  documents: "M6 3h8l4 4v14H6zM14 3v4h4M9 12h6M9 16h6",
+  workers: "M4 5h16v14H4zM8 10l3 2-3 2M13 15h3",
+  schedules: "M12 4a8 8 0 1 0 .01 0M12 8v4l3 2",
+  cost: "M4 4v16h16M9 16v-4M13 16V8M17 16v-6",
+  more: "M5 11a1 1 0 1 0 .01 0M12 11a1 1 0 1 0 .01 0M19 11a1 1 0 1 0 .01 0",
+  download: "M12 4v11M7 11l5 5 5-5M5 20h14",
+  attach: "M19 11l-7 7a4.2 4.2 0 0 1-6-6l7-7a2.8 2.8 0 0 1 4 4l-7 7a1.4 1.4 0 0 1-2-2l6-6",
+  close: "M6 6l12 12M18 6 6 18",
   theme: "M12 4a8 8 0 1 0 8 9.5A6.5 6.5 0 0 1 12 4",
   leave: "M10 4H5v16h5M15 8l4 4-4 4M19 12H9",
   lock: "M5 11h14v9H5zM8 11V8a4 4 0 0 1 8 0v3",
@@ -71,6 +82,10 @@ export function toast(message) {
   const element = document.querySelector(".toasts")?.appendChild(h("p", message));
   setTimeout(() => element?.remove(), 5000);
 }
+
+/** Buttons of which one is chosen. `choices` are `[value, title]`. */
+export const tabs = (choices, chosen, choose) => h("div.tabs", choices.map(([choice, title]) =>
+  h("button", { type: "button", "aria-pressed": String(choice === chosen), onclick: () => choose(choice) }, title)));
 
 /** Resolves to true if the user confirms. */
 export function confirmed(title, consequence, verb) {
