@@ -49,6 +49,11 @@ def serve_from_disk(route):
     route.fulfill(path=FILES / name)
 
 
+def serve_index_from_disk(route):
+    """With the node's headers, so that its policy holds."""
+    route.fulfill(response=route.fetch(), body=(FILES / "index.html").read_text())
+
+
 class Browser:
     """Adds a page to a test case. A test fails if the page throws, breaks its policy, or asks another origin.
 
@@ -74,6 +79,7 @@ class Browser:
         self.addCleanup(lambda: self.assertEqual(faults, []))
         if os.environ.get("DASHBOARD_FROM_DISK"):
             self.page.route("**/ui/*.*", serve_from_disk)
+            self.page.route("**/ui", serve_index_from_disk)
 
     def sign_in(self, token=None):
         self.page.goto(f"{self.origin}/ui#token={token or self.token}")
