@@ -5,7 +5,7 @@
 #   docker build -f cluster/Dockerfile --target run -t meshnode --build-arg BINARY=host . takes cluster/.image/ as it is
 #   docker build -f cluster/Dockerfile --target python -t meshnode:python .               adds the Python SDK
 #
-# scripts/testbed builds them too. docs/guides/testbed.md tells how to build where there is no registry.
+# scripts/testbed builds them too. docs/internals/testbed.md tells how to build where there is no registry.
 ARG BUILD_IMAGE=swift:6.3-bookworm
 ARG RUN_IMAGE=debian:bookworm-slim
 # `build` or `host`; BuildKit leaves the other stage out.

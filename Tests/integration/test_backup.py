@@ -1,4 +1,4 @@
-"""A backup of a mesh under load is restored on new nodes, as docs/guides/runbook.md describes it."""
+"""A backup of a mesh under load is restored on new nodes, as docs/guides/operating.md describes it."""
 
 import unittest
 

@@ -1,4 +1,4 @@
-"""Replacing, evicting and losing machines, as docs/guides/runbook.md describes it."""
+"""Replacing, evicting and losing machines, as docs/guides/operating.md describes it."""
 
 import json
 import shutil

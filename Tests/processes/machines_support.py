@@ -1,4 +1,4 @@
-"""A test case for the procedures of docs/guides/runbook.md."""
+"""A test case for the procedures of docs/guides/operating.md."""
 
 import json
 import shutil
