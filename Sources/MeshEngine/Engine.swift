@@ -82,6 +82,7 @@ public final class Engine: Sendable {
         var services: [any MeshService] = [
             self.live, self.providerKeys, self.dispatcher, self.executor, QueryService<RunIndex>(mesh: self.mesh),
             QueryService<UsageSums>(mesh: self.mesh), QueryService<RunIDs>(mesh: self.mesh),
+            QueryService<RunChanges>(mesh: self.mesh),
             QueryService<OpenRuns>(mesh: self.mesh), self.holds, QueryService<UserTraces>(mesh: self.mesh),
         ]
         if let telemetry = self.telemetry { services.append(telemetry.service) }

@@ -17,9 +17,12 @@ struct IndexEntry: Codable, Equatable, Sendable {
     var isStalled: Bool?
     /// See `terms(labels:user:namespace:)`.
     var terms: [String]?
+    var changed: UInt64?
+    /// It continues a run, or is a later turn of an A2A task.
+    var isSequel: Bool?
 
     private enum CodingKeys: String, CodingKey {
-        case run, agent, session, end, owner, status, version, isStalled, terms
+        case run, agent, session, end, owner, status, version, isStalled, terms, changed, isSequel
     }
 
     /// A digest for each label, one for the user, and one for the namespace, whose list is the longest.
@@ -84,7 +87,7 @@ struct RunIndex: PartitionQuery {
     private static func list(term: String) -> String { "t:" + term }
 
     /// The list that is likely to be the shortest.
-    private var list: String {
+    var list: String {
         let status = self.filter.status
         if let session = self.filter.session { return Self.list(session: session) }
         if self.filter.isStalled == true { return "stalled" }
@@ -133,6 +136,7 @@ extension RunRecord {
         entry.status = self.open.map { self.attempts == 0 ? .pending : $0.questions == nil ? .running : .inputRequired }
         (entry.version, entry.isStalled) = (self.code?.name, self.open?.stall.map { _ in true })
         entry.terms = self.tags.map { IndexEntry.terms(labels: $0.labels, user: $0.user, namespace: $0.namespace) }
+        (entry.changed, entry.isSequel) = (self.changed, self.isSequel ? true : nil)
         return entry
     }
 

@@ -340,7 +340,11 @@ struct RunMachine {
     private mutating func updateIndex() {
         guard let order = self.record.order else { return }
         let old = self.before?.indexEntry(of: self.turn.runID)
-        let new = self.isDeleted ? nil : self.record.indexEntry(of: self.turn.runID)
+        var new = self.isDeleted ? nil : self.record.indexEntry(of: self.turn.runID)
+        if old?.status != new?.status || old?.end != new?.end {
+            self.record.changed = self.turn.now
+            new?.changed = self.turn.now
+        }
         guard old != new else { return }
         if old == nil || new == nil {
             self.turn.write(new.map { _ in [0x31] }, toPartition: RunIDs.prefix + self.turn.runID)

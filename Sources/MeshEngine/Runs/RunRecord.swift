@@ -182,11 +182,13 @@ struct RunRecord: Codable, Sendable {
     /// Of a run that has ended, for its retry.
     var budget: Budget?
     var timeout: UInt64?
+    /// When its status last changed. Nil for a run of the old index.
+    var changed: UInt64?
 
     private enum CodingKeys: String, CodingKey {
         case agent, session, parent, fingerprint, created, retention, status, attempts, journal, order, slot, trace
         case open, owner, tokensPerDay, keyMarker, attachments, digitsDigest, tags, isDetached, code, copiedCode
-        case lineage, budget, timeout
+        case lineage, budget, timeout, changed
     }
 
     /// The code that a replay is compared with.

@@ -13,10 +13,11 @@ struct A2ATask: Sendable {
         let run: RunView
         /// Of that run, for its later events.
         let cursor: String?
+        /// When that run's status last changed, in RFC 3339.
+        let changed: String
     }
 
-    /// On the later runs, with the task's id.
-    static let label = "a2a-task"
+    static let label = AgentService.taskLabel
     static let turnsMax = 32
 
     let turns: [Turn]
@@ -33,8 +34,6 @@ struct A2ATask: Sendable {
     var current: Turn { Self.current(of: self.turns) }
     /// Whether it has ended or needs input.
     var isSettled: Bool { self.run.status.isFinal || self.run.status == .inputRequired }
-    /// When its state last changed, in RFC 3339.
-    var changed: String { self.turns.map(\.run.changed).max() ?? self.run.changed }
     var usage: Usage { self.turns.reduce(Usage()) { $0 + $1.run.usage } }
     var nextRunID: String { Self.id(ofTurn: self.turns.count, of: self.id) }
 
@@ -52,7 +51,8 @@ struct A2ATask: Sendable {
             turns.append(
                 Turn(
                     start: start, message: first.requestContext[A2AMessage.contextName] ?? [:],
-                    run: last?.view ?? start, cursor: (last ?? first).eventCursor))
+                    run: last?.view ?? start, cursor: (last ?? first).eventCursor,
+                    changed: wallTime((last ?? first).changed)))
         }
         guard !turns.isEmpty else { return nil }
         (self.turns, self.origin) = (turns, origin)
@@ -62,7 +62,9 @@ struct A2ATask: Sendable {
     }
 
     init(_ run: RunView) {
-        (self.turns, self.origin, self.run) = ([Turn(start: run, message: [:], run: run, cursor: nil)], "", run)
+        let changed = run.ended ?? run.steps.map { $0.ended ?? $0.started }.max() ?? run.created
+        self.turns = [Turn(start: run, message: [:], run: run, cursor: nil, changed: changed)]
+        (self.origin, self.run) = ("", run)
     }
 
     private static func id(ofTurn index: Int, of task: String) -> String { digest(Self.label, task, String(index)) }
@@ -81,7 +83,4 @@ struct A2ATask: Sendable {
 extension RunView {
     /// The id of the task that the run belongs to. Children inherit the label, but are tasks of their own.
     var taskID: String { self.parent == nil ? self.labels?[A2ATask.label] ?? self.id : self.id }
-
-    /// When the run last changed, in RFC 3339.
-    var changed: String { self.ended ?? self.steps.map { $0.ended ?? $0.started }.max() ?? self.created }
 }

@@ -105,7 +105,7 @@ enum A2AVersion: String, Sendable {
         if run.status == .inputRequired, let question = run.question { message = self.message(question, in: task) }
         if run.status == .failed { message = self.message(errorOf: run, in: task) }
         return JSONValue(present: [
-            "state": self.state(run.status), "message": message, "timestamp": .string(task.changed),
+            "state": self.state(run.status), "message": message, "timestamp": .string(task.current.changed),
         ])
     }
 
