@@ -6,6 +6,7 @@ internal import MeshWorkers
 extension AgentService {
     /// Of the entries in one command.
     private static let copyMax = (count: 100, bytes: 400 << 10)
+    private static let trialWait = Duration.seconds(20)
 
     /// Starts a run that has the journal of this one up to a step, and returns its id.
     ///
@@ -14,6 +15,17 @@ extension AgentService {
     public func retry(_ id: String, from step: String? = nil, acceptsChanges: Bool = false) async throws -> String {
         try self.caller.checkMayChange()
         try self.engine.checkUpgraded(for: "retries")
+        var backoff = PollBackoff(for: Self.trialWait)
+        repeat {
+            if let retry = try await self.tryRetry(id, from: step, acceptsChanges: acceptsChanges) { return retry }
+        } while try await backoff.wait()
+        throw MeshError(
+            .conflict, "run \(id) is being tried on a worker's code, and was not retried",
+            hint: "try again; 'meshnode runs show \(id)' shows it")
+    }
+
+    /// Nil if the run could not hand over. A stalled run tries each worker's code, and such an attempt may execute a step.
+    private func tryRetry(_ id: String, from step: String?, acceptsChanges: Bool) async throws -> String? {
         guard var history = try await self.find(id, detail: .all) else { throw MeshError.noRun(id) }
         try self.checkMayUse(history.agent)
         if step == nil, history.status == .completed, history.record.lineage?.next != nil {
@@ -21,6 +33,7 @@ extension AgentService {
         }
         let takesOver = step == nil || history.record.open?.stall != nil
         if takesOver { try self.checkCanHandOver(history) }
+        if takesOver, history.record.open?.claim != nil { return nil }
         try await self.engine.service(forOwnerOf: history.record).checkBudget(of: history.record.tags?.user)
         let retry = self.id(ofRetryOf: history.id)
         let parent = takesOver && history.record.open != nil ? history.record.parent : nil
@@ -37,12 +50,7 @@ extension AgentService {
         }
         let handOver = RunActor.Command.handOver(to: retry, progress: history.record.progress)
         let (run, command) = takesOver ? (history.id, handOver) : (retry, .takeOver)
-        guard try await self.actors.call(SystemPath.run(run), command, as: Bool.self).answer else {
-            throw MeshError(
-                .conflict, "run \(history.id) has changed meanwhile, and was not retried",
-                hint: "'meshnode runs show \(history.id)' shows it")
-        }
-        return retry
+        return try await self.actors.call(SystemPath.run(run), command, as: Bool.self).answer ? retry : nil
     }
 
     private struct Copy {
