@@ -56,9 +56,12 @@ public struct RunFilter: Codable, Equatable, Sendable {
         let values = [
             run.input, run.output ?? .null, run.end?.error.map { [.string($0.code), .string($0.message)] } ?? .null,
         ]
-        let text = Self.texts(in: .array(values)).joined(separator: "\n").lowercased()
+        let text = Self.text(of: .array(values))
         return words.allSatisfy { text.contains($0.lowercased()) }
     }
+
+    /// What a search looks at.
+    static func text(of value: JSONValue) -> String { self.texts(in: value).joined(separator: "\n").lowercased() }
 
     private static func texts(in value: JSONValue) -> [String] {
         switch value {

@@ -34,7 +34,8 @@ struct IndexEntry: Codable, Equatable, Sendable {
 
 /// Finds runs in the keys of their partitions.
 ///
-/// A run has one key in each list that it belongs to: `i/LIST/POSITION`. Positions sort newest first.
+/// A run has one key in each list that it belongs to: `i/LIST/POSITION`. Positions sort newest first. The value is
+/// its `IndexEntry`. In the list of all runs, a line feed and a `WordSketch` may follow.
 struct RunIndex: PartitionQuery {
     struct Match: Codable, Sendable {
         var position: String
@@ -79,6 +80,11 @@ struct RunIndex: PartitionQuery {
         return lists.compactMap { list in list.map { "i/\($0)/\(order)-\(entry.run)" } }
     }
 
+    static func value(_ entry: [UInt8], at key: String, sketch: WordSketch?) -> [UInt8] {
+        guard let sketch, key.hasPrefix("i/all/") else { return entry }
+        return entry + [0x0A] + sketch.bytes
+    }
+
     private static func list(agent: String) -> String { "a:" + agent }
     private static func list(end: RunStatus?) -> String { "e:" + (end?.rawValue ?? "open") }
     private static func list(session: String) -> String { "s:" + digest(session).prefix(16) }
@@ -91,6 +97,8 @@ struct RunIndex: PartitionQuery {
         let status = self.filter.status
         if let session = self.filter.session { return Self.list(session: session) }
         if self.filter.isStalled == true { return "stalled" }
+        // Passing over a sketch costs far less than reading a run. Open runs have none.
+        if self.filter.words != nil, self.filter.isOpen != true, status?.isFinal != false { return "all" }
         if let term = self.filter.terms.first { return Self.list(term: term) }
         if let status, status != .completed { return Self.list(end: status == .running ? nil : status) }
         if self.filter.isOpen == true { return Self.list(end: nil) }
@@ -107,12 +115,14 @@ struct RunIndex: PartitionQuery {
         let start = max(newest, self.after.map { $0 + "\0" } ?? "")
         let entries = try await mesh.entries(prefix: prefix, from: prefix + start, limit: limit, in: partition)
         var page = Page()
-        let terms = self.filter.terms
+        let (terms, words) = (self.filter.terms, WordSketch.hashes(of: self.filter.words ?? []))
         for stored in entries {
             let position = String(decoding: stored.key.dropFirst(prefix.utf8.count), as: UTF8.self)
             if let oldest, position > oldest { return Page(matches: page.matches) }
-            let entry = try JSON.decode(IndexEntry.self, from: stored.value)
             if entries.count == limit { page.horizon = position }
+            let end = stored.value.firstIndex(of: 0x0A) ?? stored.value.count
+            guard WordSketch(stored: stored.value.dropFirst(end + 1)).mayContain(words) else { continue }
+            let entry = try JSON.decode(IndexEntry.self, from: Array(stored.value[..<end]))
             guard self.filter.matches(entry, terms: terms) else { continue }
             page.matches.append(
                 Match(position: position, run: entry.run, isPending: entry.status == .pending ? true : nil))

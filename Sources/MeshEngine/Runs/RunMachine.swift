@@ -17,6 +17,8 @@ struct RunMachine {
     /// What the turn began with. Nil for a new run.
     private let before: RunRecord?
     private var isDeleted = false
+    /// Of a run that has ended in this turn.
+    private var sketch: WordSketch?
 
     var settings: AgentSettings { self.engine.settings }
 
@@ -298,6 +300,9 @@ struct RunMachine {
             self.turn.setTimer("expiry", after: self.record.retention, RunActor.Command.expired)
         }
         self.turn.state[RunActor.definitionKey] = nil
+        if self.record.order != nil {
+            self.sketch = WordSketch(accepted: self.turn.state[SegmentedLog.key(0)], end: end)
+        }
         if end.outputStep != nil { end.output = nil }
         (end.parentBlob, end.files, end.sessionBlob, end.findings) = (nil, nil, nil, nil)
         self.append(.finished(end))
@@ -353,6 +358,7 @@ struct RunMachine {
         for key in old.map({ RunIndex.keys(of: $0, order: order) }) ?? [] where !keys.contains(key) {
             self.turn.write(nil, toPartition: key)
         }
-        for key in keys { self.turn.write(value, toPartition: key) }
+        guard let value else { return }
+        for key in keys { self.turn.write(RunIndex.value(value, at: key, sketch: self.sketch), toPartition: key) }
     }
 }
