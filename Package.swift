@@ -100,7 +100,7 @@ let programs: [Target] = [
     program(
         "meshnode",
         [
-            "MeshRuns", "MeshSupport", "MeshClient",
+            "MeshRuns", "MeshSupport", "MeshClient", "CEditLine",
             "MeshCore", "MeshAPI", "MeshDocuments", "MeshTransport", "MeshStorage", "MeshWorkers", "MeshGateway",
             "MeshAgents", "MeshModels", "MeshServing", "MeshDaemon", arguments, signals, http1, subprocess,
             systemPackage,
@@ -183,6 +183,7 @@ let package = Package(
         .systemLibrary(name: "CLZ4", pkgConfig: "liblz4", providers: [.apt(["liblz4-dev"])]),
         .systemLibrary(name: "CYAML", pkgConfig: "yaml-0.1", providers: [.apt(["libyaml-dev"])]),
         .systemLibrary(name: "CPCRE2", pkgConfig: "libpcre2-8", providers: [.apt(["libpcre2-dev"])]),
+        .systemLibrary(name: "CEditLine", providers: [.apt(["libedit-dev"])]),
         .systemLibrary(name: "CRocksDB", pkgConfig: "rocksdb", providers: [.apt(["librocksdb-dev"])]),
         // Types of NVIDIA's management library, which is opened at run time.
         .systemLibrary(name: "CNVML"),

@@ -92,8 +92,9 @@ struct RunCommand: FolderCommand {
         guard !self.detach else { return try output.show(json) { printLine(printable(started.id)) } }
         if contract.workers == 0 { warn(raw: printable("[no worker serves \(contract.name); the run waits for one]")) }
         let isTyped = isatty(STDIN_FILENO) == 1 && output.isText
+        let prompt = MessagePrompt(keepsHistory: false)
         let ended = try await runs.converse(in: started.id, streams: contract.printsChunks, prints: output.isText) {
-            isTyped ? readMessage(prompt: "? ") : nil
+            isTyped ? prompt.answer() : nil
         }
         try output.show(ended) {
             if let sources = ended.sources {
@@ -138,11 +139,16 @@ struct ChatCommand: FolderCommand {
             Each line of standard input is one message. Ctrl-C cancels the answer in progress, and Ctrl-D ends the \
             chat. When the agent asks a question, the next line is the answer. Without --session the chat begins a new \
             session.
+
+            At a terminal you edit the line with the arrow keys and Emacs keys. Pasted text stays one message, and \
+            Alt-Enter begins a new line in it. Ctrl-C discards the line, or exits if it is empty. Up and Ctrl-R recall \
+            earlier messages, which are kept in $XDG_STATE_HOME/meshnode/chat-history (by default below ~/.local/state).
             """)
 
     @OptionGroup var client: ClientOptions
     @OptionGroup var folder: FolderOptions
     @OptionGroup var call: AgentOptions
+    @Flag(help: "Neither read nor write the file of earlier messages.") var noHistory = false
 
     func run() async throws {
         let runs = RunClient(addresses: try self.addresses())
@@ -151,18 +157,19 @@ struct ChatCommand: FolderCommand {
         let isTyped = isatty(STDIN_FILENO) == 1
         warn(
             raw: printable("[session \(session)" + (isTyped ? "; Ctrl-D ends the chat, --session continues it]" : "]")))
+        let prompt = MessagePrompt(keepsHistory: !self.noHistory)
         var hasFailed = false
         var waiting = self.call.session == nil ? nil : try await runs.waitingRun(of: self.call.agent, session: session)
         while true {
             if waiting == nil {
-                guard let line = readMessage(prompt: "> ") else { break }
+                guard let line = prompt.message() else { break }
                 let body = try self.call.body(contract.input(from: line), session: session)
                 waiting = try await runs.start(self.call.agent, body: body, key: nil).run.id
             }
             guard let id = waiting.take() else { break }
             let streams = contract.kind != WorkerRegistry.kind || contract.streaming
             let ended = try await runs.converse(in: id, streams: streams, prints: self.output.isText) {
-                readMessage(prompt: "? ")
+                prompt.answer()
             }
             try self.output.showNext(JSON.encode(ended)) {}
             guard ended.status != .inputRequired else { break }
@@ -206,18 +213,6 @@ struct AgentsCommand: FolderCommand {
                 printLine(table.text(width: Terminal.width, color: Terminal.hasColor))
             }
         }
-    }
-}
-
-/// The next line of standard input that is not blank. Nil at its end.
-private func readMessage(prompt: String) -> String? {
-    let isTyped = isatty(STDIN_FILENO) == 1
-    while true {
-        if isTyped, Terminal.isInteractive { printRaw(Array(prompt.utf8)) }
-        guard var line = readLine(), !(isTyped && ["/exit", "/quit"].contains(line)) else { return nil }
-        // The terminal edits the line, and passes arrow keys through.
-        if isTyped { for key in "ABCD" { line.replace("\u{1B}[\(key)", with: "") } }
-        if !line.allSatisfy(\.isWhitespace) { return line }
     }
 }
 
