@@ -84,6 +84,7 @@ public final class Engine: Sendable {
             QueryService<UsageSums>(mesh: self.mesh), QueryService<RunIDs>(mesh: self.mesh),
             QueryService<RunChanges>(mesh: self.mesh),
             QueryService<OpenRuns>(mesh: self.mesh), self.holds, QueryService<UserTraces>(mesh: self.mesh),
+            QueryService<SessionIndex>(mesh: self.mesh),
         ]
         if let telemetry = self.telemetry { services.append(telemetry.service) }
         var installed = MeshExtension(

@@ -12,7 +12,7 @@ extension RunMachine {
             let rank = GateLanes.Rank(priority: self.record.tags?.priority, owner: self.record.owner)
             let command = GateActor.Command.enter(
                 run: self.turn.runID, capacity: gate.capacity, rank: gate.isSession ? nil : rank, rejects: gate.rejects,
-                user: gate.isSession ? self.record.endUser : nil)
+                user: gate.isSession ? self.record.endUser : nil, owner: gate.isSession ? self.record.owner : nil)
             return self.turn.tell(path, command)
         }
         if self.record.parent == nil { self.startTimeout() }

@@ -35,7 +35,8 @@ extension AgentService {
     /// Returns once the run has its place in the session.
     func enter(_ session: ActorPath, with start: RunStart, as id: String) async throws {
         guard start.onBusy != .reject else { return try await self.awaitAdmission(of: id) }
-        let command = GateActor.Command.enter(run: id, capacity: 1, user: self.endUser(start.user))
+        let command = GateActor.Command.enter(
+            run: id, capacity: 1, user: self.endUser(start.user), owner: self.caller.id)
         _ = try await self.actors.call(session, command, as: Ignored.self)
         guard start.onBusy == .interrupt else { return }
         let running = try await self.gate(at: session).running

@@ -11,7 +11,7 @@ struct GateActor: CommandActor {
         /// waiting. A session belongs to the first `user` that enters it.
         case enter(
             run: String, capacity: Int, returns: Bool? = nil, rank: GateLanes.Rank? = nil, rejects: Bool? = nil,
-            user: EndUser? = nil)
+            user: EndUser? = nil, owner: String? = nil)
         /// The run's exchange follows as an entry, if it adds one to the conversation. `attached` has its files.
         case leave(run: String, files: [FileChange]? = nil, usage: Usage? = nil, attached: Blob? = nil)
         /// Answers the `Record` and the conversation from an index.
@@ -51,12 +51,14 @@ struct GateActor: CommandActor {
         var user: EndUser?
         /// Since when it has episodes that expire with it. Nil if they outlast it in the agent's log.
         var episodesSince: UInt64?
+        /// Its place in the list of sessions.
+        var mark: SessionIndex.Mark?
 
         var waitingCount: Int { self.waiting.count + (self.pages?.count ?? 0) + (self.lanes?.count ?? 0) }
 
         private enum CodingKeys: String, CodingKey {
             case capacity, running, waiting, returning, pages, lanes, timeToLive, hasEpisodes, conversation, usage, user
-            case episodesSince
+            case episodesSince, mark
         }
     }
 
@@ -90,7 +92,7 @@ struct GateActor: CommandActor {
         case .read(let index): return turn.reply(gate, entries: SegmentedLog.page(from: index, in: turn.state))
         case .readQueue:
             return turn.reply(gate.waiting + (gate.pages?.all(in: turn) ?? []) + (gate.lanes?.all(in: turn) ?? []))
-        case .enter(let run, let capacity, let returns, let rank, let rejects, let user):
+        case .enter(let run, let capacity, let returns, let rank, let rejects, let user, let owner):
             if let user, gate.user ?? user != user, SystemPath.isSegment(run) {
                 let error = AgentError(wrapping: MeshError.sessionOfAnotherUser)
                 return turn.tell(SystemPath.run(run), RunActor.Command.refused(error))
@@ -116,6 +118,7 @@ struct GateActor: CommandActor {
                 gate.user = user
                 turn.trace(user: user.key)
             }
+            if returns != true, self.mayUsePages() { gate.markUsed(by: owner, in: &turn) }
             // A run that returns has the limit of an older definition.
             if returns != true || gate.running.isEmpty { gate.capacity = max(1, capacity) }
             if returns == true, case let count = gate.returning ?? 0, count < Self.returningMax {
@@ -177,6 +180,7 @@ struct GateActor: CommandActor {
         if gate.running.isEmpty, gate.conversation.count == 0, gate.hasEpisodes != true, !FileTable.exists(in: turn) {
             Self.remove(gate, in: &turn)
         } else {
+            gate.list(in: &turn)
             turn.store(gate, as: Self.key)
         }
     }
@@ -189,6 +193,7 @@ struct GateActor: CommandActor {
 
     private static func remove(_ gate: Record, in turn: inout ActorTurn) {
         if let user = gate.user?.key ?? Self.user(ofFiles: turn.path) { turn.removeTrace(user: user) }
+        gate.unlist(in: &turn)
         turn.removeState()
     }
 

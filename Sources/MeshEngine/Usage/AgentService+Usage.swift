@@ -6,11 +6,14 @@ internal import MeshDocuments
 /// Which usage to sum, and how to group it.
 public struct UsageQuery: Sendable {
     public enum Dimension: String, CaseIterable, Sendable { case agent, model, key }
+    public enum Interval: String, Codable, Sendable { case hour, day }
 
     /// In milliseconds since 1970. The period is widened to whole hours.
     public var since: UInt64
     public var until: UInt64
     public var dimensions = Set(Dimension.allCases)
+    /// Splits each group by hours or days in UTC.
+    public var interval: Interval?
     /// Nil matches every row.
     public var agent: String?
     public var model: String?
@@ -44,10 +47,12 @@ public struct UsageQuery: Sendable {
     }
 
     fileprivate func group(of row: UsageRow) -> UsageRow {
-        UsageRow(
+        var group = UsageRow(
             agent: self.dimensions.contains(.agent) ? row.agent : nil,
             model: self.dimensions.contains(.model) ? row.model : nil,
             key: self.dimensions.contains(.key) ? row.key : nil)
+        group.time = row.time
+        return group
     }
 }
 
@@ -55,7 +60,7 @@ public struct UsageReport: Codable, Sendable {
     /// RFC 3339.
     public var since: String
     public var until: String
-    /// The most expensive first.
+    /// The earliest first, and then the most expensive.
     public var rows: [UsageRow]
     public var total: UsageRow
 }
@@ -71,6 +76,7 @@ extension AgentService {
                 .invalidArgument, "'since' must be before 'until', by at most \(Self.usageDaysMax) days",
                 hint: "a date means the start of that day; usage is kept for \(UsageActor.retentionDays) days")
         }
+        if query.interval != nil { try await self.namespaces.checkUpgraded(for: "reports by interval") }
         let first = UsageHour(milliseconds: query.since).number
         let end = UsageHour(milliseconds: query.until - 1).number + 1
         var wanted = (first / 24...(end - 1) / 24).map { (day: $0, page: UsageHour.page(ofDay: $0)) }
@@ -86,16 +92,17 @@ extension AgentService {
                 )
             }
         }
-        try add(await UsageSums(hours: first..<end).rows(in: self.engine))
+        try add(await UsageSums(hours: first..<end, interval: query.interval).rows(in: self.engine))
         while !wanted.isEmpty {
             let batch = Array(wanted.suffix(16))
             wanted.removeLast(batch.count)
-            for (day, page) in try await self.read(batch, hours: first..<end) {
+            for (day, page) in try await self.read(batch, hours: first..<end, by: query.interval) {
                 wanted += page.next.filter(SystemPath.isSegment).map { (day: day, page: $0) }
                 try add(page.rows)
             }
         }
         let rows = sums.values.sorted { left, right in
+            guard left.time == right.time else { return left.time ?? "" < right.time ?? "" }
             guard left.cost == right.cost else { return left.cost > right.cost }
             let tokens = (left.tokensIn &+ left.tokensOut, right.tokensIn &+ right.tokensOut)
             guard tokens.0 == tokens.1 else { return tokens.0 > tokens.1 }
@@ -113,10 +120,14 @@ extension AgentService {
         self.maySee(usageOf: row.agent ?? "", owner: row.key)
     }
 
-    private func read(_ pages: [(day: Int, page: String)], hours: Range<Int>) async throws -> [(Int, UsageActor.Page)] {
+    private func read(_ pages: [(day: Int, page: String)], hours: Range<Int>, by interval: UsageQuery.Interval?)
+        async throws -> [(Int, UsageActor.Page)]
+    {
         try await withThrowingTaskGroup(of: (Int, UsageActor.Page).self) { group in
             for (day, page) in pages {
-                let read = UsageActor.Command.read(from: hours.lowerBound - 24 * day, to: hours.upperBound - 24 * day)
+                let read = UsageActor.Command.read(
+                    from: hours.lowerBound - 24 * day, to: hours.upperBound - 24 * day,
+                    split: interval.map { UsageActor.Split(interval: $0, day: day) })
                 group.addTask {
                     (day, try await self.actors.call(SystemPath.usage(page), read, as: UsageActor.Page.self).answer)
                 }

@@ -12,13 +12,20 @@ struct UsageActor: CommandActor {
         /// A run's message arrives once. A node may repeat its call, so it names the batch.
         case add([UsageRow], hour: Int, batch: Batch?)
         /// Answers a `Page` with the sums of the hours `from..<to`.
-        case read(from: Int, to: Int)
+        case read(from: Int, to: Int, split: Split? = nil)
         case expired
     }
 
     struct Batch: Codable, Hashable, Sendable {
         var node: String
         var id: String
+    }
+
+    /// Asks for a row for each interval of a day.
+    struct Split: Codable, Sendable {
+        var interval: UsageQuery.Interval
+        /// Since 1970.
+        var day: Int
     }
 
     struct Page: Codable, Sendable {
@@ -42,6 +49,17 @@ struct UsageActor: CommandActor {
             }
             return row.steps > 0 ? row : nil
         }
+
+        /// The same, as one row for each interval in which something was used.
+        func sums(from: Int, to: Int, split: Split?) -> [UsageRow] {
+            guard let split else { return self.sum(from: from, to: to).map { [$0] } ?? [] }
+            let length = split.interval == .hour ? 1 : 24
+            return stride(from: 0, to: 24, by: length).compactMap { start in
+                var row = self.sum(from: max(from, start), to: min(to, start + length))
+                row?.time = wallTime(UInt64(24 * split.day + start) * UsageHour.milliseconds)
+                return row
+            }
+        }
     }
 
     /// A full page stays below 512 KiB.
@@ -60,10 +78,10 @@ struct UsageActor: CommandActor {
                 turn.store(batch.id, as: "n" + batch.node)
             }
             try self.add(rows, hour: hour, in: &turn)
-        case .read(let from, let to):
+        case .read(let from, let to, let split):
             var rows: [UsageRow] = []
             for key in turn.state.keys(prefix: "g") {
-                if let row = try turn.load(key, as: Group.self)?.sum(from: from, to: to) { rows.append(row) }
+                rows += try turn.load(key, as: Group.self)?.sums(from: from, to: to, split: split) ?? []
             }
             turn.reply(Page(rows: rows, next: try turn.load("pages") ?? []))
         case .expired:

@@ -6,6 +6,8 @@ public struct UsageRow: Codable, Hashable, Sendable {
     public var agent: String?
     public var model: String?
     public var key: String?
+    /// The start of its hour or day in RFC 3339, if the rows were split by time.
+    public var time: String?
     public var steps = 0
     public var tokensIn = 0
     public var tokensOut = 0
@@ -18,7 +20,11 @@ public struct UsageRow: Codable, Hashable, Sendable {
     }
 
     /// The same row without its amounts.
-    var group: UsageRow { UsageRow(agent: self.agent, model: self.model, key: self.key) }
+    var group: UsageRow {
+        var group = UsageRow(agent: self.agent, model: self.model, key: self.key)
+        group.time = self.time
+        return group
+    }
 
     mutating func add(_ other: UsageRow) {
         self.steps &+= other.steps
@@ -28,7 +34,7 @@ public struct UsageRow: Codable, Hashable, Sendable {
     }
 
     private enum CodingKeys: String, CodingKey {
-        case agent, model, key, steps, cost
+        case agent, model, key, time, steps, cost
         case tokensIn = "tokens_in"
         case tokensOut = "tokens_out"
     }

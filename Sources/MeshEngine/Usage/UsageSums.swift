@@ -8,6 +8,7 @@ struct UsageSums: PartitionQuery {
 
     /// Since 1970.
     var hours: Range<Int>
+    var interval: UsageQuery.Interval?
     /// Only the groups whose digest begins with this, if all of them are too many for one answer.
     var slice = ""
 
@@ -20,10 +21,12 @@ struct UsageSums: PartitionQuery {
             before: Self.prefix + UsageHour.page(ofDay: days.upperBound + 1), in: partition, pageSize: 256
         ) { key, value in
             let group = try JSON.decode(UsageActor.Group.self, from: value)
-            guard let day = numbers[key.dropFirst(Self.prefix.count).prefix(10)], self.isInSlice(group.names),
-                let row = group.sum(from: self.hours.lowerBound - 24 * day, to: self.hours.upperBound - 24 * day)
+            guard let day = numbers[key.dropFirst(Self.prefix.count).prefix(10)], self.isInSlice(group.names)
             else { return }
-            sums[row.group, default: row.group].add(row)
+            let rows = group.sums(
+                from: self.hours.lowerBound - 24 * day, to: self.hours.upperBound - 24 * day,
+                split: self.interval.map { UsageActor.Split(interval: $0, day: day) })
+            for row in rows { sums[row.group, default: row.group].add(row) }
         }
         return Array(sums.values)
     }
@@ -42,7 +45,9 @@ struct UsageSums: PartitionQuery {
         {
             var rows: [UsageRow] = []
             for digit in "0123456789abcdef" {
-                rows += try await UsageSums(hours: self.hours, slice: self.slice + String(digit)).rows(in: engine)
+                rows += try await UsageSums(
+                    hours: self.hours, interval: self.interval, slice: self.slice + String(digit)
+                ).rows(in: engine)
             }
             return rows
         }

@@ -23,6 +23,12 @@ public struct AgentRoutes: RouteGroup {
             let service = $0.agents(self.engine)
             return try await Self.run(RunCall($0, for: service), service)
         }
+        routes.add(
+            .get, "/v1/sessions", label: "sessions", access: .read,
+            query: ["agent", "owner", "user", "q", "after", "limit"], on: self.engine
+        ) {
+            try await self.sessions($0)
+        }
         routes.add(.get, session, label: "sessions", access: .read, query: ["after", "owner"], on: self.engine) {
             .json(
                 try await $0.sessions(self.engine).session(
@@ -49,6 +55,14 @@ public struct AgentRoutes: RouteGroup {
             agents.removeAll { $0.labels[parts[0]] != parts[1] }
         }
         return .json(["agents": agents])
+    }
+
+    private func sessions(_ request: RoutedRequest) async throws -> Response {
+        // An empty parameter is no filter.
+        func given(_ name: String) -> String? { request.value(name).flatMap { $0.isEmpty ? nil : $0 } }
+        let filter = SessionFilter(agent: given("agent"), owner: given("owner"), user: given("user"), text: given("q"))
+        let limit = try request.number("limit", in: 1...1_000) ?? 50
+        return .json(try await request.agents(self.engine).sessions(filter, after: given("after"), limit: limit))
     }
 
     private static func run(_ call: RunCall, _ service: AgentService) async throws -> Response {

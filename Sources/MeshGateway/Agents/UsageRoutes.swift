@@ -13,7 +13,7 @@ public struct UsageRoutes: RouteGroup {
     public init(_ engine: Engine) { self.engine = engine }
 
     public func register(in routes: inout Routes) {
-        let query = ["since", "until", "by", "agent", "model", "key"]
+        let query = ["since", "until", "by", "interval", "agent", "model", "key"]
         routes.add(.get, "/v1/usage", label: "usage", access: .read, query: query, on: self.engine) {
             .json(try await $0.agents(self.engine).usage(Self.query(of: $0)))
         }
@@ -27,6 +27,10 @@ public struct UsageRoutes: RouteGroup {
         let since = try parameter("since").map { try UsageQuery.time($0, named: "since", now: now) }
         var query = UsageQuery(since: since ?? until - min(until, self.periodDefault), until: until)
         (query.agent, query.model, query.key) = (parameter("agent"), parameter("model"), parameter("key"))
+        query.interval = parameter("interval").flatMap(UsageQuery.Interval.init)
+        guard query.interval != nil || parameter("interval") == nil else {
+            throw MeshError(.invalidArgument, "'interval' is hour or day")
+        }
         guard let names = parameter("by")?.split(separator: ",") else { return query }
         let dimensions = names.compactMap { UsageQuery.Dimension(rawValue: String($0)) }
         guard dimensions.count == names.count else {

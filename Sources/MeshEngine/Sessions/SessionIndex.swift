@@ -1,0 +1,118 @@
+internal import MeshAPI
+internal import MeshCore
+
+/// A session in the list of sessions. A stored format, like `JournalEntry`.
+package struct SessionEntry: Codable, Sendable {
+    var agent: String
+    var session: String
+    @Nullable var owner: String?
+    @Nullable var user: String?
+    /// When its last message came, in RFC 3339.
+    var updated: String
+    /// How many runs have added to the conversation.
+    var exchanges: Int
+    /// Its runs that execute or wait.
+    var open: Int
+    var usage: Usage
+
+    private enum CodingKeys: String, CodingKey { case agent, session, owner, user, updated, exchanges, open, usage }
+}
+
+/// Which sessions to list. A field that is nil matches every session.
+package struct SessionFilter: Codable, Sendable {
+    var agent: String?
+    var owner: String?
+    var user: String?
+    /// Occurs in the session's name, in any case.
+    var text: String?
+
+    package init(agent: String?, owner: String?, user: String?, text: String?) {
+        (self.agent, self.owner, self.user, self.text) = (agent, owner, user, text?.lowercased())
+    }
+
+    fileprivate func matches(_ entry: SessionEntry) -> Bool {
+        entry.agent == self.agent ?? entry.agent && entry.owner == self.owner ?? entry.owner
+            && entry.user == self.user ?? entry.user
+            && self.text.map { entry.session.lowercased().contains($0) } ?? true
+    }
+}
+
+/// Finds sessions in the keys `se/POSITION` of their partitions. Positions sort by the last message, newest first.
+struct SessionIndex: PartitionQuery {
+    /// What a session remembers of its key. A stored format, like `JournalEntry`.
+    struct Mark: Codable, Sendable {
+        var time: UInt64
+        var owner: String?
+
+        private enum CodingKeys: String, CodingKey { case time, owner }
+
+        fileprivate func key(of path: ActorPath) -> String {
+            "\(SessionIndex.prefix)\(hexadecimal(~self.time))-\(digest(path.description).prefix(16))"
+        }
+    }
+
+    struct Match: Codable, Sendable {
+        var position: String
+        var entry: SessionEntry
+    }
+
+    struct Page: Codable, Sendable {
+        var matches: [Match] = []
+        /// There are no other matches up to this position. Nil if there are none at all.
+        var horizon: String?
+    }
+
+    static let serviceName = "session-index"
+    fileprivate static let prefix = "se/"
+    /// Of one partition in one round.
+    private static let readMax = 64
+    /// An answer must fit into one message between nodes.
+    private static let matchesMax = 256
+
+    var filter: SessionFilter
+    var after: String?
+
+    func read(_ partition: Partition, of mesh: any PartitionedMesh) async throws -> Page {
+        let start = Self.prefix + (self.after.map { $0 + "\0" } ?? "")
+        let all = try await mesh.entries(prefix: Self.prefix, from: start, limit: Self.readMax, in: partition).map {
+            Match(
+                position: String(decoding: $0.key.dropFirst(Self.prefix.count), as: UTF8.self),
+                entry: try JSON.decode(SessionEntry.self, from: $0.value))
+        }
+        return Page(
+            matches: all.filter { self.filter.matches($0.entry) },
+            horizon: all.count == Self.readMax ? all.last?.position : nil)
+    }
+
+    func merge(_ pages: [Page]) -> Page {
+        let horizon = pages.compactMap(\.horizon).min()
+        let matches = pages.flatMap(\.matches).filter { $0.position <= horizon ?? $0.position }
+            .sorted { $0.position < $1.position }
+        let kept = matches.prefix(Self.matchesMax)
+        return Page(matches: Array(kept), horizon: kept.count < matches.count ? kept.last?.position : horizon)
+    }
+}
+
+extension GateActor.Record {
+    /// Moves a session to the front of the list. A message of an older node does not name the owner, and moves nothing.
+    mutating func markUsed(by owner: String?, in turn: inout ActorTurn) {
+        guard let session = SessionPath(turn.path),
+            (try? AgentService.path(ofSession: session.name, agent: session.agent, owner: owner)) == turn.path
+        else { return }
+        if self.mark?.time != turn.now { self.unlist(in: &turn) }
+        self.mark = SessionIndex.Mark(time: turn.now, owner: owner)
+    }
+
+    func list(in turn: inout ActorTurn) {
+        guard let mark = self.mark, let session = SessionPath(turn.path) else { return }
+        let entry = SessionEntry(
+            agent: session.agent, session: session.name, owner: mark.owner, user: self.user?.name,
+            updated: wallTime(mark.time), exchanges: self.conversation.count,
+            open: self.running.count + self.waitingCount, usage: self.usage ?? Usage())
+        turn.write(JSON.encode(entry), toPartition: mark.key(of: turn.path))
+    }
+
+    func unlist(in turn: inout ActorTurn) {
+        if let mark = self.mark { turn.write(nil, toPartition: mark.key(of: turn.path)) }
+    }
+}
