@@ -29,6 +29,24 @@ class PushCase(ProtocolCase):
 
 
 class OneNode(PushCase):
+    def test_many_tasks_are_listed_by_their_last_change(self):
+        agent = self.approving_agent()
+        oldest = self.ask(agent, status="input_required")["id"]
+        with concurrent.futures.ThreadPoolExecutor(8) as pool:
+            others = set(pool.map(lambda _: self.ask(agent, status="input_required")["id"], range(620)))
+        self.request("POST", f"/v1/runs/{oldest}/resume", {"input": True})
+        self.wait_run(oldest)
+        tasks, token = [], ""
+        for _ in range(7):
+            page = self.get(f"/a2a/{agent}/tasks?pageSize=100&pageToken={token}")
+            tasks, token = tasks + page["tasks"], page["nextPageToken"]
+            self.assertEqual(page["totalSize"], 621)
+        self.assertEqual(
+            (tasks[0]["id"], sorted(task["id"] for task in tasks[1:]), token), (oldest, sorted(others), "")
+        )
+        times = [task["status"]["timestamp"] for task in tasks]
+        self.assertEqual(times, sorted(times, reverse=True))
+
     def test_an_agent_on_the_official_server_is_a_tool(self):
         for interface in [("JSONRPC", "1.0"), ("HTTP+JSON", "1.0"), ("JSONRPC", "0.3")]:
             with self.subTest(interface):

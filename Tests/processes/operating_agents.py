@@ -86,6 +86,10 @@ async def delegate(tag: str, ctx: Context) -> str:
 
 @drifting.agent
 async def drift(tag: str, ctx: Context) -> str:
+    if "HOLD" in os.environ:
+        record(tag, "held")
+        while not Path(f"{tag}.open").exists():
+            await asyncio.sleep(0.01)
     await ctx.step("zero", record, tag, "zero")
     await ctx.step(STEP, record, tag, STEP)
     await ctx.receive("go")

@@ -57,6 +57,14 @@ class Flows(AgentCase):
         self.assertEqual([flow.Flow.from_yaml(each) for each in text.split("---\n")], flows)
         self.assertEqual([flow.Flow.from_yaml(each.to_yaml()) for each in flows], flows)
 
+    def test_the_command_shows_the_loser_of_a_race_as_canceled(self):
+        quick, slow = self.agent(self.model(["won"])), self.agent(self.model([self.gate()]))
+        self.cli("apply", "-f", "-", input=json.dumps(flow.race(flow.agent(quick), flow.agent(slow)).definition("run")))
+        result = self.node.command("run", "run", "go")
+        self.assertEqual((result.returncode, result.stdout.strip()), (0, "won"))
+        self.assertIn(f"{slow} was canceled", result.stderr)
+        self.assertNotIn("failed", result.stderr)
+
     def test_a_flow_of_python_agents_streams_every_branch(self):
         async def main():
             mesh = AgentMesh(data=self.node.data)

@@ -309,7 +309,7 @@ class Operating(AccessCase):
             wait_until("the run waits for its signal", lambda run=run: len(self.view(run)["steps"]) == 3)
         old.process.terminate()
         old.process.wait(PATIENCE)
-        self.worker("drifting", STEP="second")
+        new = self.worker("drifting", STEP="second")
         for run in child, alone:
             self.cli("runs", "signal", run, "go")
         self.runs("stalled=true", 2)
@@ -331,3 +331,22 @@ class Operating(AccessCase):
         self.assertEqual(waiting.process.wait(PATIENCE), 0, waiting.text())
         self.assertEqual(sorted(self.effects()), ["first", "first", "second", "second", "zero", "zero"])
         self.assertNotIn("stalled", self.cli("status").stdout)
+
+        # A retry waits for the attempt that tries the code of a new worker.
+        self.tag += "b"
+        tried = self.start("drift", self.tag)
+        wait_until("the run waits for its signal", lambda: len(self.view(tried)["steps"]) == 3)
+        new.process.terminate()
+        new.process.wait(PATIENCE)
+        third = self.worker("drifting", STEP="third")
+        self.cli("runs", "signal", tried, "go")
+        self.runs("stalled=true", 1)
+        third.process.terminate()
+        third.process.wait(PATIENCE)
+        self.worker("drifting", STEP="third", HOLD="1")
+        wait_until("the new worker tries the run", lambda: "held" in self.effects())
+        retry = self.mesh.spawn("runs", "retry", tried, node=self.node)
+        self.assertEqual(self.view(tried)["status"], "running")
+        self.open()
+        self.assertEqual(retry.process.wait(PATIENCE), 0, retry.text())
+        self.assertEqual(self.wait_run(self.view(tried)["retried_as"])["output"], "third")

@@ -45,7 +45,9 @@ struct AnswerPrinter {
         case .step:
             let name = "\(prefix)\(event.data["kind"]?.text ?? "") \(event.data["name"]?.string ?? event.step ?? "")"
             if event.data["ended"] == .null { self.say(name) }
-            if let message = event.data["error"]?["message"]?.string { self.say("\(name) failed: \(message)") }
+            if let error = event.data["error"], let message = error["message"]?.string {
+                self.say(error["code"] == "canceled" ? "\(name) was canceled" : "\(name) failed: \(message)")
+            }
         case .progress where event.data.string != nil: self.say(prefix + event.data.text)
         case .progress:
             if event.data["truncated"] == true { self.say("\(prefix)the answer was cut at the model's token limit") }
