@@ -1,1 +1,113 @@
-export {};
+// Retry, fork and cancel: of one run, of a selection, and of all runs that match a filter. Each asks first.
+
+import { ApiError, api, parse, send, serverSentEvents, sleep, url, withQuery } from "./api.js";
+import { h } from "./dom.js";
+import * as format from "./format.js";
+import { confirmed, isDraft } from "./widgets.js";
+
+const CHOICES_MAX = 500;
+
+const runsOf = (count) => (count === 1 ? "run" : format.counted(count, "run"));
+const these = (count) => (count === 1 ? "this run" : runsOf(count));
+const leftOut = (count, reason) => count > 0 && ` Left out: ${format.counted(count, "run")} ${reason}.`;
+const refusal = (message, hint) => new ApiError(400, { message, hint });
+
+export const canRetry = (run) =>
+  !isDraft(run) && !run.retried_as && !run.undoing && Boolean(run.stalled || run.status === "failed" || run.status === "canceled");
+export const canForkFrom = (step) => step.kind !== "body" && step.kind !== "undo";
+export const canFork = (run) => !isDraft(run) && run.steps.some(canForkFrom);
+
+/** Resolves to the body of the request, or to nothing if the user goes back. */
+async function askToRetry(count, { hasStalled, note }) {
+  const accepts = h("input", { type: "checkbox" });
+  const consequence = `A new run keeps the steps before the one that ${hasStalled ? "stalled" : "did not complete"}. `
+    + "That step and all later ones execute again, with their effects and the agent's current definition."
+    + (hasStalled ? " A step that was renamed also executes again." : "");
+  const option = h("label.option", accepts, "Keep recorded results even if the code now passes other arguments");
+  return await confirmed(`Retry ${these(count)}?`, [consequence, note], `Retry ${runsOf(count)}`, option)
+    && { accept_changes: accepts.checked };
+}
+
+const askToCancel = (count, note) => confirmed(`Cancel ${these(count)}?`,
+  [`${count === 1 ? "Its current steps and its" : "Their current steps and"} child runs stop. This cannot be undone.`, note], `Cancel ${runsOf(count)}`);
+
+/** Posts to each run, oldest first as in a session. The outcome is that of a bulk command, with the `answers`. */
+async function postEach(runs, action, body, progress) {
+  const outcome = { count: 0, failed: 0, errors: [], answers: [] };
+  for (const [done, run] of runs.toSorted((a, b) => Date.parse(a.created) - Date.parse(b.created)).entries()) {
+    progress?.({ done, total: runs.length });
+    const post = () => api(url`/v1/runs/${run.id}/${action}`, { body });
+    try {
+      // A request that was refused with 429 has had no effect.
+      outcome.answers.push(await post().catch((error) =>
+        (error.status === 429 && error.retryAfter <= 10 ? sleep((error.retryAfter || 1) * 1000).then(post) : Promise.reject(error))));
+      outcome.count++;
+    } catch (error) {
+      outcome.errors.push({ run: run.id, error });
+      outcome.failed++;
+      if (error.status === 0 || error.status === 401) return { ...outcome, failed: runs.length - outcome.count };
+    }
+  }
+  return outcome;
+}
+
+export async function retry(selected, progress) {
+  const failed = selected.filter(canRetry);
+  // The retry of a parent retries its child.
+  const runs = failed.filter((run) => !failed.some((other) => other.id === run.parent));
+  const body = await askToRetry(runs.length, {
+    hasStalled: runs.some((run) => run.stalled), note: leftOut(selected.length - runs.length, "with nothing to retry"),
+  });
+  return body && postEach(runs, "retry", body, progress);
+}
+
+export async function cancel(selected, progress) {
+  const runs = selected.filter((run) => !run.ended);
+  return await askToCancel(runs.length, leftOut(selected.length - runs.length, "that ended already")) && postEach(runs, "cancel", {}, progress);
+}
+
+/** The user chooses the step; `key` is offered first. Runs without that step are left out. */
+export async function fork(selected, progress, key) {
+  const choices = new Map();
+  for (const run of selected.filter(canFork)) {
+    for (const step of run.steps.filter(canForkFrom)) {
+      if (!choices.has(step.key) && (choices.size < CHOICES_MAX || step.key === key)) choices.set(step.key, { step, runs: [] });
+      choices.get(step.key)?.runs.push(run);
+    }
+  }
+  if (!choices.size) throw refusal("None of these runs has a step to fork from");
+  const title = ({ step, runs }) => `${step.key} (${[step.kind, step.name].filter(Boolean).join(" ")})`
+    + (selected.length > 1 ? `, in ${format.counted(runs.length, "run")}` : "");
+  const from = h("select", [...choices].map(([name, choice]) => h("option", { value: name, selected: name === key }, title(choice))));
+  const accepts = h("input", { type: "checkbox" });
+  const consequence = "A new run copies the steps before this one. This step and all later ones execute again, with their effects "
+    + `and the agent's current definition. The original ${selected.some((run) => run.stalled) ? "ends as canceled if it is stalled" : "stays as it is"}.`;
+  const isConfirmed = await confirmed(`Fork ${these(selected.length)}?`, consequence, selected.length > 1 ? "Fork runs" : "Fork run",
+    h("label.field", h("span", "From step"), from),
+    h("label.option", accepts, "Keep the copied results even if the code now passes other arguments"));
+  return isConfirmed && postEach(choices.get(from.value).runs, "retry", { from: from.value, accept_changes: accepts.checked }, progress);
+}
+
+/** Counts the runs that `action`, "retry" or "cancel", would change, and lets the node change them. */
+export async function actOnMatching(action, filter, progress) {
+  const path = withQuery(`/v1/runs/${action}`, filter);
+  const { count } = await api(path, { body: { dry_run: true } });
+  if (!count) {
+    throw action === "cancel" ? refusal("No open run matches")
+      : refusal("No run that matches can be retried", "Canceled and stalled runs are retried only if the status filter names them.");
+  }
+  const note = " This applies to all runs that match when you confirm, on every page.";
+  const body = action === "cancel" ? await askToCancel(count, note) && {} : await askToRetry(count, { hasStalled: filter.stalled, note });
+  if (!body) return null;
+  progress({ done: 0, total: count });
+  try {
+    for await (const { event, data } of serverSentEvents((await send(path, { body, headers: { Accept: "text/event-stream" } })).body)) {
+      if (event === "progress") progress(parse(data));
+      if (event === "done") return parse(data);
+      if (event === "error") throw new ApiError(400, parse(data).error);
+    }
+  } catch (error) {
+    if (error instanceof ApiError) throw error;
+  }
+  throw new ApiError(0, { message: "The connection broke before the node had finished", hint: "The list shows which runs have changed." });
+}

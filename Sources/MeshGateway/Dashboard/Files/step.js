@@ -1,1 +1,136 @@
-export {};
+// What went into a step, and what came out.
+
+import { api, url } from "./api.js";
+import { h } from "./dom.js";
+import { download } from "./download.js";
+import * as format from "./format.js";
+import { readAnswer, readRequest } from "./prompt.js";
+import { badge, facts, loading, notice, problem, tabs, value } from "./widgets.js";
+
+const MESSAGES_SHOWN = 12;
+const DECISIONS = { pass: ["good", "Passed"], warn: ["warn", "Warned"], redact: ["warn", "Redacted"], block: ["bad", "Blocked"] };
+
+const section = (title, ...body) => h("section.part", h("h3", title), body);
+const nothing = (text) => h("p.muted", text);
+const raw = (data) => h("pre.value", { tabindex: 0 }, format.text(JSON.stringify(data ?? null, null, 2)));
+const folded = (title, ...body) => h("details.folded", h("summary", title), body);
+
+const message = ({ role, name, parts }) => h("article.turn", { "data-role": role },
+  h("header", format.sentence(role), name && h("code", String(name))),
+  h("div", { tabindex: 0 }, parts.map(({ label, text, isCode }) =>
+    [label && h("p.label", label), h(isCode ? "pre" : "p.prose", format.text(text))])));
+
+function readableRequest(request) {
+  const { messages, tools, settings } = readRequest(request) ?? {};
+  if (!messages) return value(request);
+  const earlier = messages.length > MESSAGES_SHOWN + 2 ? messages.slice(1, -MESSAGES_SHOWN) : [];
+  return [
+    messages.slice(0, 1).map(message),
+    earlier.length > 0 && folded(format.counted(earlier.length, "earlier message"), earlier.map(message)),
+    messages.slice(1 + earlier.length).map(message),
+    tools.length > 0 && folded(`${format.counted(tools.length, "tool")} offered: ${format.clip(tools.map((tool) => tool.name ?? tool.type).join(", "), 80)}`, raw(tools)),
+    h("div.row", Object.entries(settings).filter(([name]) => !name.startsWith("stream")).map(([name, setting]) =>
+      h("span.tag", format.clip(`${name}: ${format.text(setting, 0)}`, 60)))),
+  ];
+}
+
+export const sourceList = (sources) => h("ul.sources", sources.map(({ source, pipeline, chunks, score }) => h("li",
+  h("code", source), h("span.muted.small", [
+    pipeline, chunks?.length && `passage${chunks.length > 1 ? "s" : ""} ${chunks.join(", ")}`, score != null && `score ${Number(score).toFixed(2)}`,
+  ].filter(Boolean).join(" · ")))));
+
+export const traceback = (text) => h("pre.value.traceback", { tabindex: 0 }, format.text(text));
+
+function readableOutput({ kind, output }) {
+  const answer = kind === "model" && readAnswer(output);
+  if (answer) return message(answer);
+  if (kind === "guardrail" && Object.hasOwn(DECISIONS, output?.action)) {
+    const [tone, title] = DECISIONS[output.action];
+    return h("div.row", h("span.badge", { class: tone }, title), output.reason && h("span", format.text(output.reason)));
+  }
+  const passageText = (passage) => passage?.content ?? passage?.text;
+  if (kind === "memory" && Array.isArray(output) && output.length && output.every((each) => typeof passageText(each) === "string")) {
+    return output.map((passage) =>
+      message({ role: "passage", name: passage.source ?? passage.metadata?.source, parts: [{ text: passageText(passage) }] }));
+  }
+  return value(output);
+}
+
+const tryList = (tries) => h("ol.tries", tries.map((each, index) => h("li",
+  h("div.row", badge(each.error ? "failed" : each.ended ? "completed" : "running"),
+    h("strong", each.model ?? each.step ?? `Try ${index + 1}`), each.provider && h("span.muted", each.provider),
+    (each.model !== tries[0].model || each.provider !== tries[0].provider) && h("span.tag", "fallback"),
+    each.started && each.ended && h("span.muted", format.elapsed(each.started, each.ended))),
+  each.error && h("p.prose", format.text([each.error.message, each.error.hint].filter(Boolean).join("; "))))));
+
+/** Loads and shows the steps that the user opens. */
+export class StepViews {
+  #loaded = new Map();
+  #isRaw = false;
+
+  /** `fork(step)` returns what the button does, or nothing if the step cannot be forked from. */
+  constructor({ trace, redraw, fork, signal }) { Object.assign(this, { trace, redraw, fork, signal }); }
+
+  #load(step) {
+    const key = `${step.run}/${step.key}`;
+    const known = this.#loaded.get(key);
+    if (known && known.ended === step.ended) return known;
+    const entry = { ended: step.ended, detail: known?.detail, forget: () => this.#loaded.delete(key) };
+    this.#loaded.set(key, entry);
+    api(url`/v1/runs/${step.run}/steps/${step.key}`, { signal: this.signal })
+      .then((detail) => { entry.detail = detail; }, (error) => { entry.error = error; }).then(this.redraw);
+    return entry;
+  }
+
+  #values(step, detail) {
+    const streamed = this.trace.text(step.run, step.key);
+    const missing = (what) => nothing(detail.recorded === false ? "Not recorded." : step.ended ? `No ${what}.` : "Not yet.");
+    const show = (data, readable) => (this.#isRaw ? raw(data) : readable(data));
+    const [inputTitle, outputTitle] = { model: ["Prompt", "Answer"], tool: ["Arguments", "Result"], guardrail: ["Input", "Decision"] }[step.kind]
+      ?? ["Input", "Output"];
+    const input = detail.input ?? step.arguments ?? this.trace.runs.get(step.child)?.input;
+    return [
+      h("div.halves",
+        section(inputTitle, input == null ? missing("input") : show(input, step.kind === "model" ? readableRequest : value)),
+        section(outputTitle, detail.output != null ? show(detail.output, () => readableOutput(detail))
+          : streamed ? value(streamed) : missing("output"))),
+      detail.output != null && streamed && step.kind !== "model" && folded("Streamed text", value(streamed)),
+      detail.request && section("Its request to a model", show(detail.request, readableRequest)),
+    ];
+  }
+
+  render(step, usage) {
+    const { detail, error, forget } = this.#load(step);
+    const tries = detail?.tries ?? [];
+    const fork = this.fork(step);
+    const change = (action) => (choice) => {
+      action(choice);
+      this.redraw();
+    };
+    const save = () => download(`${format.shortID(step.run)}-${step.key}.json`, JSON.stringify(detail, null, 2), "application/json");
+    return h("div.details.stack",
+      h("div.row.apart",
+        h("div.row", badge(step.status), h("code", step.key),
+          detail?.model && h("strong", detail.model), detail?.provider && h("span.muted", detail.provider),
+          h("span.muted", [format.tokensInAndOut(usage), usage?.cost > 0 && `cost ${format.cost(usage)}`, new Date(step.started).toLocaleString()]
+            .filter(Boolean).join(" · "))),
+        h("div.row", tabs([[false, "Readable"], [true, "Raw"]], this.#isRaw, change((choice) => { this.#isRaw = choice; })),
+          detail && h("button", { onclick: save }, "Download"), fork && h("button", { onclick: fork }, "Fork from here"))),
+      step.status === "failed" && !tries.at(-1)?.error && problem(step.error),
+      [...step.warnings ?? [], step.truncated && "The answer ended at the model's token limit"].filter(Boolean)
+        .map((warning) => notice("warn", format.sentence(warning))),
+      (tries.length > 1 || tries[0]?.error) && section("Tries", tryList(tries)),
+      error ? [problem(error), h("div.row", h("button", { onclick: change(forget) }, "Load again"))]
+        : detail ? this.#values(step, detail) : loading(),
+      detail?.sources?.length > 0 && section("Sources", sourceList(detail.sources)),
+      step.error?.details?.traceback && section("Traceback", traceback(step.error.details.traceback)),
+      detail?.notes?.map((note) => nothing(format.sentence(note))),
+      facts([
+        ["Copied", step.copied && "From an earlier run, without executing it"],
+        ["Child run", step.child && h("a.mono", { href: url`#/runs/${step.child}` }, step.child)],
+        ["Answered by", step.answer?.by],
+        ["Credential", step.answer?.credential],
+        ["Comment", step.answer?.comment],
+      ]));
+  }
+}

@@ -1,10 +1,9 @@
 // The steps of a run and of its children on one time axis.
 
-import { url } from "./api.js";
 import { h } from "./dom.js";
 import * as format from "./format.js";
 import { stepTitle } from "./trace.js";
-import { badge, facts, problem, stateName, tone, value } from "./widgets.js";
+import { stateName, tone } from "./widgets.js";
 
 const ROWS_PER_PAGE = 200;
 const LONG_WAIT_MS = 5000;
@@ -32,7 +31,10 @@ export class Waterfall {
   #opened = new Set();
   #rowsMax = ROWS_PER_PAGE;
 
-  constructor(trace, redraw) { Object.assign(this, { trace, redraw }); }
+  /** `views` shows an open step. `didToggle` gets a step that the user has opened, or null for one that was closed. */
+  constructor({ trace, views, redraw, didToggle }) { Object.assign(this, { trace, views, redraw, didToggle }); }
+
+  open(run, key) { this.#opened.add(`${run}/${key}`); }
 
   #rows(run, depth = 0) {
     return this.trace.steps(run).flatMap((step) => [{ step, depth }, ...(step.child ? this.#rows(step.child, depth + 1) : [])]);
@@ -55,7 +57,7 @@ export class Waterfall {
         h("span.axis", h("span", "0"), h("span", isLinear ? format.duration((end - start) / 2) : "long waits are shortened"),
           h("span", format.duration(end - start))),
         h("span.number.took", "Duration"), h("span.number.wide", "Tokens"), h("span.number.wide", "Cost")),
-      rows.slice(0, this.#rowsMax).map((row) => this.#row(row, position)),
+      rows.filter(({ step }, index) => index < this.#rowsMax || this.#opened.has(`${step.run}/${step.key}`)).map((row) => this.#row(row, position)),
       rows.length > this.#rowsMax && h("footer", h("button", { onclick: showMore }, `Show more of ${format.counted(rows.length, "step")}`)));
   }
 
@@ -64,6 +66,7 @@ export class Waterfall {
     const isOpen = this.#opened.has(key);
     const onclick = () => {
       if (!this.#opened.delete(key)) this.#opened.add(key);
+      this.didToggle(isOpen ? null : step);
       this.redraw();
     };
     const [left, right] = [position(step.started), position(step.ended)];
@@ -81,29 +84,6 @@ export class Waterfall {
         })),
         h("span.number.took", format.elapsed(step.started, step.ended)),
         h("span.number.wide", format.tokens(usage)), h("span.number.wide", format.cost(usage))),
-      isOpen && this.#details(step, usage));
-  }
-
-  #details(step, usage) {
-    const [child, streamed] = [this.trace.runs.get(step.child), this.trace.text(step.run, step.key)];
-    return h("div.details.stack", step.status === "failed" && problem(step.error), facts([
-      ["Status", badge(step.status)],
-      ["Key", h("code", step.key)],
-      ["Copied", step.copied && "From an earlier run, without executing it"],
-      ["Node", step.node],
-      ["Started", new Date(step.started).toLocaleString()],
-      ["Tokens", format.tokensInAndOut(usage)],
-      ["Cost", usage?.cost > 0 && format.cost(usage)],
-      ["Child run", step.child && h("a.mono", { href: url`#/runs/${step.child}` }, step.child)],
-      ["Input", child && value(child.input)],
-      ["Output", child?.output != null && value(child.output)],
-      ["Arguments", step.arguments && value(step.arguments)],
-      ["Question", step.question && value(step.question.prompt)],
-      ["Answer", step.answer && value(step.answer.input)],
-      ["Answered by", step.answer?.by],
-      ["Credential", step.answer?.credential],
-      ["Comment", step.answer?.comment],
-      ["Text", streamed && value(streamed)],
-    ]));
+      isOpen && this.views.render(step, usage));
   }
 }

@@ -37,7 +37,9 @@ const TONES = {
 export const tone = (state) => Object.keys(TONES).find((name) => TONES[name].includes(state)) ?? "idle";
 export const stateName = (state) => (state === "input_required" ? "Needs input" : format.sentence(state));
 export const badge = (state) => h("span.badge", { class: tone(state) }, stateName(state));
-export const runBadge = (run) => badge(run.stalled ? "stalled" : run.undoing && !run.ended ? "undoing" : run.status);
+export const isDraft = (run) => run.labels?.["meshnode/trial"] === "draft";
+export const runBadge = (run) =>
+  [badge(run.stalled ? "stalled" : run.undoing && !run.ended ? "undoing" : run.status), isDraft(run) && [" ", tag("draft")]];
 export const labelPairs = (run) => Object.entries(run.labels ?? {}).sort().map(([name, text]) => `${name}=${text}`);
 export const tag = (text) => h("span.tag", text);
 export const icon = (name) => svg("svg.icon", { viewBox: "0 0 24 24", "aria-hidden": "true" }, svg("path", { d: ICONS[name] }));
@@ -87,11 +89,11 @@ export function toast(message) {
 export const tabs = (choices, chosen, choose) => h("div.tabs", choices.map(([choice, title]) =>
   h("button", { type: "button", "aria-pressed": String(choice === chosen), onclick: () => choose(choice) }, title)));
 
-/** Resolves to true if the user confirms. */
-export function confirmed(title, consequence, verb) {
-  const dialog = h("dialog.stack", { "aria-label": title }, h("h2", title), h("p", consequence), h("div.row.end",
+/** Resolves to true if the user confirms. `fields` are shown above the buttons. */
+export function confirmed(title, consequence, verb, ...fields) {
+  const dialog = h("dialog.stack", { "aria-label": title }, h("h2", title), h("p", consequence), fields, h("div.row.end",
     h("button", { onclick: () => dialog.close() }, "Go back"),
-    h("button.danger", { onclick: () => dialog.close("yes") }, verb)));
+    h(fields.length ? "button.primary" : "button.danger", { onclick: () => dialog.close("yes") }, verb)));
   document.body.appendChild(dialog).showModal();
   return new Promise((resolve) => {
     dialog.onclose = () => {
