@@ -90,14 +90,16 @@ class Pages(BrowserCase):
     def test_an_invoker_starts_at_the_agents(self):
         self.sign_in(self.request("POST", "/v1/apikeys", {"name": "app", "role": "invoker"}, status=201)["key"])
         expect(self.page.locator("h1")).to_have_text("Agents")
-        expect(self.page.locator("nav a")).to_have_text(["Agents", "Runs", "Inbox"])
+        pages = ["Agents", "Runs", "Inbox", "Sessions", "Builder", "Evaluate", "Cost"]
+        expect(self.page.locator("nav a")).to_have_text(pages)
         expect(self.visit("deadletters").get_by_role("alert")).to_contain_text("Your key does not allow this")
 
     def test_a_teams_admin_sees_only_its_namespace(self):
         self.flow([])
         key = {"name": "team", "role": "admin", "namespace": "a"}
         self.sign_in(self.request("POST", "/v1/apikeys", key, status=201)["key"])
-        expect(self.page.locator("nav a")).to_have_text(["Agents", "Runs", "Inbox"])
+        pages = "Agents Runs Inbox Sessions Builder Evaluate Documents Workers Schedules Cost".split()
+        expect(self.page.locator("nav a")).to_have_text(pages)
         expect(self.page.locator(".empty")).to_contain_text("No agents yet")
 
     def test_chat_streams_obeys_reset_and_keeps_its_conversation(self):

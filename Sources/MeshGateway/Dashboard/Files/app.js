@@ -20,18 +20,18 @@ import { workersPage } from "./workers.js";
 
 // `item` is the page of an address with a name. A phone shows the sections that are not `pinned` under "More".
 const SECTIONS = [
-  { path: "mesh", title: "Mesh", list: meshPage, roles: ["observer", "admin"], pinned: true },
+  { path: "mesh", title: "Mesh", list: meshPage, roles: ["observer", "admin"], isMeshWide: true, pinned: true },
   { path: "agents", title: "Agents", list: agentsPage, item: agentPage, pinned: true },
   { path: "runs", title: "Runs", list: runsPage, item: runPage, pinned: true },
   { path: "inbox", title: "Inbox", list: inboxPage, pinned: true },
   { path: "sessions", title: "Sessions", list: sessionsPage, item: sessionsPage },
   { path: "builder", title: "Builder", list: builderPage, item: builderPage, startsGroup: true },
   { path: "evaluate", title: "Evaluate", list: evaluatePage, item: evaluatePage },
-  { path: "documents", title: "Documents", list: documentsPage, item: documentsPage },
-  { path: "workers", title: "Workers", list: workersPage, item: workersPage, startsGroup: true },
-  { path: "schedules", title: "Schedules", list: schedulesPage, item: schedulesPage },
+  { path: "documents", title: "Documents", list: documentsPage, item: documentsPage, roles: ["admin"] },
+  { path: "workers", title: "Workers", list: workersPage, item: workersPage, roles: ["observer", "admin"], startsGroup: true },
+  { path: "schedules", title: "Schedules", list: schedulesPage, item: schedulesPage, roles: ["admin"] },
   { path: "cost", title: "Cost", list: costPage },
-  { path: "deadletters", title: "Dead letters", list: deadLettersPage, roles: ["admin"] },
+  { path: "deadletters", title: "Dead letters", list: deadLettersPage, roles: ["admin"], isMeshWide: true },
 ];
 
 let session, page, main, home, caller;
@@ -102,9 +102,8 @@ async function start() {
   const identity = await api("/v1/whoami", { signal }).catch(() => null);
   if (signal.aborted) return;
   caller = identity;
-  // The sections with roles are about the whole mesh, which a caller with a namespace does not see.
-  const offered = SECTIONS.filter(({ path, roles }) => caller?.role === "approver" ? path === "inbox"
-    : !roles || !caller || (roles.includes(caller.role) && !caller.namespace));
+  const offered = SECTIONS.filter(({ path, roles, isMeshWide }) => caller?.role === "approver" ? path === "inbox"
+    : !roles || !caller || (roles.includes(caller.role) && !(isMeshWide && caller.namespace)));
   home = offered[0].path;
   const count = h("span.count");
   main = h("main", { tabindex: -1 });
