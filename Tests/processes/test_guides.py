@@ -19,7 +19,8 @@ class Guides(AgentCase):
 
     def test_agents(self):
         model = self.model([Call("order_status", {"order": 1042})], echo, [Call("refund", {"order": 1042})], echo)
-        self.read(guide("agents.md"), model)
+        # The reader has `meshnode dev` apply the file.
+        self.read("```sh\nmeshnode apply -f support.yaml\n```\n" + guide("agents.md"), model)
         self.assertEqual(model.requests[0].contents("system"), ["You help the customers of Acme."])
         self.assertEqual(model.requests[3].contents("tool"), ['{"status": "lost in the mail"}', "refunded"])
 

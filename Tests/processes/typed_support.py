@@ -1,7 +1,7 @@
 """Runs the examples of a guide in order, in one shell, as a reader would.
 
-A Python or YAML block whose first line names a file is saved under that name. A command that ends with `# shows TEXT` is
-repeated until it prints that text, and the shell waits for each worker to attach.
+A Python or YAML block whose first line names a file is saved under that name. A command that ends with `# shows TEXT`
+is repeated until it prints that text, and the shell waits for each worker to attach.
 """
 
 import contextlib
