@@ -115,6 +115,38 @@ paths:
                         milliseconds: {type: integer}
                         error: {type: object, properties: {code: {type: string}, message: {type: string}, hint: {type: string}}}
         default: *error
+  /v1/sessions:
+    get:
+      operationId: listSessions
+      tags: [Runs]
+      summary: 'List the sessions that the caller may read, the one with the newest message first.'
+      parameters:
+        - {$ref: '#/components/parameters/Owner'}
+        - {name: agent, in: query, schema: {type: string}}
+        - {name: user, in: query, schema: {type: string}}
+        - {name: q, in: query, schema: {type: string}, description: "A part of the session's name, in any case."}
+        - {name: after, in: query, schema: {type: string}, description: The `next` of the previous page.}
+        - {name: limit, in: query, schema: {type: integer, minimum: 1, maximum: 1000}}
+      responses:
+        '200':
+          description: OK
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [sessions, next]
+                properties:
+                  next: {type: [string, 'null']}
+                  sessions:
+                    type: array
+                    items:
+                      type: object
+                      required: [agent, session, owner, user, updated, exchanges, open, usage]
+                      properties:
+                        {agent: {type: string}, session: {type: string}, owner: {type: [string, 'null']}, user: {type: [string, 'null']},
+                         updated: {type: string, format: date-time}, exchanges: {type: integer}, open: {type: integer},
+                         usage: {$ref: '#/components/schemas/Usage'}}
+        default: *error
   /v1/agents/{name}/sessions/{session}:
     parameters: [{$ref: '#/components/parameters/Name'}, {$ref: '#/components/parameters/Session'}]
     get:
@@ -372,6 +404,7 @@ paths:
         - {name: since, in: query, schema: {type: string}, description: 'Such as 7d, 2026-11-21 or 2026-11-21T12:00:00Z.'}
         - {name: until, in: query, schema: {type: string}}
         - {name: by, in: query, schema: {type: string}, description: 'Any of agent, model and key, separated by commas.'}
+        - {name: interval, in: query, schema: {enum: [hour, day]}, description: 'Splits the rows by time in UTC, and gives each its `time`.'}
         - {name: agent, in: query, schema: {type: string}}
         - {name: model, in: query, schema: {type: string}}
         - {name: key, in: query, schema: {type: string}}
@@ -2679,7 +2712,7 @@ components:
       required: [steps, tokens_in, tokens_out, cost]
       properties:
         {agent: {type: string}, model: {type: string}, key: {type: string}, steps: {type: integer}, tokens_in: {type: integer},
-         tokens_out: {type: integer}, cost: {type: number}}
+         tokens_out: {type: integer}, cost: {type: number}, time: {type: string, format: date-time}}
     Worker:
       type: object
       required: [instance, node, slots, busy, activations, agents, actors, inactive, draining]

@@ -36,6 +36,7 @@ TABLE = {
     READ: """
         GET /openapi.json
         GET /v1/usage
+        GET /v1/sessions
         GET /v1/agents
         GET /v1/agents/{name}
         GET /v1/agents/{name}/chain

@@ -22,6 +22,7 @@ enum NamespacedRoutes {
         GET /v1/whoami
         GET /openapi.json
         GET /v1/usage
+        GET /v1/sessions
         GET /v1/tools
         GET /v1/tools/builtin
         GET /v1/agents
