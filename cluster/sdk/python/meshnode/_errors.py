@@ -33,7 +33,9 @@ class MeshError(Exception):
         self.request_id = request_id
         """The id of the run, if there is one."""
         self.details = details or {}
+        """Further facts, which depend on the code."""
         self.hint = hint
+        """How to fix the cause, if that is known."""
 
     def __str__(self) -> str:
         return f"{self.message} ({self.hint})" if self.hint else self.message

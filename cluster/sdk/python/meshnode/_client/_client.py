@@ -172,9 +172,11 @@ class Client(Schedules):
         return self.get_run(response.json()["id"])
 
     def get_run(self, id: str) -> Run:
+        """A handle to an existing run. It makes no request."""
         return Run(self._transport, id)
 
     async def contract(self, name: Target) -> AgentContract:
+        """One agent's contract, with its schemas."""
         await self._ready()
         name = agent_name(name)
         try:

@@ -101,6 +101,7 @@ class Run:
 
     def __init__(self, transport: Transport, id: str) -> None:
         self._transport, self.id = transport, id
+        """The run's id."""
         self._path = f"/v1/runs/{segment(id)}"
         self._successor: Run | None = None
         """The latest run that is known to continue this one."""
@@ -109,9 +110,11 @@ class Run:
         return f"Run({self.id!r})"
 
     async def get(self) -> RunInfo:
+        """The run as it is now."""
         return RunInfo.model_validate(await self._transport.get(self._path))
 
     async def questions(self) -> list[Question]:
+        """The open questions of the run and its children."""
         return (await self._latest()).questions
 
     async def wait(self, timeout: float | None = None) -> RunInfo:
@@ -177,6 +180,7 @@ class Run:
         return RunInfo.model_validate((await self._transport.request("POST", f"{self._path}/cancel")).json())
 
     async def delete(self) -> None:
+        """Deletes a run that has ended, with its children."""
         await self._transport.request("DELETE", self._path)
 
     async def _latest(self) -> RunInfo:

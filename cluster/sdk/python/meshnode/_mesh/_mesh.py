@@ -59,6 +59,7 @@ class AgentMesh(Host):
     """
 
     local = LocalNode()
+    """`async with mesh.local():` serves on a real node of its own in a temporary directory, for tests."""
 
     def __init__(
         self,

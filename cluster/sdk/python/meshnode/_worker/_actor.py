@@ -122,9 +122,11 @@ class ActorContext:
 
     def __init__(self, path: str, params: dict[str, str]) -> None:
         self.path = path
+        """The actor's own path."""
         self.params = params
         """The values of the pattern's placeholders."""
         self.state = State()
+        """A mapping of JSON data, which is kept between turns."""
         self.envelope: dict[str, Any] = {}
         """The message with all its fields, such as `id`, `kind`, `sender`, `ref` and `in_reply_to`."""
         self.outbox: list[dict[str, Any]] = []
