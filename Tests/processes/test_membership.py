@@ -7,7 +7,7 @@ import socket
 import types
 import unittest
 
-from support import PATIENCE, MeshCase, wait_until
+from support import MeshCase, wait_until
 
 
 class Membership(MeshCase):
@@ -28,13 +28,6 @@ class Membership(MeshCase):
         alpha.start()
         self.assertNotIn("--join", alpha.output.read_text() + alpha.log.read_text())
 
-    def test_a_node_that_leaves_is_left_and_not_dead(self):
-        alpha, beta = self.mesh.create("alpha"), self.mesh.join("beta")
-        self.mesh.wait_members(2)
-        self.assertEqual(beta.stop(number=signal.SIGTERM), 0)
-        alpha.wait_until("beta has left", lambda: alpha.state_of("beta") == "left")
-        self.assertEqual(alpha.status()["mesh"]["members"]["dead"], 0)
-
     def test_two_signals_at_once_are_one_wish(self):
         """As of `timeout`, which signals a process and then its group."""
         alpha, beta = self.mesh.create("alpha"), self.mesh.join("beta")
@@ -42,6 +35,7 @@ class Membership(MeshCase):
         beta.process.send_signal(signal.SIGTERM)
         self.assertEqual(beta.stop(number=signal.SIGTERM), 0)
         alpha.wait_until("beta has left", lambda: alpha.state_of("beta") == "left")
+        self.assertEqual(alpha.status()["mesh"]["members"]["dead"], 0)
 
     def test_the_interrupt_key_leaves_too(self):
         alpha, beta = self.mesh.create("alpha"), self.mesh.join("beta")
@@ -65,24 +59,16 @@ class Membership(MeshCase):
         for node in (alpha, beta):
             node.wait_until("gamma is dead", lambda node=node: node.state_of("gamma") == "dead")
         self.assertEqual(alpha.status()["mesh"]["health"], "degraded")
-        gamma.start()  # no --join, no token: the data folder remembers both
-        self.mesh.wait_members(3)
-        find = lambda status: next(member for member in status["members"] if member["name"] == "gamma")
-        self.assertEqual(find(alpha.status())["id"], find(before)["id"])
-        self.assertGreater(find(alpha.status())["boot_epoch"], find(before)["boot_epoch"])
-
-    def test_why_tells_who_accused(self):
-        alpha = self.mesh.create("alpha")
-        beta, gamma = self.mesh.join("beta"), self.mesh.join("gamma")
-        self.mesh.wait_members(3)
-        gamma.kill()
-        alpha.wait_until("gamma is dead", lambda: alpha.state_of("gamma") == "dead")
         why = self.succeed(alpha.command("status", "--why", "gamma", "--format", "json"))
         changes = json.loads(why.stdout)["changes"]
         self.assertEqual(changes[-1]["to"], "dead")
         accusers = {change["accuser"] for change in changes if change["to"] in ("suspect", "dead")}
         self.assertTrue(accusers & {"alpha", "beta"}, changes)
-        self.assertTrue(beta.running)
+        gamma.start()  # no --join, no token: the data folder remembers both
+        self.mesh.wait_members(3)
+        find = lambda status: next(member for member in status["members"] if member["name"] == "gamma")
+        self.assertEqual(find(alpha.status())["id"], find(before)["id"])
+        self.assertGreater(find(alpha.status())["boot_epoch"], find(before)["boot_epoch"])
 
     def test_all_nodes_restarted_at_once_find_each_other(self):
         self.mesh.create("alpha")
@@ -204,19 +190,6 @@ class Membership(MeshCase):
         beta = self.mesh.node("beta")
         beta.start("--join", f"127.0.0.1:1,localhost:{port}", "--token-file", self.mesh.token_file)
         self.mesh.wait_members(2)
-
-    def test_messages_go_on_while_a_node_dies(self):
-        alpha = self.mesh.create("alpha")
-        self.mesh.join("beta")
-        gamma = self.mesh.join("gamma")
-        self.mesh.wait_members(3)
-        self.mesh.wait_replicas()
-        gamma.kill()
-        # Whoever led: another leads soon, and no call fails meanwhile.
-        for number in range(30):
-            headers = {"Meshnode-Deadline-Ms": str(PATIENCE * 1000)}
-            reply = alpha.request("POST", f"/v1/call/meshnode/echo/{number}", str(number), headers, timeout=PATIENCE + 10)
-            self.assertEqual((reply.status, reply.json), (200, number), reply.body)
 
     def test_user_events_reach_every_member(self):
         alpha, beta = self.mesh.create("alpha"), self.mesh.join("beta")

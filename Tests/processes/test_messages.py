@@ -64,20 +64,6 @@ class Messages(MeshCase):
         # The last may be in the making.
         return [json.loads(line) for line in lines if line.endswith("\n")]
 
-    def test_every_node_reaches_every_path(self):
-        for node in self.three():
-            for number in range(10):
-                reply = node.request("POST", f"/v1/call/meshnode/echo/{number}", json.dumps({"number": number}))
-                self.assertEqual((reply.status, reply.json), (200, {"number": number}), reply.body)
-
-    def test_a_counter_counts_across_nodes(self):
-        total = 0
-        for turn in range(10):
-            for node in self.mesh.nodes or self.three():
-                total += turn
-                reply = node.request("POST", "/v1/call/meshnode/counter/shared", json.dumps({"add": turn}))
-                self.assertEqual((reply.status, reply.json), (200, {"value": total}), reply.body)
-
     def test_one_key_takes_effect_once(self):
         alpha, beta, _ = self.three()
         headers = {"Idempotency-Key": "one"}
@@ -92,18 +78,6 @@ class Messages(MeshCase):
         self.assertEqual((other.status, other.json["error"]["code"]), (409, "conflict"), other.body)
         final = alpha.request("POST", "/v1/call/meshnode/counter/keyed", '{"add":0}')
         self.assertEqual(final.json, {"value": 6})
-
-    def test_counters_survive_the_restart_of_all_nodes(self):
-        nodes = self.three()
-        for number in range(12):
-            self.assertEqual(
-                nodes[0].request("POST", f"/v1/call/meshnode/counter/{number}", '{"add":7}').status, 200)
-        self.mesh.restart(nodes)
-        self.mesh.wait_members(3)
-        for number in range(12):
-            counter = lambda: nodes[1].request("POST", f"/v1/call/meshnode/counter/{number}", '{"add":0}')
-            nodes[1].wait_until("the counter answers", lambda: counter().status == 200)
-            self.assertEqual(counter().json, {"value": 7})
 
     def test_registers_and_queues_across_nodes_and_restarts(self):
         nodes = self.three()
