@@ -1,5 +1,6 @@
-# Deploys the chart from your copy of this repository. Replace the two example.com addresses, and create the Secret
-# first (docs/guides/kubernetes.md).
+# Deploys the chart from your copy of this repository. Create the Secret first (docs/guides/kubernetes.md), and add what
+# only you know: `repoURL` below `source`, and `image: {repository: …}` below `valuesObject`. The worker needs an image that
+# was built with `--target python`.
 apiVersion: argoproj.io/v1alpha1
 kind: Application
 metadata:
@@ -14,13 +15,10 @@ spec:
     automated: {prune: true, selfHeal: true}
     syncOptions: [CreateNamespace=true]
   source:
-    repoURL: https://git.example.com/meshnode.git
     targetRevision: main
     path: cluster/helm/meshnode
     helm:
       valuesObject:
-        # Built with `--target python`, for the worker below.
-        image: {repository: images.example.com/meshnode-python}
         secretName: meshnode
         definitions:
           shout.yaml: |
