@@ -5,16 +5,19 @@ MESHNODE_PACKAGES names a directory that scripts/package has filled. Without it,
 
 import json
 import os
+import re
 import shutil
 import sys
 import tempfile
 import unittest
+import zipfile
 from pathlib import Path
 
 from deployment_support import require_sandbox, run
 from real_model import cached, python_with
 from scripted import ModelHandler, ScriptedServer, echo
 from support import ROOT
+from test_tutorial import reply as tutorial_reply
 
 # For every script. The root shares this machine's network, so nodes take free ports on loopback.
 PRELUDE = """
@@ -73,7 +76,7 @@ class Packages(unittest.TestCase):
         cls.wheels = cls.scratch / "wheels"
         (sdk,) = cls.packages.glob("*-any.whl")
         download = ["download", "--only-binary=:all:", "--python-version", "3.11", "--dest", cls.wheels]
-        run(sys.executable, "-m", "pip", *download, sdk, "setuptools")
+        run(sys.executable, "-m", "pip", *download, sdk, "setuptools<85")
         (cls.wheels / sdk.name).unlink()
 
     def enter(self, base):
@@ -148,14 +151,49 @@ class Packages(unittest.TestCase):
 
     def test_the_sdk_installs_alone(self):
         self.enter(python_root())
-        for source in ("/mnt/packages/*-any.whl", "'git+file:///mnt/repository#subdirectory=cluster/sdk/python'"):
-            output = self.shell(f"""
-                git config --global safe.directory '*'
-                python3 -m venv --clear sdk && sdk/bin/pip install --quiet {source}
-                test ! -e sdk/bin/meshnode
-                sdk/bin/python -c 'import meshnode; meshnode.AgentMesh(); print(meshnode.__version__)'
-            """)
-            self.assertTrue((self.packages / f"meshnode-{output.strip()}-py3-none-any.whl").exists(), output)
+        output = self.shell("""
+            python3 -m venv sdk && sdk/bin/pip install --quiet /mnt/packages/*-any.whl
+            test ! -e sdk/bin/meshnode
+            sdk/bin/python -c 'import meshnode; meshnode.AgentMesh(); print(meshnode.__version__)'
+        """)
+        self.assertTrue((self.packages / f"meshnode-{output.strip()}-py3-none-any.whl").exists(), output)
+
+    def follow_tutorial(self, install):
+        self.enter(python_root())
+        model = ScriptedServer(ModelHandler, [tutorial_reply])
+        self.addCleanup(model.close)
+        self.shell(f"""
+            mkdir shop && cd shop
+            python3 -m venv .venv && . .venv/bin/activate
+            {install}
+            unset MESHNODE_BIND MESHNODE_HTTP
+            OPENAI_BASE_URL={model.url}/v1 python3 -B /mnt/repository/Tests/processes/tutorial_reader.py >&2
+        """)
+        self.assertEqual((self.root / "root/shop/refunds.txt").read_text(), "paid back order 7\npaid back order 8\n")
+
+    def test_the_wheel_runs_the_tutorial(self):
+        self.follow_tutorial("pip install --quiet /mnt/packages/meshnode-*manylinux*.whl")
+
+    def test_the_sdk_from_git_runs_the_tutorial_with_the_tarball(self):
+        self.follow_tutorial("""
+            git config --global safe.directory '*'
+            pip install --quiet 'git+file:///mnt/repository#subdirectory=cluster/sdk/python'
+            test ! -e .venv/bin/meshnode
+            tar -xzf /mnt/packages/*.tar.gz -C /opt && ln -s /opt/meshnode-*/bin/meshnode /usr/local/bin/
+        """)
+
+    def test_the_metadata_has_no_placeholder_and_bounds_every_dependency(self):
+        (deb,), (chart,) = self.packages.glob("*.deb"), self.packages.glob("*chart*.tgz")
+        texts = [run("dpkg-deb", "--field", deb).stdout, run("tar", "-xOf", chart).stdout]
+        for file in self.packages.glob("*.whl"):
+            with zipfile.ZipFile(file) as wheel:
+                (name,) = [each for each in wheel.namelist() if each.endswith("/METADATA")]
+                texts.append(wheel.read(name).decode())
+            requirements = re.findall(r"(?m)^Requires-Dist: (.*)", texts[-1])
+            self.assertTrue(requirements)
+            self.assertEqual([each for each in requirements if not ("<" in each and ">=" in each)], [])
+        for text in texts:
+            self.assertEqual(re.findall(r"example\.(?:com|org|net)|\.invalid|UNKNOWN|TODO|@[A-Z_]+@", text), [])
 
     def test_the_tarball_runs_an_agent_and_checks_its_system(self):
         self.enter(bare_root())

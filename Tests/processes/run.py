@@ -19,7 +19,7 @@ LANES = 3
 REPORT_END = 1500
 # These keep a mesh of debug builds busy. With less than two cores its leaders miss heartbeats, and so do those of a
 # mesh beside it, so they run when all other files have ended.
-ALONE = {"test_agents_mesh", "test_getting_started", "test_run_costs", "test_run_faults", "test_status"}
+ALONE = {"test_agents_mesh", "test_run_costs", "test_run_faults", "test_status", "test_tutorial"}
 
 
 class Lanes:

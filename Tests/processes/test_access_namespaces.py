@@ -6,6 +6,7 @@ import json
 import os
 import pathlib
 import re
+import shlex
 import subprocess
 
 from access_support import AccessCase
@@ -14,7 +15,7 @@ from scripted import echo
 from sdk_support import eventually, spawn_python
 from serving_support import ENGINE
 from support import PATIENCE, ROOT
-from test_getting_started import BLOCK, with_checked_output
+from typed_support import BLOCK
 
 # isort: split
 from meshnode import ActorContext, AgentMesh, Context, MeshError
@@ -431,7 +432,11 @@ class Namespaces(AccessCase):
 
     def test_the_example_of_the_security_guide(self):
         section = re.search(r"^## Two teams.*?(?=^## )", (ROOT / "docs/guides/security.md").read_text(), re.M | re.S)
-        script, promises = with_checked_output("".join(BLOCK.findall(section[0])))
+        script, promises = re.subn(
+            r"(?m)^((?:.*\\\n)*.*?) +# prints (.*)$",
+            lambda match: f'output=$({match[1]})\ntest "$output" = {shlex.quote(match[2])}',
+            "".join(BLOCK.findall(section[0])),
+        )
         self.assertGreater(promises, 0, "the guide promises no output")
         folder = self.mesh.folder / "guide"
         folder.mkdir()

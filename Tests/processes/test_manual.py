@@ -16,7 +16,7 @@ from manual._reader import blocks_of, name_of
 
 PAGES = [ROOT / "README.md", *sorted((ROOT / "docs").rglob("*.md"))]
 # Their blocks are files that the page's shell commands use.
-TESTED_AS_TYPED = {"guides_changing": "test_changing.py"}
+TESTED_AS_TYPED = {"guides_changing": "test_changing.py", "tutorial": "test_tutorial.py"}
 
 
 class Manual(AgentCase):
@@ -58,7 +58,7 @@ class Manual(AgentCase):
         names = {name_of(page) for page in PAGES if blocks_of(page)}
         self.assertLessEqual({file.stem for file in (ROOT / "Tests/processes/manual").glob("[!_]*.py")}, names)
         for name, test in TESTED_AS_TYPED.items():
-            self.assertIn(f"{name.partition('_')[2]}.md", (ROOT / "Tests/processes" / test).read_text())
+            self.assertIn(f"{name.rpartition('_')[2]}.md", (ROOT / "Tests/processes" / test).read_text())
 
     def test_the_support_agent_and_its_test_take_under_40_lines(self):
         blocks = [block for _, block in blocks_of(ROOT / "docs/guides/python.md")]

@@ -4,7 +4,7 @@ internal import MeshCore
 internal import MeshDocuments
 internal import MeshTransport
 
-/// How a command ends; `docs/reference/cli.md` promises these numbers to scripts.
+/// How a command ends; `docs/reference/cli-conventions.md` promises these numbers to scripts.
 public enum ExitStatus: Int32, Sendable, CaseIterable {
     case success = 0
     case failed = 1

@@ -1,0 +1,140 @@
+"""docs/reference/cli.md, made from the program's own help."""
+
+import json
+import re
+import subprocess
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+
+Json = dict[str, Any]
+
+HEAD = """\
+# Command line
+
+<!-- Generated from the program's help by scripts/references. -->
+
+The `meshnode` program is both the daemon and its client. `meshnode help COMMAND` prints the same facts.
+[Conventions](cli-conventions.md) covers exit codes, values, the choice of a node, `dev` and the daemon's settings."""
+NODE_FLAGS = ("--node", "--data-dir", "--token-file", "--ca-file")
+
+
+def output(*command: str | Path) -> str:
+    return subprocess.run(command, check=True, capture_output=True, text=True, timeout=60).stdout
+
+
+def prose(text: str) -> str:
+    """Help text as Markdown: quoted commands and flags become code, and nothing else is markup."""
+    code = r"(?<!\w)'([^'\n]+)'(?!\w)|(?<![\w-])(--?[a-z][a-z-]*(?: json)?|MESHNODE_\w+)"
+    parts = re.split(code, text)
+    return "".join(
+        f"`{part}`" if index % 3 else re.sub(r"([*<>\[\]~`$\\])", r"\\\1", part)
+        for index, part in enumerate(parts)
+        if part
+    )
+
+
+def label(argument: Json) -> str:
+    names = [("--" if name["kind"] == "long" else "-") + name["name"] for name in argument.get("names", [])]
+    value = "" if argument["kind"] == "flag" else argument.get("valueName", "")
+    value = "|".join(argument.get("allValues") or [value if "|" in value else value.upper()])
+    return f"{', '.join(names)} {value}".strip()
+
+
+def meaning(argument: Json) -> str:
+    default = f"Default `{argument['defaultValue']}`." if argument.get("defaultValue") else ""
+    return " ".join(filter(None, [prose(argument.get("abstract", "")), prose(argument.get("discussion", "")), default]))
+
+
+def table(heading: str, rows: list[tuple[str, str]]) -> str:
+    lines = ["| " + " | ".join(cell.replace("|", r"\|").replace("\n", " ") for cell in row) + " |" for row in rows]
+    return "\n".join([f"| {heading} | meaning |", "|---|---|", *lines])
+
+
+def argument_table(arguments: list[Json]) -> str:
+    return table("argument", [(f"`{label(each)}`", meaning(each)) for each in arguments])
+
+
+def link(text: str, heading: str) -> str:
+    return f"[{text}](#{heading.lower().replace(' ', '-')})"
+
+
+def children(command: Json) -> list[Json]:
+    return [each for each in command.get("subcommands", []) if each["shouldDisplay"] and each["commandName"] != "help"]
+
+
+def arguments_of(command: Json) -> list[Json]:
+    builtin = ("Show the version.", "Show help information.")
+    shown = [each for each in command.get("arguments", []) if each["shouldDisplay"]]
+    return [each for each in shown if each.get("abstract") not in builtin]
+
+
+def usage(command: Json, path: str) -> str:
+    words = [path]
+    for each in arguments_of(command):
+        word = label(each).split(", ")[-1]
+        word += "..." if each["isRepeating"] and "..." not in word else ""
+        if not each["isOptional"]:
+            words.append(word)
+        elif each["kind"] == "positional":
+            words.append(f"[{word}]")
+    return " ".join(words)
+
+
+def sections(command: Json, path: str, shared: dict[str, list[Json]]) -> Iterator[str]:
+    yield f"{'#' * min(4, 2 + path.count(' '))} {path}"
+    facts = [] if children(command) else [f"`{usage(command, path)}`:"]
+    facts.append(prose(command.get("abstract", "")))
+    if default := command.get("defaultSubcommand"):
+        facts.append(f"The default is `{default}`.")
+    facts += [f"Also called `{alias}`." for alias in command.get("aliases", [])]
+    yield " ".join(facts)
+    for paragraph in filter(None, command.get("discussion", "").split("\n\n")):
+        # Line breaks within a paragraph are those of an example.
+        yield f"```text\n{paragraph}\n```" if "\n" in paragraph else prose(paragraph)
+    own, links = arguments_of(command), []
+    for name, flags in shared.items():
+        if all(flag in own for flag in flags):
+            own = [each for each in own if each not in flags and each.get("abstract") != "The same as --data-dir."]
+            links.append(link(name.lower(), name))
+    if own:
+        yield argument_table(own)
+    if links:
+        yield f"{'Also' if own else 'Takes'}: {', '.join(links)}."
+    for child in children(command):
+        yield from sections(child, f"{path} {child['commandName']}", shared)
+
+
+def shared_flags(commands: dict[str, Json]) -> dict[str, list[Json]]:
+    """Sets of flags that are described once. A command that has all flags of a set links to it."""
+    status = arguments_of(commands["status"])
+    (listing,) = [each for each in children(commands["runs"]) if each["commandName"] == "list"]
+    return {
+        "Node flags": [each for each in status if label(each).split()[0] in NODE_FLAGS],
+        "Output flag": [each for each in status if "--format" in label(each)],
+        "Filter flags": [each for each in arguments_of(listing) if each.get("sectionTitle") == "Filter"],
+        "Daemon flags": arguments_of(commands["start"]),
+    }
+
+
+def page(program: Path) -> str:
+    root = json.loads(output(program, "--experimental-dump-help"))["command"]
+    commands = {each["commandName"]: each for each in children(root)}
+    # Only the printed help has the groups.
+    listed = re.findall(r"(?m)^(\w+) SUBCOMMANDS:\n((?: .*\n)+)", output(program, "--help"))
+    groups = {title.capitalize(): re.findall(r"(?m)^  ([\w-]+)", lines) for title, lines in listed}
+    if ungrouped := commands.keys() - {name for names in groups.values() for name in names}:
+        raise SystemExit(f"references: put {', '.join(sorted(ungrouped))} into a group of Meshnode.swift")
+    shared = shared_flags(commands)
+    parts = [HEAD]
+    for title, names in groups.items():
+        rows = [(link(f"`{name}`", f"meshnode {name}"), prose(commands[name]["abstract"])) for name in names]
+        parts.append(table(f"{title.lower()} commands", rows))
+    for title, names in groups.items():
+        parts.append(f"## {title} commands")
+        for name in names:
+            parts += sections(commands[name], f"meshnode {name}", shared)
+    parts.append("## Shared flags")
+    for title, flags in shared.items():
+        parts += [f"### {title}", argument_table(flags)]
+    return "\n\n".join(parts) + "\n"
