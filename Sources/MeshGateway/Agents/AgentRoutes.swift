@@ -65,7 +65,7 @@ public struct AgentRoutes: RouteGroup {
         return .json(try await request.agents(self.engine).sessions(filter, after: given("after"), limit: limit))
     }
 
-    private static func run(_ call: RunCall, _ service: AgentService) async throws -> Response {
+    static func run(_ call: RunCall, _ service: AgentService) async throws -> Response {
         guard !call.isEphemeral else { return try await self.runEphemeral(call, service) }
         guard call.answer != .whole else { return call.response(for: try await service.call(call.start)) }
         let id = try await service.start(call.start)
