@@ -1,22 +1,68 @@
 // A conversation with an agent. It is a session, which the tab remembers.
 
 import { absent, api, follow, hasEnded, randomID, url } from "./api.js";
+import { acceptDrops, Attachments, fileChip, filePicker } from "./attachments.js";
 import { h, patch, throttled } from "./dom.js";
 import { field, jsonOrText, simplified } from "./form.js";
 import * as format from "./format.js";
 import { showQuestions } from "./inbox.js";
+import { markdown } from "./markdown.js";
 import { stepTitle, Trace } from "./trace.js";
-import { badge, empty, problem, problemArea, tone } from "./widgets.js";
+import { badge, empty, icon, problem, problemArea, tone } from "./widgets.js";
 
-const bubble = (role, content) =>
-  h("div.bubble", { class: `${role} ${typeof content === "string" ? "prose" : "mono"}` }, format.text(content));
+const storageKey = (agent) => `session/${agent}`;
+
+/** The agent's page will show this session of the caller. */
+export const continueSession = (agent, session) => sessionStorage.setItem(storageKey(agent), session);
+
+const isJSON = (text) => /^\s*[[{]/.test(text) && typeof jsonOrText(text) !== "string";
+
+/** A message and its files. Only an assistant's text is Markdown. */
+export function bubble(role, content, files = []) {
+  const style = typeof content !== "string" || isJSON(content) ? "mono" : role === "assistant" ? "markdown" : "prose";
+  return [
+    files.length > 0 && h("div.row.end", files.map((file) => fileChip(file))),
+    content !== "" && h("div.bubble", { class: `${role} ${style}` }, style === "markdown" ? markdown(content) : format.text(content)),
+  ].filter(Boolean);
+}
+
+/** The reasoning of a run's model steps. It is open while the model thinks, until the user decides otherwise. */
+class Reasoning {
+  #texts = new Map();
+  #isChosen = false;
+  #body = h("div.markdown", { tabindex: 0 });
+  element = h("details.reasoning", { hidden: true }, h("summary", { onclick: () => { this.#isChosen = true; } }, "Reasoning"), this.#body);
+
+  receive(name, { run, step, data }) {
+    const key = `${run}/${step}`;
+    if (name === "reasoning") this.#texts.set(key, (this.#texts.get(key) ?? "") + data);
+    else if (name === "reset") this.#texts.delete(key);
+  }
+
+  /** A step that has ended before the page listened streams none, but its record may have it. */
+  async complete(steps, signal) {
+    const missed = steps.filter(({ kind, run, key }) => kind === "model" && !this.#texts.has(`${run}/${key}`)).slice(-8);
+    const records = await Promise.all(missed.map(({ run, key }) => api(url`/v1/runs/${run}/steps/${key}`, { signal }).catch(() => null)));
+    const found = missed.map(({ run, key }, index) => [`${run}/${key}`, records[index]?.output?.reasoning]);
+    this.#texts = new Map([...found.filter(([, text]) => typeof text === "string"), ...this.#texts]);
+  }
+
+  render(isOpen) {
+    const text = [...this.#texts.values()].join("\n\n").trim();
+    const isAtEnd = this.#body.scrollHeight - this.#body.scrollTop - this.#body.clientHeight < 30;
+    this.element.hidden = !text;
+    if (!this.#isChosen) this.element.open = isOpen;
+    patch(this.#body, markdown(text));
+    if (isAtEnd && isOpen) this.#body.scrollTop = this.#body.scrollHeight;
+  }
+}
 
 function reply(run, trace) {
   const content = run.ended ? run.output : trace.streamed(run.id);
   const steps = trace.steps(run.id).filter((step) => step.kind !== "model" && step.kind !== "question").slice(-12);
   return [
     h("div.row", steps.map((step) => h("span.badge", { class: tone(step.status) }, stepTitle(step)))),
-    content !== null && content !== "" && bubble("assistant", content),
+    content !== null && bubble("assistant", content),
     run.status === "failed" && problem(run.error),
     h("div.row.small.muted", run.status !== "completed" && badge(run.status),
       run.status === "pending" && run.waiting_for && h("span", `Waiting for ${run.waiting_for}`),
@@ -40,15 +86,33 @@ function composer(schema, submit) {
   return { element, read: () => (!type && /^\s*[[{]/.test(element.value) ? jsonOrText(element.value) : element.value) };
 }
 
-export function chat(agent, pageSignal) {
-  const storageKey = `session/${agent.name}`;
+/**
+ * `agent` is a contract. With `draft`, a message goes to `draft.path()` with the further fields of `draft.extra()`, and
+ * the tab does not remember the session.
+ */
+export function chat(agent, pageSignal, draft) {
   const log = h("div.log", { role: "log", tabindex: 0, "aria-label": "Conversation" });
   const [problems, report] = problemArea();
   const input = composer(agent.input_schema, () => form.requestSubmit());
   const send = h("button.primary", "Send");
   const stop = h("button", { type: "button", hidden: true }, "Stop");
-  const form = h("form.composer", { onsubmit }, input.element, send, stop);
+  // Files may come without a text.
+  const attachments = new Attachments(report, () => { input.element.required = attachments.files.length === 0; });
+  const takesFiles = agent.kind !== "Workflow";
+  const take = (files) => (takesFiles ? attachments.add(files) : report({ message: "A Workflow takes no files" }));
+  const picker = filePicker(take);
+  const attach = takesFiles && h("button.plain",
+    { type: "button", title: "Attach files", "aria-label": "Attach files", onclick: () => picker.click() }, icon("attach"));
+  const form = h("form.composer", { onsubmit, onpaste }, input.element, attach, send, stop, picker);
   let session, controller, signal, lastRequest;
+
+  function onpaste(event) {
+    const { files, types } = event.clipboardData;
+    // Spreadsheets and word processors put a picture of the copied text beside it.
+    if (files.length === 0 || (types.includes("text/html") && types.includes("text/plain"))) return;
+    event.preventDefault();
+    take([...files]);
+  }
 
   function setBusy(isBusy) {
     [send.hidden, stop.hidden] = [isBusy, !isBusy];
@@ -64,7 +128,9 @@ export function chat(agent, pageSignal) {
 
   async function watch(run) {
     const [trace, content, questions, current] = [new Trace(), h("div.reply"), h("div.stack"), signal];
+    const reasoning = new Reasoning();
     const render = () => current.aborted || changeLog(() => {
+      reasoning.render(!run.ended);
       patch(content, reply(run, trace));
       showQuestions(questions, run);
     });
@@ -75,7 +141,7 @@ export function chat(agent, pageSignal) {
       if (view && !run.ended) run = view;
       render();
     }, 400);
-    changeLog(() => log.append(bubble("user", run.input), content, questions));
+    changeLog(() => log.append(...bubble("user", run.input, run.files?.filter(({ step }) => !step)), reasoning.element, content, questions));
     render();
     log.scrollTop = log.scrollHeight;
     setBusy(true);
@@ -83,28 +149,36 @@ export function chat(agent, pageSignal) {
     addEventListener("answered", refreshSoon, { signal: current });
     await follow(run.id, current, (name, event) => {
       trace.receive(name, event);
+      reasoning.receive(name, event);
       if (event.run === run.id && hasEnded(name)) run = event.data;
       else if (name !== "chunk" && name !== "reasoning") refreshSoon();
       renderSoon();
     }, report);
-    if (!current.aborted) setBusy(false);
+    if (current.aborted) return;
+    setBusy(false);
+    await reasoning.complete(trace.steps(run.id), current);
+    render();
   }
 
   async function onsubmit(event) {
     event.preventDefault();
     if (send.hidden || send.disabled) return;
-    const [body, current] = [{ input: input.read(), session }, signal];
-    // Sending the same message again after an error attaches to the run that the first request may have started.
-    if (lastRequest?.text !== JSON.stringify(body)) lastRequest = { text: JSON.stringify(body), key: randomID() };
+    const [current, files] = [signal, attachments.files];
     send.disabled = true;
     try {
+      const body = { ...draft?.extra(), input: input.read(), session };
+      if (files.length) body.files = await attachments.encoded();
+      // Sending the same message again after an error attaches to the run that the first request may have started.
+      const text = JSON.stringify(body);
+      if (lastRequest?.text !== text) lastRequest = { text, key: randomID() };
       const headers = { Prefer: "respond-async", "Idempotency-Key": lastRequest.key };
-      const run = await api(url`/v1/agents/${agent.name}/run`, { body, headers });
+      const run = await api(draft?.path() ?? url`/v1/agents/${agent.name}/run`, { body, headers });
       lastRequest = null;
       report(null);
       form.reset();
+      attachments.remove(files);
       if (current.aborted) return;
-      sessionStorage.setItem(storageKey, session);
+      if (!draft) continueSession(agent.name, session);
       watch(run);
     } catch (error) {
       report(error);
@@ -118,8 +192,8 @@ export function chat(agent, pageSignal) {
     let view = { next: "0" };
     while (view?.next) {
       view = await api(path + url`?after=${view.next}`, { signal: current }).catch(absent);
-      const said = view?.messages.filter(({ role, content }) => content && (role === "user" || role === "assistant"));
-      if (said) changeLog(() => log.append(...said.map(({ role, content }) => bubble(role, content))));
+      const said = view?.messages.filter(({ role }) => role === "user" || role === "assistant");
+      if (said) changeLog(() => log.append(...said.flatMap(({ role, content, files }) => bubble(role, content, files))));
     }
     if (view?.running) watch(await api(url`/v1/runs/${view.running}`, { signal: current }));
   }
@@ -129,14 +203,16 @@ export function chat(agent, pageSignal) {
     controller = new AbortController();
     const current = (signal = AbortSignal.any([pageSignal, controller.signal]));
     session = saved ?? `ui-${randomID()}`;
-    if (!saved) sessionStorage.removeItem(storageKey);
+    if (!saved && !draft) sessionStorage.removeItem(storageKey(agent.name));
     log.replaceChildren(empty("agents", `Try ${agent.name}`, "Each message starts a real run, with the agent's models and tools."));
     report(null);
     setBusy(false);
     if (saved) restore(current).catch((error) => current.aborted || report(error));
   }
 
-  open(sessionStorage.getItem(storageKey));
-  return h("section.card.chat",
-    h("header", h("h2", "Chat"), h("button", { onclick: () => open() }, "New conversation")), log, problems, form);
+  open(draft ? null : sessionStorage.getItem(storageKey(agent.name)));
+  const element = h("section.card.chat",
+    h("header", h("h2", "Chat"), h("button", { onclick: () => open() }, "New conversation")), log, problems, attachments.element, form);
+  acceptDrops(element, take);
+  return element;
 }
