@@ -1,0 +1,205 @@
+internal import MeshAPI
+internal import MeshCore
+
+/// Cases in CSV as spreadsheets save it: one in each row, below a header. Line ends are line feeds.
+struct CaseSheet {
+    private struct Row {
+        var line: Int
+        /// Without the white space around them.
+        var cells: [String] = []
+    }
+
+    private enum Column {
+        /// The keys that lead to the cell's place in a case.
+        case field([String])
+        case ignored
+    }
+
+    private typealias Mistake = CaseFile.Mistake
+
+    /// Titles and notes may stand above the header.
+    private static let preambleRowsMax = 20
+    private static let aliases = [
+        "id": "name", "case": "name", "query": "input", "question": "input", "prompt": "input", "expected": "equals",
+        "expected output": "equals", "tool": "tools", "notes": "note", "comment": "note", "description": "note",
+    ]
+    /// These take a list, so their column may be repeated.
+    private static let repeatable = ["contains", "matches", "judge", "tools"]
+    private static let structured = ["context", "history", "files", "expect", "recorded", "schema"]
+
+    private let header: Row
+    private let columns: [Column]
+    private let rows: [Row]
+
+    init(_ text: String) throws(CaseFile.Mistake) {
+        var (bytes, delimiters, firstLine) = (Array(text.utf8), Array(",;\t|".utf8), 1)
+        // Excel's way to name the delimiter.
+        if bytes.starts(with: "sep=".utf8), bytes.count > 5, bytes[5] == 0x0A {
+            (delimiters, firstLine) = ([bytes[4]], 2)
+            bytes.removeFirst(6)
+        }
+        // The right delimiter gives the header with the most known names.
+        var best: (index: Int, known: Int, delimiter: UInt8)?
+        for delimiter in delimiters {
+            let rows = Self.rows(in: bytes, delimiter: delimiter, from: firstLine, countMax: Self.preambleRowsMax).rows
+            for (index, row) in rows.enumerated() {
+                let paths = row.cells.compactMap(Self.path)
+                guard paths.contains(where: { $0[0] == "input" }) else { continue }
+                if paths.count > best?.known ?? 0 { best = (index, paths.count, delimiter) }
+                break
+            }
+        }
+        guard let best else {
+            throw Mistake(
+                line: firstLine, message: "no header has the column 'input'",
+                hint: "begin a CSV file with a row such as: input,contains,tools")
+        }
+        // A sheet of one column needs no quotes around the delimiters that it does not use.
+        let width = Self.rows(in: bytes, delimiter: best.delimiter, from: firstLine, countMax: best.index + 1)
+            .rows[best.index].cells.count
+        let (all, openQuote) = Self.rows(in: bytes, delimiter: width > 1 ? best.delimiter : nil, from: firstLine)
+        if let openQuote {
+            throw Mistake(line: openQuote, message: "a quoted cell is not closed", hint: #"write a quote in it as """#)
+        }
+        let header = all.first { $0.cells.contains { Self.path(of: $0)?.first == "input" } } ?? all[0]
+        // Sheets that were concatenated repeat their header.
+        self.rows = all.filter { $0.line > header.line && $0.cells != header.cells }
+        (self.header, self.columns) = (header, try Self.columns(of: header))
+    }
+
+    var entries: [Result<CaseFile.Written, CaseFile.Mistake>] {
+        self.rows.map { row in
+            Result { () throws(Mistake) in CaseFile.Written(line: row.line, json: try self.json(of: row)) }
+        }
+    }
+
+    private func json(of row: Row) throws(Mistake) -> JSONValue {
+        var fields = JSONObject()
+        for (index, cell) in row.cells.enumerated() where !cell.isEmpty {
+            guard index < self.columns.count, index == 0 || !self.header.cells[index].isEmpty else {
+                throw Mistake(
+                    line: row.line, message: "cell \(index + 1) has no column in the header",
+                    hint: "name the column, or put a text that has the delimiter in double quotes")
+            }
+            guard case .field(let path) = self.columns[index] else { continue }
+            let value = try Self.value(of: cell, at: path, line: row.line)
+            guard path.count == 2 || value.object != nil && fields[path[0]] != nil else {
+                fields[path[0]] = value
+                continue
+            }
+            var inner = fields[path[0]]?.object ?? [:]
+            for (key, value) in path.count == 2 ? [path[1]: value] : value.object ?? [:] {
+                inner[key] = inner[key].map { .array(($0.array ?? [$0]) + (value.array ?? [value])) } ?? value
+            }
+            fields[path[0]] = .object(inner)
+        }
+        guard fields["input"] != nil else { throw Mistake(line: row.line, message: "the row has no input") }
+        return .object(fields)
+    }
+
+    private static func value(of cell: String, at path: [String], line: Int) throws(Mistake) -> JSONValue {
+        let parsed = "{[".contains(cell.prefix(1)) ? try? JSON.decode(JSONValue.self, from: cell.utf8) : nil
+        switch path[0] == "expect" ? path.last ?? "" : path.count == 1 ? path[0] : "input" {
+        case "input": return parsed ?? .string(cell)
+        case "tools":
+            return parsed ?? .array(cell.split { $0.isWhitespace || ",;|".contains($0) }.map { .string(String($0)) })
+        case "contains":
+            return parsed?.array?.allSatisfy({ $0.string != nil }) == true && parsed != []
+                ? parsed ?? [] : .string(cell)
+        case let name where Self.structured.contains(name):
+            guard let parsed else { throw Mistake(line: line, message: "the cell of '\(name)' is not valid JSON") }
+            return parsed
+        default: return .string(cell)
+        }
+    }
+
+    // MARK: The header
+
+    private static func columns(of header: Row) throws(Mistake) -> [Column] {
+        var (columns, seen) = ([Column](), [[String]]())
+        for title in header.cells {
+            guard let path = Self.path(of: title) else {
+                let known = EvaluationCase.fields + Expectations.fields
+                guard title.isEmpty || title.hasPrefix("#") else {
+                    throw Mistake(
+                        line: header.line, message: "the column '\(title.prefix(64))' is unknown",
+                        hint: nearest(to: title.lowercased(), among: known).map { "did you mean '\($0)'?" }
+                            ?? "begin its name with # to leave it out; known are \(known.joined(separator: ", "))")
+                }
+                columns.append(.ignored)
+                continue
+            }
+            let repeats =
+                path.count == 2 && path[0] == "expect" && Self.repeatable.contains(path[1]) || path == ["note"]
+            let clashes = path[0] == "input" && seen.contains { $0[0] == "input" && $0.count != path.count }
+            guard repeats || !seen.contains(path), !clashes else {
+                throw Mistake(line: header.line, message: "two columns give '\(path.last ?? "")'", hint: "remove one")
+            }
+            seen.append(path)
+            columns.append(.field(path))
+        }
+        return columns
+    }
+
+    /// Nil for a title that means nothing.
+    private static func path(of title: String) -> [String]? {
+        let parts = title.split(separator: ".", maxSplits: 1).map { Self.trimmed(String($0)) }
+        if parts.count == 2, ["input", "context"].contains(parts[0].lowercased()) {
+            return [parts[0].lowercased(), parts[1]]
+        }
+        var words = title.lowercased().split { $0.isWhitespace || "._-:".contains($0) }
+        if words.count == 2, ["expect", "expected"].contains(words[0]), words[1] != "output" { words.removeFirst() }
+        let name = Self.aliases[words.joined(separator: " ")] ?? words.joined(separator: " ")
+        return Expectations.fields.contains(name)
+            ? ["expect", name] : EvaluationCase.fields.contains(name) ? [name] : nil
+    }
+
+    // MARK: Rows
+
+    private static func trimmed(_ text: String) -> String {
+        func isBlank(_ character: Character) -> Bool { character.isWhitespace || character == "\u{FEFF}" }
+        guard let last = text.lastIndex(where: { !isBlank($0) }) else { return "" }
+        return String(text[...last].drop(while: isBlank))
+    }
+
+    /// Without the empty ones. A quote opens a cell only at its start, so that `5" disk` is plain text.
+    ///
+    /// - Returns: also the line of a quote that is never closed.
+    private static func rows(in bytes: [UInt8], delimiter: UInt8?, from firstLine: Int, countMax: Int = .max) -> (
+        rows: [Row], openQuote: Int?
+    ) {
+        let quote = UInt8(ascii: "\"")
+        var (rows, row, cell, line, index) = ([Row](), Row(line: firstLine), [UInt8](), firstLine, 0)
+        var (opened, closed): (Int?, Int?)
+        while index <= bytes.count, rows.count < countMax {
+            let byte = index < bytes.count ? bytes[index] : 0x0A
+            index += 1
+            if byte == 0x0A { line += 1 }
+            if opened != nil {
+                if byte != quote {
+                    cell.append(byte)
+                } else if index < bytes.count, bytes[index] == quote {
+                    cell.append(quote)
+                    index += 1
+                } else {
+                    (opened, closed) = (nil, cell.count)
+                }
+            } else if byte == delimiter || byte == 0x0A {
+                row.cells.append(Self.trimmed(String(decoding: cell, as: UTF8.self)))
+                (cell, closed) = ([], nil)
+                guard byte == 0x0A else { continue }
+                if row.cells.contains(where: { !$0.isEmpty }) { rows.append(row) }
+                row = Row(line: line)
+            } else if byte == quote, closed == nil, cell.allSatisfy({ $0 == 0x20 }) {
+                opened = line
+            } else {
+                // Text after the closing quote shows that a person has typed the quotes as part of the cell.
+                if let end = closed, end >= 0, byte != 0x20 {
+                    (cell, closed) = ([quote] + cell[..<end] + [quote] + cell[end...], -1)
+                }
+                cell.append(byte)
+            }
+        }
+        return (rows, opened)
+    }
+}

@@ -1,0 +1,165 @@
+internal import MeshAPI
+internal import MeshCore
+
+// The steps of a run as the calls that a case records.
+extension RunHistory {
+    private static let builtinKinds: Set = ["now", "random", "uuid", "sleep"]
+    /// The steps of a worker that change nothing outside. All others may.
+    private static let harmlessKinds: Set = [
+        "model", "body", "timeout", "race", "sequence", "zip", "recover", "undo", ReplayCheck.patchKind,
+    ]
+
+    /// The call that a step makes, without its outcome. Nil for a step that always executes.
+    func call(of start: StepStart, prompt: String? = nil, below path: [String]) -> RecordedCall? {
+        var call = RecordedCall(kind: .tool, name: start.name ?? start.kind)
+        call.step = (path + [start.key]).joined(separator: " > ")
+        switch start.kind {
+        case let kind where Self.builtinKinds.contains(kind): (call.kind, call.name) = (.builtin, kind)
+        case "question" where start.node == nil:
+            (call.kind, call.name) = (.question, prompt ?? self.question(at: start.key)?.prompt ?? "")
+        case "signal" where start.node == nil: call.kind = .signal
+        case let kind:
+            // A refused call and a client's tool have no digest.
+            let isDaemonsTool = ["tool", "agent"].contains(kind) && start.digest != nil && !start.isClassifier
+            guard start.node == nil ? isDaemonsTool : !Self.harmlessKinds.contains(kind) else { return nil }
+            let asked = self.request(for: start)
+            (call.alias, call.digest) = (asked?["name"]?.string, start.digest)
+            let arguments = asked?["arguments"]?.string.flatMap { try? JSON.decode(JSONValue.self, from: $0.utf8) }
+            call.arguments = start.arguments ?? (kind == "agent" ? nil : arguments)
+        }
+        return call
+    }
+
+    /// The model's request for a tool. The daemon numbers these within the model's step, and the SDK by their names.
+    private func request(for start: StepStart) -> JSONValue? {
+        let cut = start.key.lastIndex(of: "/")
+        let scope = cut.map { String(start.key[...$0]) } ?? ""
+        let last = start.key.dropFirst(scope.count)
+        func calls(of step: Step?) -> [JSONValue] {
+            step?.start.kind == "model" ? step?.end?.result?.value["calls"]?.array ?? [] : []
+        }
+        if let index = Int(last) {
+            return calls(of: self.steps[String(scope.dropLast())]).dropFirst(max(0, index)).first
+        }
+        guard start.isChatTool, let name = start.name, let index = Int(last.dropFirst(name.count + 1)) else {
+            return nil
+        }
+        return self.orderedSteps.filter { $0.start.key.hasPrefix(scope + "model#") }.flatMap(calls)
+            .filter { $0["name"]?.string == name }.dropFirst(max(0, index)).first
+    }
+
+    /// With the outcome of its step.
+    fileprivate func completing(_ call: RecordedCall, from step: Step) -> RecordedCall {
+        var (call, end) = (call, step.end)
+        // A remote agent answers in the last of its steps.
+        let isRemote = step.start.kind == "tool" && step.start.node == nil && end?.result?.value["state"] != nil
+        if isRemote {
+            end = self.orderedSteps.last { $0.start.kind == "a2a" && $0.start.isInside(step.start) }?.end ?? end
+        }
+        let value = end?.result?.value ?? .null
+        if var error = end?.error {
+            error.details = error.details?.object.map { details in
+                .object(details.filter { !["traceback", "node", "worker"].contains($0.key) })
+            }
+            call.error = error
+        } else if isRemote, value["state"] != "completed" {
+            call.error = AgentError(.toolFailed, value["text"]?.text ?? "")
+        } else if step.start.node == nil {
+            call.result = isRemote ? value["text"] : call.kind == .question ? value["input"] : value
+        } else if let plain = value.string.flatMap({ try? JSON.decode(JSONValue.self, from: $0.utf8) }),
+            plain.depth < AgentLimits.valueDepthMax / 2
+        {
+            // The Python SDK records JSON as text.
+            call.result = plain
+        } else {
+            call.encoded = value
+        }
+        return call
+    }
+}
+
+extension StepStart {
+    /// A guardrail's classifier, which judges each text anew.
+    var isClassifier: Bool { self.kind == "agent" && self.key.hasSuffix("/classifier") }
+
+    /// A tool of a worker's `chat`.
+    var isChatTool: Bool {
+        self.kind == "tool" && self.key.split(separator: "/").last?.hasPrefix("\(self.name ?? "")#") == true
+    }
+
+    fileprivate func isInside(_ other: StepStart) -> Bool { self.key.hasPrefix(other.key + "/") }
+}
+
+/// What a run and its descendants have called.
+package struct RunCalls: Sendable {
+    package struct Entry: Sendable {
+        package var call: RecordedCall
+        package var run: String
+        package var key: String
+        /// A canceled call has no outcome to record.
+        package var hasEnded: Bool
+    }
+
+    package var entries: [Entry] = []
+    /// Of all tools, steps and agents that it has called, at any depth.
+    package var names: [String] = []
+    /// Those of the tools that a model has asked for, or that a flow or a function has called.
+    package var tools: [String] = []
+}
+
+extension AgentService {
+    private static let callsMax = 2_000
+
+    /// A child that a worker executes is one call. Any other child contributes its own calls.
+    package func calls(of run: RunHistory) async throws -> RunCalls {
+        var calls = RunCalls()
+        try await self.collect(run.id, below: [], into: &calls)
+        return calls
+    }
+
+    private func collect(_ id: String, below path: [String], into calls: inout RunCalls) async throws {
+        guard let run = try await self.actors.history(of: id) else {
+            throw MeshError(.conflict, "run \(id), which belongs to it, has expired or was deleted")
+        }
+        var outer: [StepStart] = []
+        for step in run.orderedSteps {
+            let start = step.start
+            guard var call = run.call(of: start, below: path) else {
+                if start.kind == "tool", start.arguments != nil, let name = start.name { calls.note(name, as: name) }
+                continue
+            }
+            if call.kind == .tool { calls.note(call.name, as: call.alias ?? call.name) }
+            // The outer step answers for all that is inside it. An approval comes before its tool.
+            guard !outer.contains(where: start.isInside) || start.key.hasSuffix("/approval") else { continue }
+            if let id = start.child {
+                let child = try await self.actors.history(of: id)
+                if child == nil || child?.isWorkers == false {
+                    try await self.collect(id, below: path + [start.key], into: &calls)
+                    continue
+                }
+                call.arguments = child?.input
+            }
+            guard calls.entries.count < Self.callsMax else {
+                throw MeshError(.tooLarge, "a case has at most \(Self.callsMax) calls")
+            }
+            if call.kind == .tool { outer.append(start) }
+            let hasEnded = step.end != nil && step.end?.error != .canceled
+            calls.entries.append(
+                RunCalls.Entry(call: run.completing(call, from: step), run: id, key: start.key, hasEnded: hasEnded))
+        }
+        guard run.status == .completed, let next = run.record.lineage?.next else { return }
+        try await self.collect(next, below: path, into: &calls)
+    }
+}
+
+extension RunHistory {
+    /// Whether a worker executes its function.
+    package var isWorkers: Bool { self.record.code != nil || self.record.open?.needsWorker == true }
+}
+
+extension RunCalls {
+    fileprivate mutating func note(_ name: String, as tool: String) {
+        for each in [name, tool] where !self.names.contains(each) { self.names.append(each) }
+        if !self.tools.contains(tool) { self.tools.append(tool) }
+    }
+}
