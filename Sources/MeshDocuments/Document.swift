@@ -22,6 +22,8 @@ public struct Document: Sendable {
         public var line: Int
         public var column: Int
 
+        package init(line: Int, column: Int) { (self.line, self.column) = (line, column) }
+
         public var description: String { "line \(self.line), column \(self.column)" }
     }
 

@@ -25,6 +25,10 @@ internal import CYAML
     /// On the heap: libyaml keeps pointers into it.
     private let parser = UnsafeMutablePointer<yaml_parser_t>.allocate(capacity: 1)
     private let firstLine: Int
+    /// Where the last event ends.
+    private(set) var end = Document.Place.nowhere
+    /// Whether the last event begins a list in brackets or a mapping in braces.
+    private(set) var isFlow = false
 
     /// `text` outlives the events; `firstLine` lines of the file stand before it.
     init(_ text: UnsafeBufferPointer<UInt8>, firstLine: Int) {
@@ -49,6 +53,7 @@ internal import CYAML
                     "YAML reads the ! as the type tag '\(tag.prefix(64))', and tags are not supported",
                     at: unsafe self.place(raw.start_mark), hint: "put a value that begins with ! in quotes")
             }
+            (self.end, self.isFlow) = unsafe (self.place(raw.end_mark), Self.isFlow(raw))
             if let event = unsafe Self.event(raw) { return (event, unsafe self.place(raw.start_mark)) }
         }
     }
@@ -64,6 +69,14 @@ internal import CYAML
         case YAML_SEQUENCE_START_EVENT: return unsafe Self.text(raw.data.sequence_start.tag)
         case YAML_MAPPING_START_EVENT: return unsafe Self.text(raw.data.mapping_start.tag)
         default: return nil
+        }
+    }
+
+    private static func isFlow(_ raw: yaml_event_t) -> Bool {
+        switch unsafe raw.type {
+        case YAML_SEQUENCE_START_EVENT: return unsafe raw.data.sequence_start.style == YAML_FLOW_SEQUENCE_STYLE
+        case YAML_MAPPING_START_EVENT: return unsafe raw.data.mapping_start.style == YAML_FLOW_MAPPING_STYLE
+        default: return false
         }
     }
 

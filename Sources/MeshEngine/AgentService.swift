@@ -73,7 +73,8 @@ public struct AgentService: Sendable {
     }
 
     private func id(of start: RunStart) -> String {
-        start.id ?? start.idempotencyKey.map { scoped(digest(start.agent, $0), to: self.caller.id) }
+        let agent = start.draft.map { start.agent + "/" + $0.fingerprint } ?? start.agent
+        return start.id ?? start.idempotencyKey.map { scoped(digest(agent, $0), to: self.caller.id) }
             ?? self.nearbyID(for: start)
     }
 
@@ -149,9 +150,14 @@ public struct AgentService: Sendable {
 
     /// Checks a call against the agent's contract and the limits.
     func request(for start: RunStart, checksInput: Bool = true) throws -> RunRequest {
+        if let request = start.prepared { return request }
         try self.caller.checkMayChange()
         let (name, input, variables, session) = (start.agent, start.input, start.variables, self.session(of: start))
-        let own = start.spec.map { StoredAgent(kind: "Agent", spec: $0) }
+        if let draft = start.draft {
+            try self.engine.checkUpgraded(for: "drafts")
+            try draft.checkPlacement(of: name, in: self.namespaces.mesh)
+        }
+        let own = start.draft?.stored ?? start.spec.map { StoredAgent(kind: "Agent", spec: $0) }
         let (agent, stored) = try own.map { (try self.catalog.load($0), $0) } ?? self.definition(of: name)
         guard agent.contract.invocable else {
             throw MeshError(
@@ -180,14 +186,18 @@ public struct AgentService: Sendable {
         }
         request.tags = try self.completing(request.tags, of: start, for: agent)
         if let session {
-            let path = try self.path(ofSession: session, agent: name).description
+            // A team's draft may have a name that its namespace does not have yet.
+            if start.draft == nil { try self.checkMayUse(name) }
+            let path = try Self.path(ofSession: session, agent: name, owner: self.caller.id).description
             request.gates.append(Gate(path: path, capacity: 1, rejects: start.onBusy == .reject ? true : nil))
         } else if start.onBusy != .queue {
             throw MeshError(.invalidArgument, "'on_busy' applies to a session", hint: "name one, or leave it out")
         }
         if let limit = agent.concurrencyMax {
+            // No agent's name has a tilde.
+            let path = SystemPath.limit(start.draft == nil ? name : name + "~draft")
             request.gates.append(
-                Gate(path: SystemPath.limit(name).description, capacity: limit, isKept: agent.holdsSlot ? true : nil))
+                Gate(path: path.description, capacity: limit, isKept: agent.holdsSlot ? true : nil))
         }
         (request.timeout, request.budget) = (agent.timeout?.wholeMilliseconds, start.budget)
         (request.owner, request.tokensPerDay) = (self.caller.id, self.caller.tokensPerDay)
@@ -305,6 +315,10 @@ public struct RunStart: Sendable {
     package var id: String?
     /// A compiled `kind: Agent` for this run alone, in place of the applied definition.
     package var spec: String?
+    /// Takes the place of the applied definition, and makes the run a `Trial`.
+    package var draft: Draft?
+    /// Already checked. It replaces what the other fields would give, except the files.
+    var prepared: RunRequest?
     /// For the models of this run, but not of its children. Only this node's memory has it.
     public var providerKey: ProviderKey?
     public var budget: Budget?

@@ -15,6 +15,15 @@ struct AgentMemory: Sendable {
     let environment: ToolEnvironment
 
     func around(_ run: RunContext, _ pattern: () async throws -> JSONValue) async throws -> JSONValue {
+        guard run.isTrial else { return try await self.remembering(run, pattern) }
+        var spec = self.spec
+        (spec.semantic, spec.episodic) = (nil, nil)
+        spec.timeToLive = min(spec.timeToLive ?? Trial.sessionLifetime, Trial.sessionLifetime)
+        return try await AgentMemory(spec: spec, model: self.model, environment: self.environment)
+            .remembering(run, pattern)
+    }
+
+    private func remembering(_ run: RunContext, _ pattern: () async throws -> JSONValue) async throws -> JSONValue {
         let question = Secrets.redactor.redact(run.input["query"]?.string ?? run.input.text)
         let output: JSONValue
         do {

@@ -288,6 +288,7 @@ package struct Daemon: Sendable {
                 A2ARoutes(agents), MCPRoutes(agents, version: Self.version), DashboardRoutes(agents),
                 UsageRoutes(agents), AuditRoutes(agents), AGUIRoutes(agents),
                 ScheduleRoutes(definitions.schedules.service),
+                DraftRoutes(agents, service, audit: self.audit, decode: definitions.read),
             ] + shared, access: self.accessPolicy, metrics: metrics,
             limits: limits, logger: Logger(label: "http"))
     }

@@ -19,7 +19,7 @@ extension Daemon {
         let logger = Logger(label: "apply")
         await DefinitionWatcher(directory: directory, interval: .milliseconds(500)).run { files in
             for warning in files.skipped { logger.warning("\(warning)") }
-            return try await mesh.apply(mesh.read(files.withDirectories()))
+            return try await mesh.apply(mesh.read(files.withDirectories()).map(\.fromDirectory))
         } report: { result in
             switch result {
             case .success(let definitions):

@@ -1,5 +1,6 @@
 internal import FoundationEssentials
 package import MeshAPI
+internal import MeshAgents
 internal import MeshCore
 internal import MeshWorkers
 
@@ -27,7 +28,9 @@ extension DefinitionFiles {
 
 extension ActorDefinition {
     /// A definition that comes without a directory, such as the output of `meshnode get`, keeps that of the same command.
+    /// Applying a watched file by hand leaves its agent the directory's.
     func keepingOrigin(of old: ActorDefinition?) -> ActorDefinition {
+        if self.team == nil, old?.isFromDirectory == true, old?.source == self.source { return self.fromDirectory }
         guard case .exec(let exec) = self.handler, case .exec(let before)? = old?.handler,
             exec.command == before.command
         else { return self }

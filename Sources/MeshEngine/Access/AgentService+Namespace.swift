@@ -55,9 +55,15 @@ extension AgentService {
         return owner.flatMap(self.namespaces.namespace(ofOwner:)) ?? self.namespace(of: agent) == namespace
     }
 
+    /// The name under which the run's session is stored.
+    func session(of start: RunStart) -> String? {
+        let isTrial = self.caller.isTrial || start.draft != nil || start.labels[Trial.label] != nil
+        return self.teamsSession(of: start).map { isTrial ? Trial.session($0) : $0 }
+    }
+
     /// A child has its parent's owner. If that is outside the namespace, the team's code must not enter the owner's
     /// conversations with an agent that is only shared with the team, so it gets sessions of its own.
-    func session(of start: RunStart) -> String? {
+    private func teamsSession(of start: RunStart) -> String? {
         guard let session = start.session, let team = self.caller.namespace, self.caller.run != nil,
             self.adminsAgent == nil, self.namespace(of: start.agent) != team,
             self.caller.id.flatMap(self.namespaces.namespace(ofOwner:)) != team
@@ -68,7 +74,7 @@ extension AgentService {
     /// Adds what the caller and the agent determine. Throws if the run would leave its namespace.
     func completing(_ given: RunTags?, of start: RunStart, for agent: Agent) throws -> RunTags? {
         let key = AgentCatalog.key(of: start.agent)
-        let definition = start.spec == nil ? self.namespaces.mesh.definition(named: key) : nil
+        let definition = start.spec == nil && start.draft == nil ? self.namespaces.mesh.definition(named: key) : nil
         var tags = given ?? RunTags()
         tags.userTokensPerDay = self.caller.userTokensPerDay
         tags.namespace = self.caller.namespace ?? agent.contract.namespace
@@ -92,8 +98,8 @@ extension AgentService {
 
     /// The agent whose run is calling, unless a team has written it.
     var adminsAgent: ActorDefinition? {
-        let definition = self.caller.run.flatMap {
-            self.namespaces.mesh.definition(named: AgentCatalog.key(of: $0.agent))
+        let definition = self.caller.run?.agent.flatMap {
+            self.namespaces.mesh.definition(named: AgentCatalog.key(of: $0))
         }
         return definition?.team == nil ? definition : nil
     }
@@ -114,9 +120,13 @@ extension Engine {
     func caller(ownerOf record: RunRecord) -> Caller {
         var caller = Caller(id: record.owner, role: .admin, tokensPerDay: record.tokensPerDay)
         caller.userTokensPerDay = record.tags?.userTokensPerDay
+        caller.isTrial = record.isTrial
+        // A draft gets nothing from the applied definition of its name.
+        let agent = record.isDraft ? nil : record.agent
         // A team's worker may have begun to serve the agent after the run started.
-        caller.namespace = self.mesh.definition(named: AgentCatalog.key(of: record.agent))?.team ?? record.tags?.reach
-        if caller.namespace != nil { caller.run = (record.agent, record.tags?.namespace) }
+        caller.namespace =
+            agent.flatMap { self.mesh.definition(named: AgentCatalog.key(of: $0))?.team } ?? record.tags?.reach
+        if caller.namespace != nil { caller.run = (agent, record.tags?.namespace) }
         return caller
     }
 }

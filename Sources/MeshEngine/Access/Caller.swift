@@ -21,7 +21,10 @@ public struct Caller: Sendable {
     /// The only namespace that it reaches, whatever its role. Nil reaches all.
     public var namespace: String?
     /// If it stands for a run that is limited to a namespace: that run's agent, and its `RunTags.namespace`.
-    var run: (agent: String, namespace: String?)?
+    /// A draft has no agent.
+    var run: (agent: String?, namespace: String?)?
+    /// Whether it stands for a run that is a `Trial`.
+    var isTrial = false
 
     public init(id: String?, role: Role, agents: [String]? = nil, tokensPerDay: Int? = nil) {
         self.id = id

@@ -7,8 +7,10 @@ internal import Synchronization
 struct StoredAgent: Codable, Hashable, Sendable {
     var kind: String
     var spec: String
+    /// Of a draft: the node that loads it begins to redact its secrets.
+    var addsSecrets: Bool?
 
-    private enum CodingKeys: String, CodingKey { case kind, spec }
+    private enum CodingKeys: String, CodingKey { case kind, spec, addsSecrets }
 }
 
 /// Makes agents out of definitions, and keeps the ones in use.
@@ -49,6 +51,7 @@ public final class AgentCatalog: Sendable {
         guard let loader = self.loaders[stored.kind] else {
             throw AgentError(.unknownKind, "this node cannot run the kind \(stored.kind)", hint: "upgrade it")
         }
+        stored.addSecrets()
         let agent: Agent
         do { agent = try loader(Array(stored.spec.utf8)) } catch let error as AgentError
             where error.has(.unsupported)

@@ -8,6 +8,7 @@ public struct AuditEntry: Codable, Sendable {
         case definitionCreated = "definition.created"
         case definitionUpdated = "definition.updated"
         case definitionDeleted = "definition.deleted"
+        case draftRun = "draft.run"
         case apiKeyCreated = "apikey.created"
         case apiKeyReplaced = "apikey.replaced"
         case apiKeyRevoked = "apikey.revoked"

@@ -16,8 +16,11 @@ struct RunTags: Codable, Equatable, Sendable {
     var namespace: String?
     /// The namespace that limits what the run calls. Nil if neither its caller nor its code is a team's.
     var reach: String?
+    var evaluation: Evaluation?
 
-    private enum CodingKeys: String, CodingKey { case labels, priority, user, userTokensPerDay, namespace, reach }
+    private enum CodingKeys: String, CodingKey {
+        case labels, priority, user, userTokensPerDay, namespace, reach, evaluation
+    }
 
     /// Nil if the call has none.
     static func of(_ start: RunStart) throws(MeshError) -> RunTags? {
@@ -28,8 +31,16 @@ struct RunTags: Codable, Equatable, Sendable {
         guard 1...Self.textBytesMax ~= start.user?.utf8.count ?? 1 else {
             throw MeshError(.invalidArgument, "'user' has 1 to \(Self.textBytesMax) bytes")
         }
+        var labels = start.labels
+        if start.draft != nil {
+            labels[Trial.label] = Trial.draft
+        } else if labels[Trial.label] == Trial.draft {
+            throw MeshError(
+                .invalidArgument, "the label \(Trial.label)=\(Trial.draft) marks the runs of drafts",
+                hint: "give it another value")
+        }
         let tags = RunTags(
-            labels: start.labels.isEmpty ? nil : start.labels, priority: start.priority == 0 ? nil : start.priority,
+            labels: labels.isEmpty ? nil : labels, priority: start.priority == 0 ? nil : start.priority,
             user: start.user)
         return tags == RunTags() ? nil : tags
     }

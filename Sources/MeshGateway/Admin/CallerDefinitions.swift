@@ -20,22 +20,32 @@ struct CallerDefinitions {
 
     @discardableResult
     func apply(_ given: [ActorDefinition], isDryRun: Bool = false) async throws -> [DefinitionView] {
-        var definitions = given
+        let definitions = try await self.adopting(given)
         var warnings = given.map { definition in
             self.warnings(aboutLeaving: definition)
                 + (self.namespaces.map { Share.warnings(for: definition, among: given, $0) } ?? [])
         }
-        if let namespace = self.caller.namespace {
-            guard let namespaces = self.namespaces else { throw AccessError(.forbidden, "this node has no namespaces") }
-            let team = TeamDefinitions(of: namespace, namespaces)
-            definitions = try await team.adopting(given)
-            warnings = definitions.map(team.warnings)
-        }
+        if let team = try self.team() { warnings = definitions.map(team.warnings) }
         var views = isDryRun ? try await self.control.preview(definitions) : try await self.control.apply(definitions)
         for (index, more) in zip(views.indices, warnings) where !more.isEmpty {
             views[index].warnings = (views[index].warnings ?? []) + more
         }
         return views
+    }
+
+    /// The definitions as they would be stored.
+    func adopting(_ given: [ActorDefinition]) async throws -> [ActorDefinition] {
+        try await self.team()?.adopting(given) ?? given
+    }
+
+    func definition(named key: String) -> ActorDefinition? {
+        self.sees(key) ? self.namespaces?.mesh.definition(named: key) : nil
+    }
+
+    private func team() throws -> TeamDefinitions? {
+        guard let namespace = self.caller.namespace else { return nil }
+        guard let namespaces = self.namespaces else { throw AccessError(.forbidden, "this node has no namespaces") }
+        return TeamDefinitions(of: namespace, namespaces)
     }
 
     func delete(_ key: String) async throws {

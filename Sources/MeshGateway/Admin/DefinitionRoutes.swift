@@ -1,7 +1,9 @@
 internal import HTTPTypes
 internal import HummingbirdCore
 internal import MeshAPI
+internal import MeshAgents
 internal import MeshCore
+internal import MeshDocuments
 internal import MeshSupport
 
 /// Definitions: list, read, apply and delete.
@@ -13,7 +15,9 @@ struct DefinitionRoutes: RouteGroup {
         routes.add(.get, "/v1/definitions", label: "definitions", query: ["kind"]) {
             .json(["definitions": await CallerDefinitions(self.control, for: $0).list(kind: $0.kind)])
         }
-        routes.add(.post, "/v1/definitions", label: "apply", query: ["dry_run"], options: [.body, .uninterrupted]) {
+        routes.add(
+            .post, "/v1/definitions", label: "apply", query: ["dry_run", "watched"], options: [.body, .uninterrupted]
+        ) {
             try await self.apply($0)
         }
         routes.add(.get, "/v1/definitions/{name}", label: "definitions", query: ["kind"]) {
@@ -31,7 +35,7 @@ struct DefinitionRoutes: RouteGroup {
 
     private func apply(_ request: RoutedRequest) async throws -> Response {
         let isDryRun = try request.flag("dry_run")
-        let files: DefinitionFiles
+        var files: DefinitionFiles
         if request.mediaType == DefinitionFiles.contentType {
             files = try DefinitionFiles(json: request.body)
         } else {
@@ -40,8 +44,15 @@ struct DefinitionRoutes: RouteGroup {
                 .flatMap { percentDecoded($0) }
             files = DefinitionFiles([file])
         }
-        let views = try await CallerDefinitions(self.control, for: request).apply(
-            self.decode(files), isDryRun: isDryRun)
+        let table = CallerDefinitions(self.control, for: request)
+        // A text that was copied from the builder must not replace a secret by its mask.
+        for (index, file) in files.files.enumerated() where SecretMasks.occur(in: file.text) {
+            let masks = await table.masks(for: file.text)
+            do { files.files[index].text = try masks.restoring(file.text) } catch { throw MeshError(error) }
+        }
+        var definitions = try self.decode(files)
+        if try request.flag("watched") { definitions = definitions.map(\.fromDirectory) }
+        let views = try await table.apply(definitions, isDryRun: isDryRun)
         return .json(["definitions": views])
     }
 

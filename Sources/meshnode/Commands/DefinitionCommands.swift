@@ -68,7 +68,7 @@ extension DefinitionFiles {
 extension NodeAPI {
     /// Applies all files or none. They are read here first, so that finding a mistake needs no node.
     func apply(
-        _ files: DefinitionFiles, isDryRun: Bool = false
+        _ files: DefinitionFiles, isDryRun: Bool = false, isWatched: Bool = false
     ) async throws -> (definitions: [DefinitionView], answer: [UInt8]) {
         _ = try files.read()
         let files = files.withDirectories()
@@ -76,7 +76,8 @@ extension NodeAPI {
         // A single file is sent as it is, which nodes of earlier versions accept too.
         let isSingle = files.files.count == 1
         let (view, answer) = try await self.decoded(
-            DefinitionList.self, "/v1/definitions" + (isDryRun ? "?dry_run=true" : ""), method: "POST",
+            DefinitionList.self, "/v1/definitions" + (isDryRun ? "?dry_run=true" : isWatched ? "?watched=true" : ""),
+            method: "POST",
             headers: isSingle ? origin ?? [] : [("Content-Type", DefinitionFiles.contentType)],
             body: isSingle ? Array(files.files[0].text.utf8) : JSON.encode(files))
         return (view.definitions, answer)

@@ -1,0 +1,84 @@
+internal import MeshAPI
+package import MeshCore
+internal import MeshModels
+
+/// The definition of an agent or a flow that is not applied. Whoever makes one has checked that the caller may apply it.
+package struct Draft: Sendable {
+    let stored: StoredAgent
+    private let placement: ActorPlacement
+
+    package init?(_ definition: ActorDefinition) {
+        guard var stored = StoredAgent(definition) else { return nil }
+        // As for applied definitions, a team cannot remove a text from the runs of others.
+        if definition.team == nil { stored.addsSecrets = true }
+        (self.stored, self.placement) = (stored, definition.placement)
+    }
+
+    /// The same for drafts that differ only in comments and layout.
+    package var fingerprint: String { String(digest(self.stored.kind, self.stored.spec).prefix(16)) }
+
+    /// Runs are placed by their agent's name, so a draft cannot have requirements of its own.
+    func checkPlacement(of name: String, in mesh: any MeshClient) throws(MeshError) {
+        let applied = mesh.definition(named: AgentCatalog.key(of: name))?.placement
+        guard self.placement.requires != nil, self.placement.requires != applied?.requires else { return }
+        throw MeshError(
+            .invalidArgument, "spec.requires takes effect only when the definition is applied",
+            hint: "leave it out while you try the draft")
+    }
+}
+
+/// A run with this label, and its children, stay apart from real conversations. Their sessions have names of their
+/// own, and they neither read nor write semantic and episodic memory.
+package enum Trial {
+    static let label = "meshnode/trial"
+    /// The label's value for the run of a draft. No caller can set it.
+    static let draft = "draft"
+    /// Of a session after its last run, at most.
+    package static let sessionLifetime = Duration.seconds(86_400)
+
+    private static let prefix = "trial:"
+
+    /// A child often gets its parent's session, which has the prefix already.
+    static func session(_ name: String) -> String { name.hasPrefix(self.prefix) ? name : self.prefix + name }
+}
+
+extension RunRecord {
+    var isTrial: Bool { self.tags?.labels?[Trial.label] != nil }
+
+    /// Its children have the label too, but applied definitions.
+    var isDraft: Bool { self.parent == nil && self.tags?.labels?[Trial.label] == Trial.draft }
+}
+
+extension RunContext {
+    package var isTrial: Bool { (self.host as? Attempt)?.record.isTrial == true }
+}
+
+extension StoredAgent {
+    /// The node knows the secrets of applied definitions only.
+    func addSecrets() {
+        guard self.addsSecrets == true, let json = try? JSON.decode(JSONValue.self, from: self.spec.utf8) else {
+            return
+        }
+        let named = NamedSecrets(in: json)
+        let variables = named.variables.compactMap { Secrets.environment[$0] }
+        for secret in variables + named.files.compactMap({ APIKey.Source.file($0).peek() }) + named.values {
+            Secrets.add(secret)
+        }
+    }
+}
+
+extension ActorDefinition {
+    private static let directoryPath = "/meshnode/directory/"
+
+    /// Whether a watched directory has applied this agent or flow. Like `team`, the path holds it.
+    package var isFromDirectory: Bool { self.path.description == Self.directoryPath + self.name }
+
+    /// Other kinds stay as they are.
+    package var fromDirectory: ActorDefinition {
+        guard self.name.hasPrefix(AgentCatalog.key(of: "")), let path = try? PathPattern(Self.directoryPath + self.name)
+        else { return self }
+        var definition = self
+        definition.path = path
+        return definition
+    }
+}
