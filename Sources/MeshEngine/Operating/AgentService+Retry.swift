@@ -149,6 +149,11 @@ extension AgentService {
     /// With the agent's current definition, which may have the fix.
     private func request(toRetry history: RunHistory) async throws -> RunRequest {
         let record = history.record
+        guard !record.isDraft else {
+            throw MeshError(
+                .conflict, "run \(history.id) is of a draft, and a retry would use the applied definition",
+                hint: "run the draft again")
+        }
         guard record.isDetached != true, record.keyMarker == nil else {
             throw MeshError(
                 .conflict,

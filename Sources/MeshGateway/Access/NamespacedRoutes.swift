@@ -96,6 +96,9 @@ enum NamespacedRoutes {
         GET,POST /v1/subjects/**
         GET,POST /v1/definitions
         GET,DELETE /v1/definitions/{name}
+        POST /v1/drafts
+        GET,PUT /v1/drafts/{name}
+        POST /v1/drafts/{name}/run
         GET /v1/schedules
         POST /v1/rag/query
         POST /v1/rag/ingest

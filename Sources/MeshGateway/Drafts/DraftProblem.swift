@@ -14,7 +14,7 @@ struct DraftProblem: Encodable {
 
     init(_ text: String, hint: String = "", among values: [Document.Descendant]) {
         (self.message, self.hint) = (text, hint)
-        if let match = text.prefixMatch(of: /line (\d+), column (\d+): /) {
+        if let match = text.prefixMatch(of: #/line (\d+), column (\d+): /#) {
             (self.line, self.column) = (Int(match.1), Int(match.2))
             self.message = String(text[match.range.upperBound...])
         }
@@ -29,10 +29,10 @@ struct DraftProblem: Encodable {
         path == name || path.hasPrefix(name + ".") || path.hasPrefix(name + "[")
     }
 
-    private var quoted: [String] { self.message.matches(of: /'([^' ]+)'/).map { String($0.1) } }
+    private var quoted: [String] { self.message.matches(of: #/'([^' ]+)'/#).map { String($0.1) } }
 
     private func namedPath(among values: [Document.Descendant]) -> String? {
-        let pattern = /(?:^| )((?:spec|metadata)(?:\.[\w\-]+|\[\d+\])*)/
+        let pattern = #/(?:^| )((?:spec|metadata)(?:\.[\w\-]+|\[\d+\])*)/#
         guard let path = self.message.firstMatch(of: pattern).map({ String($0.1) }) else { return nil }
         guard let field = self.quoted.first.map({ path + "." + $0 }) else { return path }
         return self.message.contains(" lacks '") || values.contains { $0.name == field } ? field : path
