@@ -1536,6 +1536,7 @@ paths:
       summary: Apply documents atomically.
       parameters:
         - {name: dry_run, in: query, schema: {type: boolean}}
+        - {name: watched, in: query, schema: {type: boolean}, description: The files come from a watched directory.}
         - {name: Meshnode-Directory, in: header, schema: {type: string}, description: For relative commands; percent-encoded.}
       requestBody:
         required: true
@@ -1593,6 +1594,104 @@ paths:
                 type: object
                 required: [name, missing]
                 properties: {name: {type: string}, missing: {$ref: '#/components/schemas/Names'}}
+        default: *error
+  /v1/drafts:
+    post:
+      operationId: checkDraft
+      tags: [Definitions]
+      summary: Edit and check the text of an agent or a flow.
+      description: 'With `Accept: application/yaml`, answers with the text in which secrets replace their masks.'
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [definition]
+              additionalProperties: false
+              properties:
+                definition: {type: string}
+                edits:
+                  type: array
+                  maxItems: 64
+                  items:
+                    type: object
+                    required: [path]
+                    properties:
+                      {path: {type: array, minItems: 1, items: {type: [string, integer]}}, value: {}, number: {type: string},
+                       remove: {const: true}, move_down: {const: true}}
+      responses:
+        '200':
+          description: OK, also if the draft has an error.
+          content:
+            application/yaml: {}
+            application/json:
+              schema:
+                type: object
+                required: [definition, valid, name, kind, errors, warnings, document, lines, contract, graph, version, read_only]
+                properties:
+                  definition: {type: string}
+                  valid: {type: boolean}
+                  name: {type: [string, 'null']}
+                  kind: {type: [string, 'null']}
+                  errors: {$ref: '#/components/schemas/DraftProblems'}
+                  warnings: {$ref: '#/components/schemas/DraftProblems'}
+                  document: {description: 'The tree, with each scalar as a string.'}
+                  lines: {type: object, additionalProperties: {type: integer}}
+                  contract: {anyOf: [{$ref: '#/components/schemas/Agent'}, {type: 'null'}]}
+                  graph: {type: [object, 'null']}
+                  version: {type: [integer, 'null']}
+                  read_only: {$ref: '#/components/schemas/ReadOnly'}
+        default: *error
+  /v1/drafts/{name}:
+    parameters: [{$ref: '#/components/parameters/Name'}]
+    get:
+      operationId: openDraft
+      tags: [Definitions]
+      summary: 'Read an agent or a flow for editing, with masks for its secrets.'
+      responses:
+        '200':
+          description: OK
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [definition, kind, version, read_only]
+                properties:
+                  {definition: {type: [string, 'null']}, kind: {type: string}, version: {type: integer},
+                   read_only: {$ref: '#/components/schemas/ReadOnly'}}
+        default: *error
+    put:
+      operationId: applyDraft
+      tags: [Definitions]
+      summary: Apply a draft if the definition still has the stated version.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [definition]
+              additionalProperties: false
+              properties: {definition: {type: string}, version: {type: [integer, 'null'], minimum: 1}}
+      responses:
+        '200': {description: OK, content: {application/json: {schema: {$ref: '#/components/schemas/Definition'}}}}
+        default: *error
+  /v1/drafts/{name}/run:
+    parameters: [{$ref: '#/components/parameters/Name'}]
+    post:
+      operationId: runDraft
+      tags: [Runs]
+      summary: Start a run of a definition that is not applied.
+      description: Also takes the other fields and the headers of `runAgent`.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {type: object, required: [definition, input], properties: {definition: {type: string}, input: {}}}
+      responses:
+        '200': {description: OK, content: {application/json: {schema: {$ref: '#/components/schemas/Run'}}, text/event-stream: {}}}
+        '202': {description: The run is durable., content: {application/json: {schema: {$ref: '#/components/schemas/Run'}}}}
         default: *error
   /v1/serving:
     get:
@@ -2888,6 +2987,16 @@ components:
       properties:
         {kind: {type: string}, name: {type: string}, path: {type: string}, version: {type: integer}, origin: {type: string},
          change: {type: string}, source: {type: string}, key: {type: string}, warnings: {$ref: '#/components/schemas/Names'}}
+    DraftProblems:
+      type: array
+      items:
+        type: object
+        required: [message, hint]
+        properties: {message: {type: string}, hint: {type: string}, line: {type: integer}, column: {type: integer}, path: {type: string}}
+    ReadOnly:
+      type: [object, 'null']
+      required: [reason, message, hint]
+      properties: {reason: {enum: [directory, worker]}, message: {type: string}, hint: {type: string}}
     Definitions:
       type: object
       required: [definitions]

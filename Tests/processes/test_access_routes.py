@@ -143,6 +143,9 @@ TABLE = {
         GET,PUT,DELETE /v1/schedules/{name}
         GET,POST /v1/definitions
         GET,DELETE /v1/definitions/{name}
+        POST /v1/drafts
+        GET,PUT /v1/drafts/{name}
+        POST /v1/drafts/{name}/run
         POST /v1/definitions/{name}/restart
         POST /v1/workflows/register
         POST /v1/tools/execute
