@@ -1,6 +1,7 @@
 """A test case with a page in Debian's Chromium. Installs Chromium and Playwright if they are missing."""
 
 import importlib.util
+import itertools
 import os
 import shutil
 import sys
@@ -98,6 +99,16 @@ class Browser:
 
     def button(self, name):
         return self.page.get_by_role("button", name=name, exact=True)
+
+    def check_layout(self, name):
+        """The page must fit a laptop and a phone. SCREENSHOTS names a directory for its pictures in both themes."""
+        for size, theme in itertools.product([PHONE, LAPTOP], ["dark", "light"]):
+            self.page.set_viewport_size(size)
+            self.page.emulate_media(color_scheme=theme)
+            if directory := os.environ.get("SCREENSHOTS"):
+                self.page.evaluate("scrollTo(0, 0)")
+                self.page.screenshot(path=f"{directory}/{name}-{size['width']}-{theme}.png", full_page=True)
+            self.assertLessEqual(self.page.evaluate("document.documentElement.scrollWidth"), size["width"], name)
 
     def expect_status(self, status):
         """Of the run whose page is open."""

@@ -1,6 +1,5 @@
 """The dashboard in Chromium, against one node. SCREENSHOTS names a directory for a picture of every page."""
 
-import itertools
 import json
 import os
 import re
@@ -8,7 +7,7 @@ import subprocess
 import unittest
 
 from agent_support import NUMBERS, webhook_tool
-from browser_support import LAPTOP, PHONE, Browser, BrowserCase, expect
+from browser_support import PHONE, Browser, BrowserCase, expect
 from sample_shop import open_shop
 from scripted import CUT, Call, Status, echo
 from sdk_support import sockets, spawn_python
@@ -101,6 +100,18 @@ class Pages(BrowserCase):
         pages = "Agents Runs Inbox Sessions Builder Evaluate Documents Workers Schedules Cost".split()
         expect(self.page.locator("nav a")).to_have_text(pages)
         expect(self.page.locator(".empty")).to_contain_text("No agents yet")
+
+    def test_a_phone_reaches_the_other_pages_through_more(self):
+        page = self.visit("runs")
+        page.set_viewport_size(PHONE)
+        link = page.get_by_role("link", name="Dead letters")
+        expect(link).to_be_hidden()
+        self.button("More").click()
+        self.check_layout("more")
+        page.set_viewport_size(PHONE)
+        link.click()
+        expect(page.locator("h1")).to_have_text("Dead letters")
+        expect(link).to_be_hidden()
 
     def test_chat_streams_obeys_reset_and_keeps_its_conversation(self):
         first, second = self.gate(), self.gate()
@@ -317,12 +328,7 @@ class Pages(BrowserCase):
         for name, (path, selector) in pages.items():
             page = self.visit(path)
             expect(page.locator(selector).first).to_be_visible()
-            for size, theme in itertools.product([LAPTOP, PHONE], ["light", "dark"]):
-                page.set_viewport_size(size)
-                page.emulate_media(color_scheme=theme)
-                self.assertLessEqual(page.evaluate("document.documentElement.scrollWidth"), size["width"], name)
-                if directory := os.environ.get("SCREENSHOTS"):
-                    page.screenshot(path=f"{directory}/{name}-{size['width']}-{theme}.png", full_page=True)
+            self.check_layout(name)
 
         def ids():
             return {letter["path"]: letter["id"] for letter in self.get("/v1/deadletters")["dead_letters"]}
