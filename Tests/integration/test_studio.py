@@ -197,7 +197,8 @@ class Listing(StudioCase):
 
         model, hook = self.model(reply), self.webhook(["shipped"])
         agent = self.agent(model, tools=[webhook_tool(hook)], prompts={"system": "old"})
-        last = [self.ask(agent, text) for text in ("one", "two")][0]["steps"][-1]["key"]
+        self.ask(agent, "one")
+        last = self.ask(agent, "two")["steps"][-1]["key"]
         self.agent(model, agent, tools=[webhook_tool(hook)], prompts={"system": "new"})
         page = self.visit(f"runs?agent={agent}")
         page.get_by_label("Select this page").check()
@@ -216,11 +217,9 @@ class Listing(StudioCase):
         self.ask(flow, "tagged", session="=s()", user="@u", labels={"a": "=1"})
         self.visit(f"runs?agent={flow}")
         head, *rows = self.export()
-        self.assertCountEqual(
-            [row[head.index("input")] for row in rows],
-            [*("'" + text for text in formulas[:4] + formulas[6:]), "'\t'=1", "'\r'=1"]
-            + ['a",=1,"', "a;'=1", "a\n'=1", "a\t'@A1", *map(str, plain), "tagged"],
-        )
+        escaped = [*("'" + text for text in formulas[:4] + formulas[6:]), "'\t'=1", "'\r'=1"]
+        escaped += ['a",=1,"', "a;'=1", "a\n'=1", "a\t'@A1"]
+        self.assertCountEqual([row[head.index("input")] for row in rows], [*escaped, *map(str, plain), "tagged"])
         for delimiter in ",;\t":
             cells = [cell.strip() for row in self.export(delimiter=delimiter) for cell in row]
             self.assertEqual({cell for cell in cells if cell.startswith(tuple("=+-@"))} - {"-5"}, set(), delimiter)

@@ -16,7 +16,7 @@ class Search(AgentCase):
         samples = [
             ("Invoice INV-2041 is late", ["inv-2041", "LATE invoice", "voic", "20"]),
             ('line one\nsecond "quoted" C:\\temp\\new a/b/c', ["second", '"quoted"', "c:\\temp\\new", "a/b/c"]),
-            ("ÄRGER in München, ЗАКАЗ 注文番号 🚲", ["ärger", "MÜNCHEN", "заказ", "文番", "🚲"]),
+            ("ÄRGER in München, ЩИЦ 注文番号 🚲", ["ärger", "MÜNCHEN", "щиц", "文番", "🚲"]),
             ({"Basket": [{"sku": 778899, "gift": True}]}, ["basket", "778899", "true"]),
             ("long " * 4000 + "zebra", ["zebra"]),
             ("blob " * 20_000 + "okapi", ["okapi"]),
