@@ -289,6 +289,34 @@ paths:
       tags: [Runs]
       summary: Read a file of a run's input or of a tool's result.
       responses: {'200': {description: OK, content: {application/octet-stream: {}}}, default: *error}
+  /v1/runs/{id}/steps:
+    parameters: [{$ref: '#/components/parameters/Id'}]
+    get:
+      operationId: listSteps
+      tags: [Runs]
+      summary: 'List the steps of a run with their inputs and outputs, without the requests to models.'
+      parameters: [{name: after, in: query, schema: {type: string}, description: The `next` of the previous page.}]
+      responses:
+        '200':
+          description: OK
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [steps, next]
+                properties: {steps: {type: array, items: {$ref: '#/components/schemas/StepDetail'}}, next: {type: [string, 'null']}}
+        default: *error
+  /v1/runs/{id}/steps/{path}:
+    parameters:
+      - {$ref: '#/components/parameters/Id'}
+      - {name: path, in: path, required: true, schema: {type: string}, description: 'The key of the step, which may contain slashes.'}
+    get:
+      operationId: getStep
+      tags: [Runs]
+      summary: 'Read a step with its input, its output and its tries.'
+      responses:
+        '200': {description: OK, content: {application/json: {schema: {$ref: '#/components/schemas/StepDetail'}}}}
+        default: *error
   /v1/runs/{id}/cancel:
     parameters: [{$ref: '#/components/parameters/Id'}]
     post:
@@ -2629,6 +2657,46 @@ components:
           type: object
           required: [input, by, comment]
           properties: {input: {}, by: {type: [string, 'null']}, comment: {type: [string, 'null']}, credential: {type: string}}
+    StepDetail:
+      type: object
+      required: [key, kind, name, node, started, ended, usage, child, error, input, output, model, provider, tries, sources, notes, recorded]
+      properties:
+        key: {type: string}
+        kind: {type: string}
+        name: {type: [string, 'null']}
+        node: {type: string}
+        started: {type: string, format: date-time}
+        ended: {type: [string, 'null'], format: date-time}
+        usage: {$ref: '#/components/schemas/Usage'}
+        child: {type: [string, 'null']}
+        error: {anyOf: [{$ref: '#/components/schemas/RunError'}, {type: 'null'}]}
+        arguments: {}
+        copied: {type: boolean}
+        truncated: {type: boolean}
+        warnings: {type: array, items: {type: string}}
+        question: {$ref: '#/components/schemas/Question'}
+        answer: {description: As in the run's step.}
+        input: {description: 'Of a model step, the request as it was sent.'}
+        output: {}
+        request: {description: Of another step that has asked a model.}
+        model: {type: [string, 'null'], description: The model that answered.}
+        provider: {type: [string, 'null']}
+        tries:
+          type: array
+          items:
+            type: object
+            required: [model, provider, step, started, ended, error]
+            properties:
+              model: {type: [string, 'null']}
+              provider: {type: [string, 'null']}
+              step: {type: [string, 'null']}
+              started: {type: string, format: date-time}
+              ended: {type: [string, 'null'], format: date-time}
+              error: {anyOf: [{$ref: '#/components/schemas/RunError'}, {type: 'null'}]}
+        sources: {type: array, items: {$ref: '#/components/schemas/RunSource'}}
+        notes: {type: array, items: {type: string}, description: Why something is missing or changed.}
+        recorded: {type: boolean, description: False if the agent has turned recording off.}
+        redacted: {type: boolean, description: Guardrails have changed or withheld a value.}
     Run:
       type: object
       required:
@@ -2777,7 +2845,8 @@ components:
         {name: {type: string}, kind: {type: string}, description: {type: string}, namespace: {type: [string, 'null']},
          labels: {$ref: '#/components/schemas/Labels'}, version: {type: [string, 'null']}, input_schema: {}, output_schema: {},
          chunk_schema: {}, streaming: {type: boolean}, invocable: {type: boolean}, tags: {$ref: '#/components/schemas/Names'},
-         tools: {$ref: '#/components/schemas/Names'}, workers: {type: [integer, 'null']}, mcp: {type: boolean}}
+         tools: {$ref: '#/components/schemas/Names'}, workers: {type: [integer, 'null']}, mcp: {type: boolean},
+         record_steps: {type: boolean}}
     Session:
       type: object
       required: [agent, session, messages, running, waiting, next]

@@ -34,6 +34,8 @@ public struct AgentSettings: Sendable {
     public var telemetry: Telemetry?
     /// The models that workers may call, besides those of agents.
     public var models: NamedModels?
+    /// Workers are asked for the arguments of every step that they execute.
+    public var recordsArguments = false
     /// The runs exist in memory only, and execute at most once.
     var isEphemeral = false
     var chunks = ChunkActor()

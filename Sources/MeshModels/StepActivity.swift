@@ -2,9 +2,32 @@ public import MeshAPI
 internal import Synchronization
 
 /// Connects the step that is executing with the requests that it makes. They get its trace context, and report what
-/// they were, for its span and its usage.
+/// they were, for its record, its span and its usage.
 public final class StepActivity: Sendable {
+    /// One request to a model, or one call of a worker's function. Journals store it.
+    package struct Try: Codable, Sendable {
+        package var model: String?
+        package var provider: String?
+        /// In milliseconds since 1970.
+        package var started: UInt64
+        package var ended: UInt64?
+        package var error: AgentError?
+
+        private enum CodingKeys: String, CodingKey { case model, provider, started, ended, error }
+    }
+
+    /// What a model was sent. Credentials travel in headers, and are no part of it.
+    package struct Request: Sendable {
+        package var body: [String: JSONValue]
+        /// Those of the conversation, with their bytes.
+        package var files: [ChatFile]
+    }
+
     public struct Notes: Sendable {
+        /// These three are for the step's record.
+        package var input: JSONValue?
+        package var request: Request?
+        package var tries: [Try] = []
         /// The model that answered, or the last one that was tried.
         public var model: String?
         public var provider: String?
@@ -20,6 +43,8 @@ public final class StepActivity: Sendable {
         public var reply: ChatMessage?
         public var toolArguments: String?
     }
+
+    private static let triesMax = 64
 
     @TaskLocal public static var current: StepActivity?
 
@@ -48,7 +73,40 @@ public final class StepActivity: Sendable {
         self.state.withLock { ($0.toolCallID, $0.toolArguments) = (id.isEmpty ? nil : id, text) }
     }
 
+    /// What the step works on. The outermost caller knows best, so the first value holds.
+    package func note(input: JSONValue) { self.state.withLock { $0.input = $0.input ?? input } }
+
+    /// A try begins. It has no request if the model cannot even be asked.
+    func beginTry(of candidate: ModelCandidate, sending request: Request? = nil) {
+        let begun = Try(model: candidate.model, provider: candidate.providerName, started: systemWallClock())
+        self.state.withLock { notes in
+            notes.request = request ?? notes.request
+            // The router has begun this try already.
+            if request != nil, let last = notes.tries.last, last.ended == nil { return }
+            notes.tries = notes.tries.suffix(Self.triesMax - 1) + [begun]
+        }
+    }
+
+    /// A worker has called the step's function again after this error.
+    package func noteFailedTry(_ error: AgentError, started: UInt64, ended: UInt64) {
+        self.state.withLock {
+            $0.tries = $0.tries.suffix(Self.triesMax - 1) + [Try(started: started, ended: ended, error: error)]
+        }
+    }
+
+    /// The worker's last call, which ends with the step.
+    package func noteLastTry(started: UInt64) { self.state.withLock { $0.tries.append(Try(started: started)) } }
+
+    /// Does nothing if the last try has ended.
+    func endTry(with error: AgentError?) {
+        self.state.withLock { notes in
+            guard let last = notes.tries.indices.last, notes.tries[last].ended == nil else { return }
+            (notes.tries[last].ended, notes.tries[last].error) = (systemWallClock(), error)
+        }
+    }
+
     func note(_ request: ChatRequest, to candidate: ModelCandidate) {
+        self.beginTry(of: candidate)
         self.state.withLock { notes in
             (notes.model, notes.provider) = (candidate.model, candidate.providerName)
             notes.host = candidate.endpoint?.host
@@ -59,6 +117,7 @@ public final class StepActivity: Sendable {
     func noteUnpriced() { self.state.withLock { $0.isUnpriced = true } }
 
     func note(_ reply: ChatReply) {
+        self.endTry(with: nil)
         reply.warnings.forEach(self.warn)
         self.state.withLock { notes in
             notes.finishReason = reply.isTruncated ? "length" : reply.toolCalls.isEmpty ? "stop" : "tool_call"

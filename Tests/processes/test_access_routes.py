@@ -46,6 +46,8 @@ TABLE = {
         GET /v1/agents/{name}/sessions/{session}
         GET /v1/runs/{id}/events
         GET /v1/runs/{id}/files/{index}
+        GET /v1/runs/{id}/steps
+        GET /v1/runs/{id}/steps/**
         GET /v1/memory/{name}/history/{session}
         GET /v1/memory/{name}/semantic
         GET /v1/memory/{name}/episodic

@@ -62,7 +62,8 @@ indirect enum TeamFields: Sendable {
         .fields("apiVersion kind", ["metadata": .fields("name namespace labels version description"), "spec": spec])
     }
 
-    private static let contract = "input_schema output_schema max_concurrency hold_slot mcp requires prefers"
+    private static let contract =
+        "input_schema output_schema max_concurrency hold_slot mcp record_steps requires prefers"
 
     /// Steps only call agents and tools, and `TeamDefinitions` checks the tools.
     private static let flow = fields(contract + " description timeout_seconds flow steps trigger")

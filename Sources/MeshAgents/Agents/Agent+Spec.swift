@@ -11,7 +11,9 @@ extension Agent {
             spec.contract, inputSchema: spec.inputSchema, timeout: spec.timeout, concurrencyMax: spec.concurrencyMax,
             holdsSlot: spec.holdsSlot
         ) { original in
-            try await spec.channels.replying(to: original, using: tools.http) {
+            if spec.recordsSteps == false { original.stopRecording() }
+            if let rules = spec.guardrails.forSteps { original.record(guardrails: rules) }
+            return try await spec.channels.replying(to: original, using: tools.http) {
                 let run = try await spec.guardrails.input(of: original)
                 let guarded = try await spec.guardrails.guardingFiles(of: run, for: model, guardian: tools.guardian)
                 let output: JSONValue
@@ -39,6 +41,11 @@ extension Agent {
             else { return .string(text) }
             return value
         }
+        guard spec.contract.recordsSteps == false else { return }
+        self.function = { [function = self.function] run in
+            run.stopRecording()
+            return try await function(run)
+        }
     }
 }
 
@@ -52,7 +59,7 @@ extension AgentSpec {
         contract.inputSchema = self.inputSchema?.json ?? [:]
         contract.outputSchema = self.outputSchema?.json ?? ["type": "string"]
         contract.tools = self.tools.map(\.name)
-        contract.mcp = self.mcp
+        (contract.mcp, contract.recordsSteps) = (self.mcp, self.recordsSteps)
         return contract
     }
 }

@@ -62,6 +62,7 @@ extension AgentSpec: Decodable {
         self.concurrencyMax = try spec.integer("max_concurrency", in: 1...4_096)
         self.holdsSlot = try spec.optional("hold_slot") ?? false
         self.mcp = try spec.optional("mcp")
+        self.recordsSteps = try spec.optional("record_steps")
         // `AgentReader` reads these into the placement, which is stored beside the spec.
         for key in ["requires", "prefers"] { _ = try spec.has(key) }
     }

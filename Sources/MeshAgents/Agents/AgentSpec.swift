@@ -34,6 +34,7 @@ public struct AgentSpec: Sendable {
     public var concurrencyMax: Int?
     public var holdsSlot = false
     var mcp: Bool?
+    var recordsSteps: Bool?
 
     /// Reads what `AgentReader` has compiled. Runs store these bytes, so every later version must accept them.
     public init(compiled: [UInt8]) throws(AgentError) {

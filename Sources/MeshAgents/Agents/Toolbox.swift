@@ -44,7 +44,10 @@ struct Toolbox: Sendable {
         let checked: (tool: ToolSpec, arguments: JSONValue)
         do { checked = try self.check(call, key: key, in: run) } catch {
             // A step, so that the refusal shows in the run.
-            return try await run.step("tool", name: String(call.name.prefix(64)), key: key) { _ -> String in throw error
+            return try await run.step("tool", name: String(call.name.prefix(64)), key: key) { _ -> String in
+                let arguments = try? JSON.decode(JSONValue.self, from: call.arguments.utf8)
+                StepActivity.current?.note(input: arguments ?? .string(call.arguments))
+                throw error
             }.value
         }
         let (tool, arguments) = checked

@@ -68,6 +68,7 @@ public struct FlowSpec: Sendable, Decodable {
         self.concurrencyMax = try spec.integer("max_concurrency", in: 1...4_096)
         self.holdsSlot = try spec.optional("hold_slot") ?? false
         self.contract.mcp = try spec.optional("mcp")
+        self.contract.recordsSteps = try spec.optional("record_steps")
         // `definition` reads these into the placement.
         for key in ["requires", "prefers"] { _ = try spec.has(key) }
     }

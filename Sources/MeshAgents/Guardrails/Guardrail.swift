@@ -140,8 +140,21 @@ struct Guardrail: Sendable, Decodable {
 
     /// Blocks the run, or adds a warning to it.
     func enforce(_ reason: String, key: String, in run: RunContext) async throws {
-        guard self.action == .warn else { throw self.blocked(reason) }
-        try await run.warn(AgentError(.guardrailWarning, reason), kind: "guardrail", name: self.type, key: key)
+        let error = self.action == .warn ? AgentError(.guardrailWarning, reason) : self.blocked(reason)
+        try await self.show(key: key, in: run) { throw error }
+        if self.action != .warn { throw error }
+    }
+
+    /// Shows that the rule removes something.
+    func noteRedaction(_ reason: String, key: String, in run: RunContext) async throws {
+        try await self.show(key: key, in: run) { ["action": "redact", "reason": .string(reason)] }
+    }
+
+    /// The step decides nothing, since a fork may have copied it from a run with other rules.
+    private func show(key: String, in run: RunContext, _ decision: () throws -> JSONValue) async throws {
+        do {
+            _ = try await run.step("guardrail", name: self.type, key: key) { _ in try decision() }
+        } catch is AgentError {}
     }
 
     func blocked(_ reason: String) -> AgentError {

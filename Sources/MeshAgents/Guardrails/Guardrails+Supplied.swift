@@ -158,7 +158,11 @@ extension Guardrails {
             if rule.action != .warn { verdict.detectors += detectors }
             var reason = rule.blockedTopic(among: found)
             if reason != nil, rule.action != .warn { verdict.isOffTopic = true }
-            guard blocks || rule.action == .warn else { continue }
+            if rule.action == .redact && reason == nil || rule.action != .warn && !blocks {
+                let finding = try reason ?? Self.finding(of: detectors, in: texts)
+                if let finding { try await rule.noteRedaction("\(subject) \(finding)", key: key, in: run) }
+                continue
+            }
             if reason == nil, rule.action != .redact {
                 reason = try Self.finding(of: detectors, in: texts)
                 if measures, texts.contains(where: { rule.length.cuts($0.text) }) { reason = reason ?? "is too long" }

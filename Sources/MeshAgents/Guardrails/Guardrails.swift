@@ -9,6 +9,8 @@ struct Guardrails: Sendable {
 
     var inputRules: [Guardrail] = []
     var outputRules: [Guardrail] = []
+    /// The rules as they were written, if steps would show what they remove; see `GuardedSteps`.
+    var forSteps: JSONValue?
 
     var classifiers: [String] { (self.inputRules + self.outputRules).compactMap(\.classifier) }
 
@@ -87,10 +89,15 @@ struct Guardrails: Sendable {
             if rule.action == .redact { redacting += detectors }
             // A topic as a whole cannot be redacted.
             var reason = try Self.offTopic(text, found: found, rule)
-            if reason == nil, rule.action != .redact {
-                reason = try Self.finding(of: detectors, in: texts) ?? (rule.length.cuts(text) ? "is too long" : nil)
+            let redacts = reason == nil && rule.action == .redact
+            reason =
+                try reason ?? Self.finding(of: detectors, in: texts) ?? (rule.length.cuts(text) ? "is too long" : nil)
+            guard let reason else { continue }
+            if !redacts {
+                try await rule.enforce("the \(side) \(reason)", key: key, in: run)
+            } else if try texts.contains(where: { try rule.changes($0, detectors) }) {
+                try await rule.noteRedaction("the \(side) \(reason)", key: key, in: run)
             }
-            if let reason { try await rule.enforce("the \(side) \(reason)", key: key, in: run) }
         }
         let limit = Self.limit(of: rules.filter { $0.action == .redact })
         let result = try value.mapTexts {
@@ -128,10 +135,18 @@ struct Guardrails: Sendable {
         {
             throw failure("has failed with \(error.code)")
         }
+        guard let found = self.found(in: answer) else {
+            throw failure("did not answer with a list of up to 1,000 short strings")
+        }
+        return found
+    }
+
+    /// Nil if a classifier's answer is invalid.
+    static func found(in answer: JSONValue) -> [String]? {
         let value = answer.string.flatMap { Pattern.json(in: $0) } ?? answer
         guard let entries = (value["names"] ?? value["topics"] ?? value).array, entries.count <= 1_000,
             entries.allSatisfy({ $0.string != nil && $0.text.utf8.count <= 1_024 })
-        else { throw failure("did not answer with a list of up to 1,000 short strings") }
+        else { return nil }
         return entries.map(\.text).filter { !$0.isEmpty }
     }
 
@@ -162,6 +177,18 @@ extension Guardrails: Decodable {
         guard self.inputRules.count + self.outputRules.count <= 32 else {
             throw decoder.error("must have at most 32 rules")
         }
+        if self.outputRules.contains(where: { $0.action != .warn }) || !self.classifiers.isEmpty {
+            self.forSteps = [
+                "input": try fields.optional("input") ?? [], "output": try fields.optional("output") ?? [],
+            ]
+        }
+    }
+}
+
+extension Guardrail {
+    /// Whether redacting alters the text.
+    func changes(_ found: LabeledText, _ detectors: [Detector]) throws -> Bool {
+        try self.length.cuts(found.text) || Guardrails.redact(found.text, detectors, label: found.label) != found.text
     }
 }
 

@@ -71,6 +71,7 @@ public struct RAGPipeline: Sendable {
 
     /// The best first. `limit` replaces `retrieval.top_k`.
     public func query(_ text: String, limit: Int?) async throws -> [Passage] {
+        StepActivity.current?.note(input: ["query": .string(text), "pipeline": .string(self.spec.name)])
         let found = try await self.collection.search(text, scope: nil, limit: limit ?? self.spec.results)
         if found.isEmpty, !text.allSatisfy(\.isWhitespace) {
             StepActivity.current?.warn(Self.warning(ofEmpty: self.spec.name))

@@ -15,6 +15,7 @@ extension Daemon {
         self.runtime.install(MeshExtension(services: [self.sealing]))
         var settings = AgentSettings()
         settings.retention = self.configuration.runRetention
+        settings.recordsArguments = ProcessInfo.processInfo.environment["MESHNODE_RECORD_ARGUMENTS"] == "1"
         settings.backlogMax = self.configuration.maxBacklog
         settings.webhookAddresses = AddressGuard(allowing: self.configuration.pushHosts)
         settings.fileAddresses = AddressGuard(allowing: self.configuration.fileHosts)

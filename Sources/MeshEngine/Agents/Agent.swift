@@ -53,6 +53,8 @@ public struct AgentContract: Codable, Sendable {
     public var tools: [String] = []
     /// False if the agent is no tool of the MCP server.
     public var mcp: Bool?
+    /// False if its steps do not show their input and output.
+    public var recordsSteps: Bool?
     /// Of a function, how many workers serve it now.
     @Nullable public var workers: Int?
 
@@ -60,6 +62,7 @@ public struct AgentContract: Codable, Sendable {
 
     private enum CodingKeys: String, CodingKey {
         case name, kind, description, namespace, labels, version, streaming, invocable, tags, tools, workers, mcp
+        case recordsSteps = "record_steps"
         case chunkSchema = "chunk_schema"
         case inputSchema = "input_schema"
         case outputSchema = "output_schema"

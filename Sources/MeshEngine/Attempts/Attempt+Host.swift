@@ -1,6 +1,7 @@
 internal import MeshAPI
 internal import MeshCore
 internal import MeshDocuments
+internal import MeshModels
 internal import Synchronization
 
 // What a `RunContext` does in the daemon.
@@ -13,7 +14,8 @@ extension Attempt: RunHost {
     {
         try Self.recorded(
             try await self.execute(StepStart(step), mode: once ? .once : .plain) {
-                JSONValue(encoding: try await body($0))
+                if let input = step.input { StepActivity.current?.note(input: input) }
+                return JSONValue(encoding: try await body($0))
             })
     }
 

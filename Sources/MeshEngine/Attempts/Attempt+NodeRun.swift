@@ -13,8 +13,10 @@ extension Attempt: NodeRun {
     func conversation(lastExchanges count: Int) async throws -> RawJSON {
         guard let path = self.sessionPath, let end = self.record.open?.history else { return RawJSON(.array([])) }
         // Not a step: these entries cannot change while the run holds the session. A canceled run still replays them.
-        let read = Task { try await self.actors.conversation(at: path, max(0, end - count)..<end).messages }
-        return RawJSON(encoding: try await read.value)
+        let first = max(0, end - count)
+        let messages = try await Task { try await self.actors.conversation(at: path, first..<end).messages }.value
+        self.recorder.note(messages, of: StepRecord.Conversation(path: path.description, from: first, to: end))
+        return RawJSON(encoding: messages)
     }
 
     func remember(_ message: RawJSON) {

@@ -24,7 +24,11 @@ extension Attempt {
     {
         let known = try await self.knownStep(start)
         if let end = known?.end { return self.noted(end) }
-        if mode == .background { return try await self.executeLazily(start, body) }
+        if mode == .background {
+            var start = start
+            self.recorder.mark(&start)
+            return try await self.executeLazily(start, body)
+        }
         return try await self.whileBusy(with: start) { start in
             guard mode != .lazy else {
                 try await self.holdLease()
@@ -104,6 +108,9 @@ extension Attempt {
         if !notes.warnings.isEmpty {
             end.warnings = notes.warnings.map { Secrets.redactor.redact($0).clipped(to: 512) }
         }
+        if start.isUnrecorded != true, !self.service.settings.isEphemeral {
+            end.record = self.recorder.record(notes, error: end.error, of: self)
+        }
         return Telemetry.Step(start: start, end: end, notes: notes, began: began, ended: wallClock())
     }
 
@@ -166,6 +173,7 @@ extension Attempt {
         try Task.checkCancellation()
         let isDraining = self.actors.mesh.isDraining
         var start = start
+        self.recorder.mark(&start)
         let (stops, isFull) = self.state.withLock { state in
             if state.busy + state.awaited.count > 0 { start.isBeside = true }
             if isDraining && state.ordinal > 0 || state.shouldYield { state.isYielding = true }
@@ -200,6 +208,7 @@ extension Attempt {
 
     func begin(_ start: StepStart, _ wait: RunActor.Wait?) async throws {
         try await self.commit(.begin(attempt: self.number, ordinal: self.nextOrdinal(), step: start, wait: wait))
+        if start.guardrails != nil { self.recorder.keep(guardrails: nil) }
     }
 
     private func nextOrdinal() -> Int {

@@ -144,6 +144,7 @@ final class Attempt: Sendable {
     let actors: ActorClient
     let service: AgentService
     let state: Mutex<State>
+    let recorder = StepRecorder()
 
     init(history: RunHistory, place: Place, engine: Engine) {
         (self.id, self.agent, self.session) = (history.id, history.record.agent, history.record.session)

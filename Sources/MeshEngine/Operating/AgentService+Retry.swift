@@ -142,7 +142,8 @@ extension AgentService {
         let (admission, _): (RunActor.Admission, _) = try await self.actors.call(
             run: copy.id, .start(request), entries: signals)
         guard admission != .backlogIsFull else { throw MeshError.backlogIsFull(history.agent, self.settings) }
-        try await self.write(steps.sorted { $0.index < $1.index }, of: history, to: copy)
+        steps = try await self.actors.completingRecords(of: steps.sorted { $0.index < $1.index }, in: history)
+        try await self.write(steps, of: history, to: copy)
         for (retry, child, plan) in children { try await self.start(retry, of: child, plan) }
     }
 

@@ -63,11 +63,16 @@ struct StepStart: Codable, Sendable {
     /// Other steps were in progress when it began.
     var isBeside: Bool?
     var copy: Copy?
+    /// Its agent has turned recording off.
+    var isUnrecorded: Bool?
+    /// The agent's `spec.guardrails`, in the first steps only. They apply to what all steps show.
+    var guardrails: RawJSON?
     /// Set by the run actor, in milliseconds since 1970.
     var at: UInt64 = 0
 
     private enum CodingKeys: String, CodingKey {
         case key, kind, name, digest, arguments, child, isHidden, isWait, node, values, of, undo, isBeside, copy, at
+        case isUnrecorded, guardrails
     }
 }
 
@@ -90,7 +95,9 @@ struct StepEnd: Codable, Sendable {
     var token: String?
     /// What the step wrote below `/state`.
     var files: [String: FileWrite]?
-    /// Holds the result, the text and the files if they are large.
+    /// A `StepRecord`. Only those who show it or add to it parse it.
+    var record: RawJSON?
+    /// Holds the result, the text, the files and the record if they are large.
     var blob: Blob?
     var findings: Findings?
     /// The step has succeeded, and must be undone if the run is stopped.
@@ -99,7 +106,7 @@ struct StepEnd: Codable, Sendable {
 
     private enum CodingKeys: String, CodingKey {
         case key, result, error, text, firstItem, usage, model, isTruncated, warnings, token, files, blob, findings, at
-        case undo
+        case undo, record
     }
 }
 

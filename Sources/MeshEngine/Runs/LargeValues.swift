@@ -8,8 +8,9 @@ private struct LargeValues: Codable {
     var variables: RawJSON?
     var text: String?
     var files: [String: FileWrite]?
+    var record: RawJSON?
 
-    private enum CodingKeys: String, CodingKey { case value, variables, text, files }
+    private enum CodingKeys: String, CodingKey { case value, variables, text, files, record }
 }
 
 /// Which of its large values a reader of a journal needs.
@@ -76,6 +77,7 @@ extension ActorClient {
         case .accepted: return .accepted(input: values.value ?? RawJSON.null, variables: values.variables)
         case .ended(var end):
             (end.result, end.text, end.files, end.blob) = (values.value, values.text, values.files, nil)
+            end.record = values.record
             return .ended(end)
         case .finished(var end):
             (end.output, end.blob) = (values.value, nil)
@@ -117,12 +119,12 @@ extension ActorClient {
     }
 
     func storing(_ end: StepEnd) async throws -> StepEnd {
-        let bytes = JSON.encode(LargeValues(value: end.result, text: end.text, files: end.files))
+        let bytes = JSON.encode(LargeValues(value: end.result, text: end.text, files: end.files, record: end.record))
         guard bytes.count > AgentLimits.inlineBytesMax else { return end }
         var end = end
         end.blob = try await self.writeBlob(bytes)
         // An empty text tells readers that the blob has one.
-        (end.result, end.text, end.files) = (nil, end.text.map { _ in "" }, nil)
+        (end.result, end.text, end.files, end.record) = (nil, end.text.map { _ in "" }, nil, nil)
         return end
     }
 }

@@ -43,6 +43,7 @@ final class WorkerExecution: Sendable {
 
     func output() async throws -> JSONValue {
         guard !self.attempt.isStopping else { throw CancellationError() }
+        if self.contract.recordsSteps == false { self.run.stopRecording() }
         self.run.remember(ChatMessage(.user, self.run.input.text))
         var finish = try? await self.serve()
         if let outcome = finish, let stall = self.stall(at: outcome) {
@@ -90,6 +91,10 @@ final class WorkerExecution: Sendable {
             if !Task.isCancelled, !self.isEphemeral { self.attempt.abandon() }
             throw error
         }
+    }
+
+    private var wantsArguments: Bool {
+        self.attempt.service.settings.recordsArguments && self.contract.recordsSteps != false
     }
 
     private var streamsValues: Bool { self.contract.chunkSchema.map { $0["type"] != "string" } ?? false }
@@ -231,11 +236,14 @@ final class WorkerExecution: Sendable {
         self.spawn(key, frames: continuation) { [start] in
             var outcome: StepEnd?
             let end = try await self.attempt.execute(start, mode: frame.once == true ? .once : .lazy) { step in
-                let order = NodeFrame.Execute(
+                var order = NodeFrame.Execute(
                     idempotencyKey: step.idempotencyKey, traceparent: StepActivity.current?.traceparent)
+                if self.wantsArguments { order.wantsInput = true }
                 try await self.send(.answer(key: key, .execute(order)))
+                let began = wallClock()
                 let end = try await self.follow(frames, of: step, values: start.values == true)
                 step.files.withLock { $0 = end.files }
+                self.note(end, ofStepSince: began)
                 outcome = StepEnd(key: key, error: end.error.map { AgentError(wrapping: self.error($0)) })
                 if let error = outcome?.error { throw error }
                 return end.value ?? .null
@@ -243,6 +251,16 @@ final class WorkerExecution: Sendable {
             guard let outcome, outcome.error == end.error else { return NodeFrame.Answer(end) }
             return .recorded
         }
+    }
+
+    private func note(_ end: WorkerFrame.Outcome, ofStepSince began: UInt64) {
+        guard let activity = StepActivity.current else { return }
+        if let input = end.input { activity.note(input: input) }
+        for one in end.tries ?? [] {
+            activity.noteFailedTry(
+                self.error(one.error), started: began + UInt64(one.started), ended: began + UInt64(one.ended))
+        }
+        if let last = end.tries?.last { activity.noteLastTry(started: began + UInt64(last.next)) }
     }
 
     private func beginBody() -> AsyncStream<StepFrame>.Continuation {

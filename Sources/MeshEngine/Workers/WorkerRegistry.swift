@@ -22,6 +22,7 @@ struct FunctionSpec: Codable, Sendable {
     var timeout: UInt32?
     var concurrencyMax: Int?
     var holdsSlot: Bool?
+    var recordsSteps: Bool?
     /// The `kind: Worker` that registered it.
     var worker: String?
     var source: String?
@@ -51,6 +52,7 @@ struct FunctionSpec: Codable, Sendable {
         case timeout = "timeout_ms"
         case concurrencyMax = "max_concurrency"
         case holdsSlot = "hold_slot"
+        case recordsSteps = "record_steps"
     }
 }
 
@@ -106,7 +108,7 @@ public struct WorkerRegistry: Sendable {
         contract.outputSchema = spec.outputSchema ?? [:]
         (contract.streaming, contract.chunkSchema) = (spec.streaming ?? false, spec.chunkSchema)
         contract.invocable = spec.invocable ?? true
-        contract.mcp = spec.mcp
+        (contract.mcp, contract.recordsSteps) = (spec.mcp, spec.recordsSteps)
         // A schema that this node cannot check is left to the worker.
         var agent = Agent(
             contract, inputSchema: try? JSONSchema(spec.inputSchema ?? [:]),

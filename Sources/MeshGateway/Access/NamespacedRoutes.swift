@@ -35,6 +35,8 @@ enum NamespacedRoutes {
         GET /v1/runs
         GET,DELETE /v1/runs/{id}
         GET /v1/runs/{id}/events
+        GET /v1/runs/{id}/steps
+        GET /v1/runs/{id}/steps/**
         GET /v1/runs/{id}/files/{index}
         POST /v1/runs/{id}/cancel
         POST /v1/runs/{id}/resume

@@ -33,6 +33,13 @@ public struct RunRoutes: RouteGroup {
                 status: .ok, headers: [.contentType: "application/octet-stream"],
                 body: ResponseBody(byteBuffer: ByteBuffer(bytes: bytes)))
         }
+        routes.add(.get, "/v1/runs/{id}/steps", label: "steps", access: .read, query: ["after"], on: self.engine) {
+            let cursor = $0.query["after"].map(String.init)
+            return .json(try await $0.agents(self.engine).steps(ofRun: $0.runID(self.engine), after: cursor))
+        }
+        routes.add(.get, "/v1/runs/{id}/steps/**", label: "steps", access: .read, on: self.engine) {
+            .json(try await $0.agents(self.engine).step($0.name(), ofRun: $0.runID(self.engine)))
+        }
         routes.add(.get, "/v1/runs/{id}/events", label: "run_events", access: .read, on: self.engine) {
             let events = try await $0.agents(self.engine).events(of: $0.runID(self.engine), after: $0.lastEventID)
             return .eventStream { try await $0.send(events) }

@@ -24,9 +24,11 @@ struct RemoteModel: ChatModel {
         }
         var sent = try call.request()
         var (retries, timeouts) = (0, 0)
+        let files = request.messages.flatMap { $0.files ?? [] }
         while true {
             try Task.checkCancellation()
             if try await self.ignoresImages(of: sent) { sent = try call.request(with: .textOnly) }
+            StepActivity.current?.beginTry(of: candidate, sending: StepActivity.Request(body: sent.body, files: files))
             let failure: ModelFailure
             switch try await self.send(sent, emit: emit) {
             case .success(let reply):
@@ -36,6 +38,7 @@ struct RemoteModel: ChatModel {
                 return reply
             case .failure(let cause): failure = cause
             }
+            StepActivity.current?.endTry(with: failure.error(of: candidate))
             if let changed = try call.request(after: failure, of: sent) {
                 if case .reported = failure { emit(.reset) }
                 sent = changed

@@ -39,6 +39,7 @@ final class ModelRouter: ChatModel {
                 reply.usage.cost = group.spec.candidates[index].price.cost(of: reply.usage)
                 return reply
             } catch let error as AgentError {
+                StepActivity.current?.endTry(with: error)
                 errors.append(error)
             }
         }

@@ -58,6 +58,8 @@ package enum NodeFrame: Sendable {
     package struct Execute: Codable, Sendable {
         package var idempotencyKey: String
         @Nullable package var traceparent: String?
+        /// The `end` frame should have the step's arguments.
+        package var wantsInput: Bool?
 
         package init(idempotencyKey: String, traceparent: String?) {
             self.idempotencyKey = idempotencyKey
@@ -67,6 +69,7 @@ package enum NodeFrame: Sendable {
         private enum CodingKeys: String, CodingKey {
             case traceparent
             case idempotencyKey = "idempotency_key"
+            case wantsInput = "record_input"
         }
     }
 

@@ -44,14 +44,33 @@ package enum WorkerFrame: Sendable {
         package var files: [String: FileWrite]?
         /// Only of the function: it continues as a new run.
         package var next: Continuation?
+        /// Only of a step: its arguments, which are shown and never replayed.
+        package var input: JSONValue?
+        /// Only of a step: the earlier calls of its function, which have failed.
+        package var tries: [FailedTry]?
 
         package init(error: AgentError? = nil, usage: FrameUsage? = nil) {
             (self.error, self.usage) = (error.map(FrameFailure.init), usage)
         }
 
         private enum CodingKeys: String, CodingKey {
-            case value, output, error, usage, files
+            case value, output, error, usage, files, input, tries
             case next = "continue"
+        }
+    }
+
+    package struct FailedTry: Codable, Sendable {
+        package var error: FrameFailure
+        /// In milliseconds after `execute`: when it began, when it failed, and when the next one began.
+        package var started: UInt32
+        package var ended: UInt32
+        package var next: UInt32
+
+        private enum CodingKeys: String, CodingKey {
+            case error
+            case started = "started_ms"
+            case ended = "ended_ms"
+            case next = "next_ms"
         }
     }
 

@@ -2,6 +2,7 @@ internal import ArgumentParser
 internal import MeshAPI
 internal import MeshAgents
 internal import MeshClient
+internal import MeshSupport
 
 struct RunsCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
@@ -54,9 +55,21 @@ struct RunsShowCommand: FolderCommand {
     @OptionGroup var client: ClientOptions
     @OptionGroup var folder: FolderOptions
     @Argument(help: "The id of the run.", transform: runID) var id: String
+    @Option(help: ArgumentHelp("Show this step, with all of its input and output.", valueName: "KEY")) var step: String?
+
+    func validate() throws {
+        if self.step?.isEmpty == true {
+            throw ValidationError("--step is empty; 'meshnode runs show ID' lists the keys")
+        }
+    }
 
     func run() async throws {
         try await self.withNode { node in
+            if let key = self.step {
+                let path = RunClient.path(ofRun: self.id) + "/steps/" + percentEncoded(key)
+                let (step, bytes) = try await node.decoded(StepDetail.self, path)
+                return try self.output.show(bytes) { printLine(StepText.details(step)) }
+            }
             let (run, bytes) = try await node.decoded(RunView.self, RunClient.path(ofRun: self.id))
             var children: [String: RunView] = [:]
             // Open children first: the run may wait for one that is stalled.
@@ -70,8 +83,24 @@ struct RunsShowCommand: FolderCommand {
                 children[id] = child
                 wanted += child.steps.compactMap(\.child)
             }
-            try self.output.show(bytes) { printLine(RunText().details(run, children: children)) }
+            let details = self.output.isText && !run.steps.isEmpty ? await Self.steps(of: run.id, node) : []
+            try self.output.show(bytes) {
+                printLine(RunText().details(run, children: children))
+                if let summary = StepText.summary(of: details, run: run.id) { printLine("\n" + summary) }
+            }
         }
+    }
+
+    /// None from an older node, or for a caller that may only answer questions.
+    private static func steps(of run: String, _ node: NodeAPI) async -> [StepDetail] {
+        var (steps, cursor) = ([StepDetail](), String?.some("0"))
+        while let after = cursor,
+            let page = try? await node.decoded(StepList.self, RunClient.path(ofRun: run) + "/steps?after=\(after)")
+                .value
+        {
+            (steps, cursor) = (steps + page.steps, page.next)
+        }
+        return steps
     }
 }
 

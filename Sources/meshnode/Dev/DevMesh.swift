@@ -151,6 +151,7 @@ final class DevMesh: Sendable {
         }
         // Programs that call `meshnode` reach the node that runs them.
         var own: [String: String?] = ["MESHNODE_DATA": node.directory, "PWD": self.project]
+        own["MESHNODE_RECORD_ARGUMENTS"] = "1"
         for name in Self.foreignVariables {
             own.updateValue(nil, forKey: "MESHNODE_" + name)
         }

@@ -1,0 +1,78 @@
+internal import MeshAPI
+internal import MeshModels
+
+/// What a step was given, and what it has tried. No replay reads it. A stored format, like `JournalEntry`.
+struct StepRecord: Codable, Sendable {
+    /// Exchanges of a session.
+    struct Conversation: Codable, Hashable, Sendable {
+        var path: String
+        var from: Int
+        var to: Int
+
+        private enum CodingKeys: String, CodingKey { case path, from, to }
+    }
+
+    var input: JSONValue?
+    /// In place of `input` if that is a large object, and the last request to a model, as `RequestPool` has packed them.
+    var arguments: JSONValue?
+    var request: JSONValue?
+    var additions: [RequestPool.Addition]?
+    /// Has the messages and files that the request only refers to.
+    var conversation: Conversation?
+    var tries: [StepActivity.Try]?
+
+    private enum CodingKeys: String, CodingKey { case input, arguments, request, additions, conversation, tries }
+}
+
+extension StepEnd {
+    var decodedRecord: StepRecord? { self.record.flatMap { try? JSON.decode(from: $0.bytes) } }
+}
+
+extension RequestPool {
+    init(_ records: some Sequence<StepRecord>) {
+        self.init()
+        for record in records { self.load(record.additions ?? []) }
+    }
+}
+
+extension ChatMessage {
+    /// The texts that a request need not store if the session has them.
+    var sharedTexts: [String] {
+        ([self.content] + (self.toolCalls ?? []).map(\.arguments)).filter {
+            $0.utf8.count >= RequestPool.sharedBytesMin
+        }
+    }
+}
+
+extension ActorClient {
+    /// Nil if there is no such run. It reads only the start of the journal.
+    func start(ofRun id: String) async throws -> (record: RunRecord, input: JSONValue)? {
+        let (record, lines) = try await self.call(
+            SystemPath.run(id), RunActor.Command.read(from: 0), as: RunRecord?.self)
+        guard let record, let first = lines.first,
+            case .accepted(let input, _, _) = try await self.loadingLargeValues(of: JSON.decode(from: first), .all)
+        else { return nil }
+        return (record, input.value)
+    }
+
+    /// The steps that a retry copies, with records that need neither the other steps nor the children.
+    func completingRecords(of steps: [RunHistory.Step], in history: RunHistory) async throws -> [RunHistory.Step] {
+        var (steps, pool) = (steps, RequestPool())
+        let source = RequestPool(history.steps.values.lazy.compactMap { $0.end?.decodedRecord })
+        for (index, step) in steps.enumerated() where step.end != nil && step.start.isUnrecorded != true {
+            var record = step.end?.decodedRecord ?? StepRecord()
+            if case let packed = [record.arguments, record.request].compactMap(\.self), !packed.isEmpty {
+                record.additions = packed.flatMap { pool.add($0, from: source) }
+            } else if let child = step.start.child, let start = try await self.start(ofRun: child) {
+                record.input = Secrets.redactor.redact(start.input)
+            } else {
+                continue
+            }
+            steps[index].end?.record = RawJSON(encoding: record)
+        }
+        if !steps.isEmpty, steps.allSatisfy({ $0.start.guardrails == nil }) {
+            steps[0].start.guardrails = history.orderedSteps.lazy.compactMap(\.start.guardrails).first
+        }
+        return steps
+    }
+}

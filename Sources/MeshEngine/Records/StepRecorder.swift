@@ -1,0 +1,134 @@
+package import MeshAPI
+internal import MeshCore
+internal import MeshModels
+internal import Synchronization
+
+/// Makes the records of one attempt's steps.
+final class StepRecorder: Sendable {
+    private struct State {
+        var isOff = false
+        /// Until a step's start has taken them into the journal.
+        var guardrails: RawJSON?
+        var conversation: StepRecord.Conversation?
+        /// The ids of the conversation's texts, and its files.
+        var texts: Set<String> = []
+        var files: [ChatFile] = []
+    }
+
+    /// Larger arguments may repeat earlier ones, as a growing list of messages does.
+    private static let plainBytesMax = 512
+
+    private let state = Mutex(State())
+    /// Loaded when it is first needed.
+    private let pool = Mutex<RequestPool?>(nil)
+
+    func turnOff() { self.state.withLock { $0.isOff = true } }
+
+    func keep(guardrails: RawJSON?) { self.state.withLock { $0.guardrails = guardrails } }
+
+    /// Adds what a reader must know to show the step.
+    func mark(_ start: inout StepStart) {
+        let (isOff, guardrails) = self.state.withLock { ($0.isOff, $0.guardrails) }
+        (start.isUnrecorded, start.guardrails) = isOff ? (true, nil) : (nil, guardrails)
+    }
+
+    func note(_ messages: [ChatMessage], of conversation: StepRecord.Conversation) {
+        guard self.state.withLock({ !$0.isOff && conversation.from < $0.conversation?.from ?? .max }) else { return }
+        let texts = Set(messages.flatMap(\.sharedTexts).map { RequestPool.id(of: Array($0.utf8)) })
+        let files = messages.flatMap { $0.files ?? [] }
+        self.state.withLock { state in
+            guard conversation.from < state.conversation?.from ?? .max else { return }
+            (state.conversation, state.texts, state.files) = (conversation, texts, files)
+        }
+    }
+
+    /// Nil if there is nothing to keep.
+    func record(_ notes: StepActivity.Notes, error: AgentError?, of attempt: Attempt) -> RawJSON? {
+        guard notes.input != nil || !notes.tries.isEmpty else { return nil }
+        let redactor = Secrets.redactor
+        var record = StepRecord(input: notes.input.map { redactor.redact($0) })
+        if let input = record.input, (try? input.checkSize(as: "")) == nil { record.input = "[too large to record]" }
+        let tries = notes.tries.map { one in
+            var one = one
+            if one.ended == nil { (one.ended, one.error) = (wallClock(), error) }
+            one.error = one.error.map { AgentError(wrapping: redactor.redact($0)) }
+            return one
+        }
+        record.tries = tries.isEmpty ? nil : tries
+        if let members = record.input?.object, JSON.encode(members.values).count > Self.plainBytesMax {
+            record.input = nil
+            record.arguments = self.pack(members, into: &record, of: attempt) { [.text($0)] }
+        }
+        if let request = notes.request { self.add(request, to: &record, of: attempt) }
+        return RawJSON(encoding: record)
+    }
+
+    private func add(_ request: StepActivity.Request, to record: inout StepRecord, of attempt: Attempt) {
+        let state = self.state.withLock { $0 }
+        let own = attempt.state.withLock { state in
+            let found = Array(state.findings.values) + state.history.steps.values.compactMap { $0.end?.findings }
+            let own = [state.history.record.attachments] + found.map(\.attachments)
+            return own.flatMap { $0?.files ?? [] }
+        }
+        // A file of another size was converted or redacted, so its stored bytes are not what the model got.
+        let files = request.files.filter { file in
+            file.blob != nil && file.size >= RequestPool.sharedBytesMin
+                && (own + state.files).contains { $0.blob == file.blob && $0.size == file.size }
+        }
+        record.request = self.pack(JSONObject(request.body), into: &record, of: attempt) { text in
+            let bytes = Array(text.utf8)
+            if !state.texts.isEmpty, case let id = RequestPool.id(of: bytes), state.texts.contains(id) {
+                return [.outside(id: id, size: nil)]
+            }
+            return Self.pieces(of: bytes[...], with: files[...])
+        }
+        if !state.texts.isEmpty || !state.files.isEmpty { record.conversation = state.conversation }
+    }
+
+    private func pack(
+        _ body: JSONObject, into record: inout StepRecord, of attempt: Attempt, pieces: (String) -> [RequestPool.Piece]
+    ) -> JSONValue {
+        let steps = attempt.state.withLock { $0.history.steps }
+        let (packed, additions) = self.pool.withLock { stored in
+            var pool = stored.take() ?? RequestPool(steps.values.lazy.compactMap { $0.end?.decodedRecord })
+            defer { stored = pool }
+            return pool.add(body, pieces: pieces)
+        }
+        if !additions.isEmpty { record.additions = (record.additions ?? []) + additions }
+        return packed
+    }
+
+    /// Providers take a file as base64 at the end of a string, and a text file within a message.
+    private static func pieces(of text: ArraySlice<UInt8>, with files: ArraySlice<ChatFile>) -> [RequestPool.Piece] {
+        for (index, file) in zip(files.indices, files) where file.size <= text.count {
+            guard let bytes = file.bytes else { continue }
+            var found = file.mediaType.hasPrefix("text/") ? text.firstRange(of: bytes) : nil
+            let length = (bytes.count + 2) / 3 * 4
+            if found == nil, length...length + 256 ~= text.count,
+                Array(text.suffix(length)) == Array(Base64.encode(bytes).utf8)
+            {
+                found = text.endIndex - length..<text.endIndex
+            }
+            guard let found else { continue }
+            return self.pieces(of: text[..<found.lowerBound], with: files[(index + 1)...])
+                + [.outside(id: RequestPool.id(of: Array(text[found])), size: file.size)]
+                + self.pieces(of: text[found.upperBound...], with: files[(index + 1)...])
+        }
+        return [.text(String(decoding: text, as: UTF8.self))]
+    }
+}
+
+extension RunContext {
+    /// The run's steps keep only what a replay needs, and show none of it.
+    package func stopRecording() { (self.host as? Attempt)?.recorder.turnOff() }
+
+    /// The journal keeps the agent's `spec.guardrails`, so that they apply whenever its steps are shown.
+    package func record(guardrails: JSONValue) {
+        guard let attempt = self.host as? Attempt else { return }
+        let rules = RawJSON(guardrails)
+        let isKnown = attempt.state.withLock {
+            $0.history.steps.values.contains { $0.end != nil && $0.start.guardrails == rules }
+        }
+        attempt.recorder.keep(guardrails: isKnown ? nil : rules)
+    }
+}
