@@ -166,7 +166,7 @@ export function chat(agent, pageSignal, draft) {
     const [current, files] = [signal, attachments.files];
     send.disabled = true;
     try {
-      const body = { ...draft?.extra(), input: input.read(), session };
+      const body = { ...await draft?.extra(), input: input.read(), session };
       if (files.length) body.files = await attachments.encoded();
       // Sending the same message again after an error attaches to the run that the first request may have started.
       const text = JSON.stringify(body);
