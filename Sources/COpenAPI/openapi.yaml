@@ -190,6 +190,88 @@ paths:
                 required: [runs, next]
                 properties: {runs: {type: array, items: {$ref: '#/components/schemas/Run'}}, next: {type: [string, 'null']}}
         default: *error
+  /v1/agents/{name}/evaluate:
+    parameters: [{$ref: '#/components/parameters/Name'}]
+    post:
+      operationId: evaluateCase
+      tags: [Runs]
+      summary: Start the run that evaluates one case. Its output is the verdict.
+      description: '`definition`, `version` and a case with `recorded` need the role admin.'
+      parameters: [{name: Idempotency-Key, in: header, schema: {type: string}}]
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [case]
+              additionalProperties: false
+              properties:
+                case: {$ref: '#/components/schemas/Case'}
+                definition: {type: string, description: The text of an agent or a flow that is not applied.}
+                version: {type: string}
+                labels: {type: object, additionalProperties: {type: string}}
+                judge: {type: string}
+                live: {type: boolean}
+                live_tools: {type: array, maxItems: 64, items: {type: string}}
+                allow_changed_calls: {type: boolean}
+                timeout: {type: string, default: 5m}
+                dry_run: {type: boolean}
+      responses:
+        '202': {description: The run is durable., content: {application/json: {schema: {$ref: '#/components/schemas/Run'}}}}
+        '204': {description: The dry run has found nothing wrong.}
+        default: *error
+  /v1/cases:
+    get:
+      operationId: saveCases
+      tags: [Runs]
+      summary: 'Turn the named runs, or those that match a filter, into cases.'
+      parameters:
+        - {name: run, in: query, schema: {type: array, maxItems: 100, items: {type: string}}}
+        - {$ref: '#/components/parameters/Owner'}
+        - {$ref: '#/components/parameters/RunAgent'}
+        - {$ref: '#/components/parameters/RunSession'}
+        - {$ref: '#/components/parameters/RunStatus'}
+        - {$ref: '#/components/parameters/RunStalled'}
+        - {$ref: '#/components/parameters/RunLabel'}
+        - {$ref: '#/components/parameters/RunVersion'}
+        - {$ref: '#/components/parameters/RunUser'}
+        - {$ref: '#/components/parameters/RunSince'}
+        - {$ref: '#/components/parameters/RunUntil'}
+        - {$ref: '#/components/parameters/RunWords'}
+        - {name: after, in: query, schema: {type: string}, description: The `next` of the previous page.}
+        - {name: limit, in: query, schema: {type: integer, minimum: 1, maximum: 100}}
+      responses:
+        '200':
+          description: OK
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [cases, skipped, next]
+                properties:
+                  cases: {type: array, items: {$ref: '#/components/schemas/Case'}}
+                  skipped:
+                    type: array
+                    items: {type: object, required: [run, reason], properties: {run: {type: string}, reason: {type: string}}}
+                  next: {type: [string, 'null']}
+        default: *error
+    post:
+      operationId: readCases
+      tags: [Runs]
+      summary: 'Check a file of cases in JSON Lines, YAML or CSV, and return them. Nothing is stored.'
+      parameters: [{name: name, in: query, schema: {type: string}, description: The file's name.}]
+      requestBody: {required: true, content: {application/octet-stream: {}}}
+      responses:
+        '200':
+          description: OK
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [cases]
+                properties: {cases: {type: array, items: {$ref: '#/components/schemas/Case'}}}
+        default: *error
   /v1/runs/cancel:
     post:
       operationId: cancelRuns
@@ -3056,6 +3138,13 @@ components:
       properties:
         {kind: {type: string}, name: {type: string}, path: {type: string}, version: {type: integer}, origin: {type: string},
          change: {type: string}, source: {type: string}, key: {type: string}, warnings: {$ref: '#/components/schemas/Names'}}
+    Case:
+      type: object
+      required: [input]
+      additionalProperties: false
+      properties:
+        {name: {}, input: {}, context: {type: object}, history: {type: array}, files: {type: array}, expect: {type: object},
+         recorded: {type: array, items: {type: object}}, source: {}, note: {}}
     DraftProblems:
       type: array
       items:

@@ -36,6 +36,7 @@ TABLE = {
     READ: """
         GET /openapi.json
         GET /v1/usage
+        GET,POST /v1/cases
         GET /v1/sessions
         GET /v1/agents
         GET /v1/agents/{name}
@@ -90,6 +91,7 @@ TABLE = {
     """,
     INVOKE: """
         POST /v1/agents/{name}/run
+        POST /v1/agents/{name}/evaluate
         DELETE /v1/agents/{name}/sessions/{session}
         DELETE /v1/runs/{id}
         POST /v1/runs/{id}/cancel

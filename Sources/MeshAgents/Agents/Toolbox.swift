@@ -86,6 +86,7 @@ struct Toolbox: Sendable {
             let input = arguments.object?.count == 1 ? arguments["query"] ?? arguments : arguments
             let variables = try run.variables.merging(Self.context(transform, of: arguments)) { $1 }
             return try await run.call(name, input, variables: variables, timeout: tool.timeout, key: key).text
+        case .remote where run.replays(tool: tool.name): return try await step { _ in "" }
         case .remote(let agent):
             return try await agent.call(tool, arguments, key: key, in: run, using: self.environment.http)
         case .mcp: throw AgentError(.unknownTool, "\(tool.name) is an MCP server, not one of its tools")

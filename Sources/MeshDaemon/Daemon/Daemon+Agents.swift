@@ -37,6 +37,7 @@ extension Daemon {
             FlowSpec.kind: { Agent(try FlowSpec(compiled: $0), tools: tools) },
             FlowSpec.workflowKind: { Agent(try FlowSpec(compiled: $0), tools: tools) },
             WorkerRegistry.kind: { try WorkerRegistry.agent(from: $0) },
+            Agent.caseKind: { try Agent(evaluating: $0) },
         ])
         // During an upgrade, each run that waits for a worker takes room.
         let hub = WorkerHub(

@@ -45,8 +45,10 @@ package enum Trial {
 extension RunRecord {
     var isTrial: Bool { self.tags?.labels?[Trial.label] != nil }
 
-    /// Its children have the label too, but applied definitions.
-    var isDraft: Bool { self.parent == nil && self.tags?.labels?[Trial.label] == Trial.draft }
+    /// Its children have the label too, but applied definitions. The run of a case calls the draft as its child.
+    var isDraft: Bool {
+        self.tags?.labels?[Trial.label] == Trial.draft && self.parent?.run == self.tags?.evaluation?.run
+    }
 }
 
 extension RunContext {

@@ -12,7 +12,8 @@ extension Attempt: RunHost {
     func step<Value: Codable & Sendable>(_ step: StepIdentity, once: Bool, _ body: (RunStep) async throws -> Value)
         async throws -> RunContext.Recorded<Value>
     {
-        try Self.recorded(
+        if let end = try await self.standIn(for: StepStart(step), input: step.input) { return try Self.recorded(end) }
+        return try Self.recorded(
             try await self.execute(StepStart(step), mode: once ? .once : .plain) {
                 if let input = step.input { StepActivity.current?.note(input: input) }
                 return JSONValue(encoding: try await body($0))
@@ -24,11 +25,13 @@ extension Attempt: RunHost {
     func call(_ child: ChildCall, as step: StepIdentity) async throws -> JSONValue {
         var start = StepStart(step)
         if self.state.withLock({ $0.hidesChildren }) { start.isHidden = true }
+        if let end = try await self.standIn(for: start, input: child.input) { return try Self.recorded(end).value }
         let end = try await self.wait(start) {
             var request = try self.service.engine.service(forOwnerOf: self.record).request(
                 for: RunStart(
                     agent: child.agent, input: child.input, variables: child.variables, session: child.session))
             request.inherit(self.record.tags)
+            self.passEvaluation(to: &request, at: start)
             request.parent = try self.parent(of: request, step: start.key)
             request.budget = child.budget
             request.attachments = self.attachments(forChildWith: child.input)
@@ -39,6 +42,7 @@ extension Attempt: RunHost {
     }
 
     func sleep(for duration: Duration, as step: StepIdentity) async throws {
+        if try await self.standIn(for: StepStart(step)) != nil { return }
         let end = try await self.wait(StepStart(step)) { .sleep(milliseconds: duration.timerMilliseconds) }
         _ = try Self.recorded(end) as RunContext.Recorded<JSONValue>
     }
@@ -48,6 +52,9 @@ extension Attempt: RunHost {
     {
         let approvers = approvers == Approvers() ? nil : approvers
         let prompt = Secrets.redactor.redact(prompt)
+        if let end = try await self.standIn(for: StepStart(step), input: schema, prompt: prompt) {
+            return try Self.recorded(end).value
+        }
         let end = try await self.wait(StepStart(step), prompt: prompt) {
             guard !self.service.settings.isEphemeral else {
                 throw AgentError(
@@ -84,7 +91,8 @@ extension Attempt: RunHost {
     }
 
     private func signal(_ name: String, timeout: Duration?, as step: StepIdentity) async throws -> StepEnd {
-        try await self.wait(StepStart(step)) {
+        if let end = try await self.standIn(for: StepStart(step)) { return end }
+        return try await self.wait(StepStart(step)) {
             guard !self.service.settings.isEphemeral else {
                 throw AgentError(.notDurable, "an ephemeral run cannot wait for a signal", hint: "make a durable call")
             }

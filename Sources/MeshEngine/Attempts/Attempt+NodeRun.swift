@@ -4,13 +4,14 @@ public import MeshModels
 internal import Synchronization
 
 extension Attempt: NodeRun {
-    var isChild: Bool { self.record.parent != nil }
+    var isChild: Bool { self.record.parent != nil && !self.isEvaluated }
     var owner: String? { self.record.owner }
     var remembered: RawJSON { RawJSON(encoding: self.state.withLock { $0.exchange.messages }) }
 
     private var sessionPath: ActorPath? { self.session == nil ? nil : self.record.open?.gates.first?.actor }
 
     func conversation(lastExchanges count: Int) async throws -> RawJSON {
+        if let history = try await self.caseHistory(lastExchanges: count) { return history }
         guard let path = self.sessionPath, let end = self.record.open?.history else { return RawJSON(.array([])) }
         // Not a step: these entries cannot change while the run holds the session. A canceled run still replays them.
         let first = max(0, end - count)

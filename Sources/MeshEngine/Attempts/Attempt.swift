@@ -97,6 +97,8 @@ final class Attempt: Sendable {
         /// The latest step that had text, and the latest one that was canceled with text.
         var lastText: StepEnd?
         var partialText: StepEnd?
+        /// Of the case that the run is evaluated with.
+        var recording: Recording?
 
         var busy: Int { self.busyKeys.count }
 

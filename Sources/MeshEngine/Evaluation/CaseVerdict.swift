@@ -41,7 +41,6 @@ extension Recording {
         var recording = self
         let others = calls.entries.filter { entry in
             guard counts(entry.call), recording.takeSame(as: entry.call) == nil else { return false }
-            // The loser of a race was not recorded.
             return entry.hasEnded && recording.repeated(by: entry.call).map { $0.step != nil } ?? true
         }
         let differences = others.map { entry in
@@ -56,7 +55,7 @@ extension Recording {
                     + (old == nil ? (now ?? "") + again : (now ?? " with other arguments") + before))
         }
         return differences
-            + recording.rest.filter { counts($0) && $0.step != nil }.map { old in
+            + recording.rest.filter { counts($0) && $0.step != nil && $0.error != .canceled }.map { old in
                 let arguments = old.arguments.map { " with \(Expectations.quoted($0))" } ?? ""
                 return CaseVerdict.Difference(
                     kind: .missing, tool: old.name, recorded: old.arguments,

@@ -57,7 +57,7 @@ extension RunHistory {
             end = self.orderedSteps.last { $0.start.kind == "a2a" && $0.start.isInside(step.start) }?.end ?? end
         }
         let value = end?.result?.value ?? .null
-        if var error = end?.error {
+        if var error = end == nil ? .canceled : end?.error {
             error.details = error.details?.object.map { details in
                 .object(details.filter { !["traceback", "node", "worker"].contains($0.key) })
             }
@@ -96,7 +96,7 @@ package struct RunCalls: Sendable {
         package var call: RecordedCall
         package var run: String
         package var key: String
-        /// A canceled call has no outcome to record.
+        /// False if it was canceled.
         package var hasEnded: Bool
     }
 

@@ -150,6 +150,9 @@ extension AgentService {
     /// With the agent's current definition, which may have the fix.
     private func request(toRetry history: RunHistory) async throws -> RunRequest {
         let record = history.record
+        guard !history.isEvaluation else {
+            throw MeshError(.conflict, "run \(history.id) belongs to an evaluation", hint: "evaluate its case again")
+        }
         guard !record.isDraft else {
             throw MeshError(
                 .conflict, "run \(history.id) is of a draft, and a retry would use the applied definition",

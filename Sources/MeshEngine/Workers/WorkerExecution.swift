@@ -72,7 +72,7 @@ final class WorkerExecution: Sendable {
         if let next = finish.next { try self.attempt.continueAsNew(with: next.input ?? .null) }
         let streamed = self.contract.streaming ? ChunkText.output(body?.text ?? "", values: self.streamsValues) : .null
         let output = finish.next == nil ? finish.output ?? streamed : .null
-        let files = try await self.attempt.prepareFiles(finish.files ?? [:])
+        let files = try await self.attempt.prepareFiles(self.attempt.evaluation == nil ? finish.files ?? [:] : [:])
         self.attempt.change { $0.files = files }
         if finish.next == nil { self.run.remember(ChatMessage(.assistant, output.text)) }
         return output
@@ -234,6 +234,7 @@ final class WorkerExecution: Sendable {
         if frame.parks == true { self.attempt.change { $0.parkingKeys.insert(key) } }
         let (frames, continuation) = AsyncStream.makeStream(of: StepFrame.self)
         self.spawn(key, frames: continuation) { [start] in
+            if let end = try await self.attempt.standIn(for: start) { return NodeFrame.Answer(end) }
             var outcome: StepEnd?
             let end = try await self.attempt.execute(start, mode: frame.once == true ? .once : .lazy) { step in
                 var order = NodeFrame.Execute(

@@ -30,6 +30,8 @@ enum NamespacedRoutes {
         GET /v1/agents/{name}/chain
         GET /v1/agents/{name}/graph
         POST /v1/agents/{name}/run
+        POST /v1/agents/{name}/evaluate
+        GET,POST /v1/cases
         GET,DELETE /v1/agents/{name}/sessions/{session}
         GET /v1/ws/agent/{name}
         GET /v1/runs

@@ -10,6 +10,7 @@ struct RunsCommand: AsyncParsableCommand {
         subcommands: [
             RunsListCommand.self, RunsShowCommand.self, RunsWatchCommand.self, RunsCancelCommand.self,
             RunsResumeCommand.self, RunsSignalCommand.self, RunsRetryCommand.self, RunsDeleteCommand.self,
+            RunsCasesCommand.self,
         ], defaultSubcommand: RunsListCommand.self)
 }
 

@@ -18,7 +18,7 @@ class Suite {
   static #all = new Map();
 
   static of(agent, caller) {
-    const key = `cases:${JSON.stringify([caller?.namespace, caller?.name, agent])}`;
+    const key = `cases:${JSON.stringify([caller?.id, agent])}`;
     if (!Suite.#all.has(key)) Suite.#all.set(key, new Suite(agent, key));
     return Suite.#all.get(key).#read();
   }
@@ -272,8 +272,8 @@ function optionsView(suite, agents, signal, report) {
   }
 
   fill();
-  api(withQuery("/v1/versions", { agent: suite.agent }), { signal }).then(({ versions }) => {
-    for (const { agent, version } of versions.filter((each) => each.given && each.workers)) {
+  api("/v1/versions", { signal }).then(({ versions }) => {
+    for (const { agent, version } of versions.filter((each) => each.agent === suite.agent && each.given && each.workers)) {
       choices.set(`${agent}@${version}`, { title: `${agent}@${version}`, agent, version });
     }
     fill();

@@ -1,0 +1,172 @@
+internal import FoundationEssentials
+internal import Glibc
+internal import MeshAPI
+internal import MeshAgents
+internal import MeshClient
+internal import MeshCore
+internal import MeshSupport
+internal import Synchronization
+
+/// Set by the handler of SIGINT and SIGTERM.
+private let isInterrupted = Atomic(false)
+
+/// Has the node evaluate each case with each subject, a few at a time.
+struct EvalRunner: Sendable {
+    /// The node ends a case at its timeout. This allows for an election, and for the cancel of the agent's run.
+    private static let grace = Duration.seconds(90)
+    private static let mistakesMax = 20
+    private static let startTriesMax = 10
+
+    let client: RunClient
+    let subjects: [EvalSubject]
+    let cases: [CaseFile.Case]
+    let options: [String: JSONValue]
+    let timeout: Duration
+
+    /// Throws what the node would refuse, before any case runs.
+    func check(file: String) async throws {
+        var mistakes: [(line: Int, text: String)] = []
+        for test in self.cases where mistakes.count < Self.mistakesMax {
+            for subject in self.subjects {
+                do { _ = try await self.post(test, to: subject, key: nil) } catch let failure as CommandFailure
+                    where failure.code == .invalidArgument || failure.code == .tooLarge
+                {
+                    let text = failure.message + (failure.hint.isEmpty ? "" : "; \(failure.hint)")
+                    if mistakes.last?.text != text { mistakes.append((test.line, text)) }
+                }
+            }
+        }
+        guard !mistakes.isEmpty else { return }
+        let lines = mistakes.map { "\(file): line \($0.line): \($0.text)" }
+        throw CommandFailure(lines.joined(separator: "\n  "), status: .usage)
+    }
+
+    /// The results by case and subject, of which some are nil if the evaluation had to stop, and the reason for that.
+    func run(parallel: Int) async -> (results: [[EvalResult?]], stop: CommandFailure?) {
+        for number in [SIGINT, SIGTERM] {
+            Glibc.signal(number) { number in
+                isInterrupted.store(true, ordering: .relaxed)
+                Glibc.signal(number, SIG_DFL)
+            }
+        }
+        var results = self.cases.map { _ in [EvalResult?](repeating: nil, count: self.subjects.count) }
+        var waiting = self.cases.indices.flatMap { row in self.subjects.indices.map { (row, $0) } }[...]
+        var (progress, stop) = (ProgressBar(total: waiting.count), CommandFailure?.none)
+        defer { progress.clear() }
+        await withTaskGroup(of: (row: Int, column: Int, outcome: Result<EvalResult?, CommandFailure>).self) { group in
+            var open = 0
+            while true {
+                while open < parallel, !isInterrupted.load(ordering: .relaxed), let (row, column) = waiting.popFirst() {
+                    open += 1
+                    group.addTask {
+                        (row, column, await self.outcome(of: self.cases[row], with: self.subjects[column]))
+                    }
+                }
+                progress.draw()
+                guard let (row, column, outcome) = await group.next() else { return }
+                open -= 1
+                switch outcome {
+                case .success(let result):
+                    results[row][column] = result
+                    if let result { progress.count(isFailure: !result.passed && column == 0) }
+                case .failure(let failure):
+                    // The other runs are canceled as for Ctrl-C.
+                    stop = stop ?? failure
+                    isInterrupted.store(true, ordering: .relaxed)
+                }
+            }
+        }
+        let wasInterrupted = isInterrupted.load(ordering: .relaxed)
+        return (results, stop ?? (wasInterrupted ? CommandFailure("interrupted; the open runs were canceled") : nil))
+    }
+
+    private func outcome(of test: CaseFile.Case, with subject: EvalSubject) async -> Result<EvalResult?, CommandFailure>
+    {
+        let since = ContinuousClock.now
+        do {
+            guard let id = try await self.start(test, with: subject) else { return .success(nil) }
+            let run = try await self.end(of: id)
+            if run.status == .canceled, isInterrupted.load(ordering: .relaxed) { return .success(nil) }
+            return .success(EvalResult(run, seconds: (.now - since) / .seconds(1)))
+        } catch { return .failure(error as? CommandFailure ?? CommandFailure(plainText(of: error))) }
+    }
+
+    /// Waits while the node asks for that. Nil if the command was interrupted meanwhile.
+    private func start(_ test: CaseFile.Case, with subject: EvalSubject) async throws -> String? {
+        let key = UUID().uuidString
+        var tries = 1
+        while !isInterrupted.load(ordering: .relaxed) {
+            do {
+                return try JSON.decode(RunView.self, from: try await self.post(test, to: subject, key: key)).id
+            } catch let
+                failure as CommandFailure
+            {
+                let pause = failure.retryAfter ?? (failure.isLost || failure.code == .unavailable ? .seconds(1) : nil)
+                guard let pause, pause <= .seconds(60), tries < Self.startTriesMax else { throw failure }
+                tries += 1
+                try await Self.sleep(until: .now + pause)
+            }
+        }
+        return nil
+    }
+
+    private func end(of id: String) async throws -> RunView {
+        let canceler = Task {
+            try await Self.sleep(until: .now + self.timeout + Self.grace)
+            _ = try await self.client.cancel(id)
+        }
+        defer { canceler.cancel() }
+        let overdue = CommandFailure(
+            "run \(id) has not ended in time", hint: "see 'meshnode runs show \(id)'", status: .timedOut)
+        return try await withTimeout(self.timeout + Self.grace * 2, throwing: overdue) {
+            try await self.client.follow(id) { _, _, _ in }
+        }
+    }
+
+    /// Returns early if the command is interrupted.
+    private static func sleep(until deadline: ContinuousClock.Instant) async throws {
+        while .now < deadline, !isInterrupted.load(ordering: .relaxed) { try await Task.sleep(for: .milliseconds(50)) }
+    }
+
+    /// Without a key, the node only checks the case.
+    private func post(_ test: CaseFile.Case, to subject: EvalSubject, key: String?) async throws -> [UInt8] {
+        var body = self.options.merging(subject.fields) { $1 }
+        (body["case"], body["dry_run"]) = (test.json, .bool(key == nil))
+        let headers = [("Content-Type", "application/json")] + (key.map { [("Idempotency-Key", $0)] } ?? [])
+        return try await self.client.ask {
+            try await $0.request(
+                "POST", "/v1/agents/\(percentEncoded(subject.agent))/evaluate", headers: headers,
+                body: JSON.encode(body), timeout: .seconds(45)
+            ).body
+        }
+    }
+}
+
+/// One line on standard error, if that is a terminal.
+private struct ProgressBar {
+    private static let width = 24
+    private static let isShown = isatty(STDERR_FILENO) == 1 && ProcessInfo.processInfo.environment["TERM"] != "dumb"
+
+    private let total: Int
+    private var (done, failed) = (0, 0)
+
+    init(total: Int) { self.total = total }
+
+    mutating func count(isFailure: Bool) {
+        (self.done, self.failed) = (self.done + 1, self.failed + (isFailure ? 1 : 0))
+    }
+
+    func draw() {
+        let filled = Self.width * self.done / self.total
+        let bar = String(repeating: "#", count: filled) + String(repeating: "-", count: Self.width - filled)
+        self.show("[\(bar)] \(self.done)/\(self.total)" + (self.failed > 0 ? ", \(self.failed) failed" : ""))
+    }
+
+    func clear() { self.show("") }
+
+    private func show(_ text: String) {
+        guard Self.isShown else { return }
+        let bytes = Array("\r\u{1B}[K\(text)".utf8)
+        _ = unsafe bytes.withUnsafeBytes { unsafe write(STDERR_FILENO, $0.baseAddress, $0.count) }
+    }
+}

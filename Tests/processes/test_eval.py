@@ -1,0 +1,368 @@
+"""`meshnode eval` and `meshnode runs cases`, with scripted models and tools."""
+
+import csv
+import io
+import json
+import os
+import pty
+import signal
+import subprocess
+from xml.etree import ElementTree
+
+from access_support import AccessCase
+from agent_support import NUMBERS, agent_tool, webhook_tool
+from scripted import TOKENS_IN, TOKENS_OUT, Call, echo
+from sdk_support import start_worker
+from support import PATIENCE, wait_until
+
+WORKER = """
+import os
+from meshnode import AgentMesh, Context
+
+mesh, VERSION = AgentMesh(), os.path.basename(__file__)[-4]
+
+def effect(name: str) -> str:
+    with open("effects", "a") as file:
+        print(name, file=file)
+    return name
+
+def lookup(order: int) -> str:
+    '''Looks up an order.'''
+    return effect(f"order {order} has shipped")
+
+@mesh.agent(version=VERSION)
+async def notify(text: str) -> str:
+    return effect("notified")
+
+@mesh.agent(version=VERSION)
+async def checkout(order: int, ctx: Context) -> dict:
+    await ctx.step("reserve", effect, str(await ctx.uuid()))
+    receipt = await ctx.step("charge", effect, f"charge {order * int(VERSION)}")
+    return {"receipt": receipt, "notice": await ctx.call("notify", "hi")}
+
+@mesh.agent(version=VERSION)
+async def clerk(text: str, ctx: Context) -> str:
+    return await ctx.chat("clerk_model", text, tools=[lookup])
+"""
+
+
+def calling(*calls):
+    """A model that makes these calls, and then repeats their results."""
+    return lambda request: ["re: ", " ".join(request.contents("tool"))] if request.contents("tool") else list(calls)
+
+
+class EvalCase(AccessCase):
+    def save(self, content, suffix=".jsonl"):
+        if isinstance(content, list):
+            content = "".join(json.dumps(each) + "\n" for each in content)
+        path = self.mesh.folder / f"file{next(NUMBERS)}{suffix}"
+        path.write_bytes(content if isinstance(content, bytes) else content.encode())
+        return path
+
+    def report(self, agent, cases, *flags, status=0):
+        result = self.node.command("eval", agent, self.save(cases), "-o", "json", *flags)
+        self.assertEqual(result.returncode, status, result.stdout + result.stderr)
+        return json.loads(result.stdout)
+
+    def failures(self, agent, cases, *flags, status=1):
+        return [each["results"][0]["failures"] for each in self.report(agent, cases, *flags, status=status)["cases"]]
+
+    def cases(self, *arguments):
+        return list(map(json.loads, self.succeed(self.node.command("runs", "cases", *arguments)).stdout.splitlines()))
+
+    def flow(self, body):
+        name = f"flow{next(NUMBERS)}"
+        self.apply_as(None, "Flow", name, {"flow": body})
+        return name
+
+
+class Evaluation(EvalCase):
+    def test_each_expectation_passes_and_fails_with_its_reason(self):
+        flow = self.flow({"map": "input"})
+        schema = {"type": "object", "required": ["id"]}
+        table = [
+            ("has shipped", {"contains": ["has", "shipped"], "matches": r"(?i)^HAS \w+$", "tools": []}, []),
+            (" 42\n", {"equals": "42"}, []),
+            ('{"id": 1}', {"equals": {"id": 1.0}, "schema": schema}, []),
+            ("a", {"contains": "b", "equals": "c"}, ['the output lacks "b"', 'the output is not "c"']),
+            (
+                "a",
+                {"matches": "^b", "tools": "x"},
+                ['the output does not match "^b"', "x was not called; it called none"],
+            ),
+        ]
+        cases = [{"input": text, "expect": expect} for text, expect, _ in table]
+        *found, (broken,) = self.failures(flow, [*cases, {"input": {}, "expect": {"schema": schema}}])
+        self.assertEqual(found, [reasons for *_, reasons in table])
+        self.assertRegex(broken, "breaks the schema.*id")
+        self.assertEqual(self.failures(self.flow({"fail": "no luck"}), [{"input": 1}]), [["the run failed: no luck"]])
+
+    def test_cases_run_in_parallel_with_their_tools_and_their_cost(self):
+        gate, hook = self.gate(), self.webhook(["shipped"])
+
+        def reply(request):
+            if len(model.requests) >= 3:
+                gate.set()
+            return [gate, *calling(Call("lookup", {"order": 7}))(request)]
+
+        model = self.model(reply)
+        agent = self.agent(model, primary={"price": {"input": 1000, "output": 2000}}, tools=[webhook_tool(hook)])
+        file = self.save([{"input": "Where?", "expect": {"contains": "shipped", "tools": ["lookup"]}}] * 3)
+        text = self.succeed(self.node.command("eval", agent, file, "--label", "batch=may")).stdout
+        self.assertRegex(text, r"CASE +RESULT +TIME +TOKENS +COST +RUN\nWhere\? +pass .* 36 +0.0500 ")
+        self.assertIn(f"3 of 3 cases passed, {6 * (TOKENS_IN + TOKENS_OUT)} tokens, cost 0.1500", text)
+        self.assertEqual((len(hook.requests), [each.hung_up for each in model.requests]), (3, [None] * 6))
+        run, *_ = self.runs("label=batch=may", 6)
+        self.assertIn(
+            "evaluation", self.request("POST", f"/v1/runs/{run}/retry", {"from": "x"}, status=409)["error"]["message"]
+        )
+
+    def test_a_judge_decides_and_an_identical_reference_needs_none(self):
+        def verdict(request):
+            is_polite = "please" in json.loads(request.contents("user")[0])["answer"]
+            return ["```json\n", json.dumps({"reason": "It is rude.", "pass": is_polite}), "\n```"]
+
+        flow, model = self.flow({"map": "input"}), self.model(verdict)
+        cases = [{"input": text, "expect": {"judge": "It is polite."}} for text in ("please", "now")]
+        cases += [{"input": text, "expect": {"similar": "go"}} for text in ("go", "go, please")]
+        self.refuse(self.node.command("eval", flow, self.save(cases)), 2, "line 1", "--judge")
+        found = self.failures(flow, cases, "--judge", self.agent(model))
+        self.assertEqual(found, [[], ['the judge rejects "It is polite.": It is rude.'], [], []])
+        self.assertEqual(len(model.requests), 3)
+        ((reason,),) = self.failures(flow, cases[:1], "--judge", self.agent(self.model(["Hmm."])))
+        self.assertIn('no verdict, but "Hmm."', reason)
+
+    def test_a_saved_run_repeats_no_effect_at_any_depth_and_asks_nobody(self):
+        hook, marker = self.webhook(["paid"]), self.mesh.folder / "marker"
+        remote = self.model(["far"])
+        tools = [
+            webhook_tool(hook, "pay", requires_approval=True),
+            {"name": "mark", "type": "exec", "description": "Marks.", "command": ["tee", "-a", str(marker)]},
+            {"name": "remote", "type": "a2a", "url": f"{self.url}/a2a/{self.agent(remote)}"}
+            | {"api_key_file": str(self.node.data / "admin.token")},
+        ]
+        calls = Call("pay", {"order": 7}), Call("mark", {}), Call("remote", {"query": "go"})
+        child = self.agent(self.model(calling(*calls)), tools=tools)
+        parent = self.agent(self.model(calling(Call("delegate", {"query": "Pay."}))), tools=[agent_tool(child)])
+        side = self.model(["aside"])
+        flow = self.flow([{"divert_to": {"agent": self.agent(side)}}, {"agent": parent}])
+        run = self.ask(flow, status="input_required")
+        self.request("POST", f"/v1/runs/{run['id']}/resume", {"input": True})
+        output = self.wait_run(run["id"])["output"]
+        side.wait_requests(1)
+        marker.unlink()
+
+        (case,) = self.cases(run["id"][:8])
+        recorded = {each["tool"]: (each["arguments"], each["result"]) for each in case["recorded"] if "tool" in each}
+        self.assertEqual((recorded["pay"], recorded["remote"]), (({"order": 7}, "paid"), ({"query": "go"}, "far")))
+        case["expect"]["tools"] = ["delegate", "pay", "mark", "remote"]
+        (result,) = self.report(flow, [case])["cases"][0]["results"]
+        self.assertEqual((result["output"], result["differences"]), (output, []))
+        self.assertEqual([len(each.requests) for each in (hook, remote, side)] + [marker.exists()], [1, 1, 1, False])
+
+    def test_an_approval_is_granted_only_if_its_tool_does_not_execute(self):
+        hook = self.webhook(["paid"])
+        agent = self.agent(
+            self.model(calling(Call("pay", {"order": 7}))), tools=[webhook_tool(hook, "pay", requires_approval=True)]
+        )
+        written = {"input": "Pay.", "expect": {"contains": "done"}, "recorded": [{"tool": "pay", "result": "done"}]}
+        passed, (asked,) = self.failures(agent, [written, {"input": "Pay."}])
+        self.assertEqual(passed, [])
+        self.assertIn('nobody answers the question "Approve the call of pay', asked)
+        for flags in (["--live"], ["--live-tool", "pay"]):
+            self.assertIn("nobody answers", self.failures(agent, [written], *flags)[0][0])
+        self.assertEqual(hook.requests, [])
+
+    def test_a_file_is_compared_with_the_applied_agent_and_its_other_calls_are_named(self):
+        hook = self.webhook(["shipped"])
+        tools = [webhook_tool(hook, name) for name in ("lookup", "refund", "log")]
+        agent = self.agent(self.model(calling(Call("lookup", {"order": 7}), Call("log", {"order": 7}))), tools=tools)
+        (case,) = self.cases(self.ask(agent)["id"])
+        case["expect"] = {"contains": "shipped"}
+        changed = self.model(calling(Call("lookup", {"order": 8}), Call("refund", {"order": 7})))
+        draft = self.save(self.definition(agent, changed, tools=tools), ".yaml")
+
+        new, old = self.report(draft, [case], "--against", agent, status=1)["cases"][0]["results"]
+        self.assertEqual((old["passed"], new["differences"][0]["step"]), (True, "model#0/0"))
+        self.assertEqual(
+            sorted(new["failures"]),
+            [
+                'lookup was called with {"order":8} instead of {"order":7}',
+                'refund was called with {"order":7}, which was not recorded',
+                'the recorded call of log with {"order":7} was not made',
+            ],
+        )
+        self.assertEqual(self.failures(draft, [case], "--allow-changed-calls", status=0), [[]])
+        text = self.succeed(self.node.command("eval", agent, self.save([case]), "--against", draft)).stdout
+        self.assertRegex(text, r"hello +pass +FAIL +fixed")
+        self.assertEqual(len(hook.requests), 2)
+        self.report(agent, [case], "--live-tool", "log")
+        self.assertEqual([each.path for each in hook.requests[2:]], ["/log"])
+        invalid = self.save("apiVersion: meshnode/v1\nkind: Agent\nmetadata: {name: x}\nspec: {modle: 1}\n", ".yaml")
+        self.refuse(self.node.command("eval", invalid, self.save([case])), 2, "line 4", "modle")
+
+    def test_a_case_has_its_conversation_and_files_and_leaves_no_trace_in_memory(self):
+        model = self.model(echo)
+        agent = self.agent(model, memory={"episodic": {"scope": "agent"}})
+        self.ask(agent, "one", session="ann")
+        self.ask(agent, "two", session="ann", context={"tier": "gold"}, files=[{"name": "a.txt", "data": "dGVh"}])
+        self.runs(f"agent={agent}&status=completed", 2)
+        second, first = self.cases("--agent", agent)
+        self.assertEqual((second["context"], "history" in first), ({"tier": "gold"}, False))
+        self.report(agent, [second])
+        original, repeated = (
+            [m for m in each.body["messages"] if m["role"] != "system"] for each in model.requests[1:]
+        )
+        self.assertEqual((repeated, len(repeated)), (original, 3))
+        self.assertEqual(len(self.conversation(agent, "ann")), 4)
+        self.assertEqual(len(self.get(f"/v1/memory/{agent}/episodic")["episodes"]), 2)
+        self.assertEqual(len(self.cases("--agent", agent)), 2)
+
+    def test_a_case_has_no_more_than_its_caller_may_see(self):
+        tool = webhook_tool(self.webhook(["mail ann@example.com"]))
+        model, guardrails = self.model(calling(Call("lookup", {"order": 7}))), {"output": [{"type": "pii_detection"}]}
+        agent, owner = self.agent(model, tools=[tool], guardrails=guardrails), self.key()
+        run = self.run_as(owner, agent)["id"]
+        (case,) = self.fetch(owner, "GET", f"/v1/cases?run={run}").json["cases"]
+        self.assertRegex(case["recorded"][0]["result"], r"^mail [^@]+$")
+        self.fetch(self.key(), "GET", f"/v1/cases?run={run}", status=404)
+        path = f"/v1/agents/{agent}/evaluate"
+        self.fetch(owner, "POST", path, {"case": case}, 403)
+        self.fetch(owner, "POST", path, {"case": {"input": "x"}, "definition": self.definition(agent, model)}, 403)
+        started = self.fetch(owner, "POST", path, {"case": {"input": "x"}}, 202).json
+        self.assertTrue(self.wait_run(started["id"])["output"]["passed"])
+        silent = self.ask(self.agent(model, tools=[tool], record_steps=False))
+        self.refuse(self.node.command("runs", "cases", silent["id"]), 1, "recording of steps off")
+
+    def test_recorded_text_stays_text_in_xml_csv_and_the_terminal(self):
+        text = '=1+1;@A1 "<b>&]]>\x1b[2J\x00\nend'
+        junit, sheet = self.mesh.folder / "out/junit.xml", self.mesh.folder / "results.csv"
+        flow, cases = self.flow({"map": "input"}), [{"name": text, "input": text, "expect": {"equals": "<x>"}}]
+        result = self.node.command("eval", flow, self.save([*cases, {"input": "ok"}]), "--junit", junit, "--csv", sheet)
+        self.assertEqual((result.returncode, "\x1b" in result.stdout, result.stderr), (1, False, ""))
+        suite = ElementTree.parse(junit).find("testsuite")
+        self.assertEqual((suite.get("tests"), suite.get("failures")), ("2", "1"))
+        self.assertEqual(suite[0].get("name"), text.replace("\x1b", "\ufffd").replace("\x00", "\ufffd"))
+        self.assertEqual(suite[0].find("failure").text, 'the output is not "<x>"')
+        row, _ = csv.DictReader(io.StringIO(sheet.read_bytes().decode("utf-8-sig")))
+        self.assertEqual((row["result"], row["output"]), ("fail", "'=1+1;'@A1 \"<b>&]]>\x1b[2J\nend"))
+
+    def test_a_terminal_gets_a_progress_bar(self):
+        reader, terminal = pty.openpty()
+        self.addCleanup(os.close, reader)
+        self.addCleanup(os.close, terminal)
+        command = [self.mesh.binary, "eval", self.flow({"map": "input"}), self.save([{"input": 1}, {"input": 2}])]
+        environment = {**os.environ, "MESHNODE_DATA": str(self.node.data), "TERM": "xterm"}
+        subprocess.run(
+            command, stdout=subprocess.DEVNULL, stderr=terminal, env=environment, timeout=PATIENCE, check=True
+        )
+        self.assertIn(b"[############------------] 1/2", os.read(reader, 4096))
+
+    def test_a_timeout_fails_a_case_and_ctrl_c_cancels_the_open_runs(self):
+        ((reason,),) = self.failures(self.flow({"sleep": "1h"}), [{"input": 1}], "--timeout", "1s")
+        self.assertRegex(reason, "timeout|timed out|did not finish")
+        model = self.model([self.gate()])
+        agent = self.agent(model)
+        command = self.mesh.spawn("eval", agent, self.save([{"input": 1}] * 5), "--parallel", "2", node=self.node)
+        model.wait_requests(2)
+        command.process.send_signal(signal.SIGINT)
+        self.assertEqual(command.process.wait(PATIENCE), 1)
+        self.assertIn("0 of 5 cases passed, 5 skipped", command.text())
+        self.runs(f"agent={agent}&status=canceled", 4)
+        self.assertEqual(len(model.requests), 2)
+
+    def test_the_steps_of_python_agents_are_replayed_and_their_versions_compared(self):
+        for version in (1, 2):
+            (self.mesh.folder / f"shop{version}.py").write_text(WORKER)
+        effects = self.mesh.folder / "effects"
+        self.agent(self.model(calling(Call("lookup", {"order": 7}), Call("lookup", {"order": 8}))), name="clerk_model")
+        start_worker(self.mesh, self.nodes, "shop1.py")
+        checkout, clerk = self.cases(self.ask("checkout", 5)["id"], self.ask("clerk")["id"])
+        self.assertEqual(checkout["expect"], {"equals": {"receipt": "charge 5", "notice": "notified"}})
+        self.assertEqual(clerk["recorded"][1]["arguments"], {"order": 8})
+        before = effects.read_text()
+        clerk["recorded"].reverse()
+        for entry in clerk["recorded"]:
+            del entry["step"]
+        clerk["expect"] = {"equals": clerk["expect"]["similar"], "tools": ["lookup"]}
+        self.report("clerk", [clerk])
+
+        start_worker(self.mesh, self.nodes, "shop2.py")
+        wait_until("version 2 is current", lambda: self.get("/v1/agents/checkout")["version"] == "2")
+        new, old = self.report("checkout@2", [checkout], "--against", "checkout@1", status=1)["cases"][0]["results"]
+        self.assertEqual((new["failures"], old["failures"]), (["charge was called with other arguments"], []))
+        self.assertEqual(effects.read_text(), before)
+        self.refuse(self.node.command("eval", "checkout@3", self.save([checkout])), 4, "attached are: 1, 2")
+        self.refuse(
+            self.node.command("eval", "checkout", self.save("input\n5\nfive\n", ".csv")), 2, "line 3", "contract"
+        )
+        self.assertEqual(effects.read_text(), before)
+
+    # Files
+
+    def read(self, content, name):
+        response = self.node.request(
+            "POST", f"/v1/cases?name={name}", content.encode() if isinstance(content, str) else content
+        )
+        self.assertEqual(response.status, 200, response.body)
+        return response.json["cases"]
+
+    def test_every_form_of_a_file_gives_the_same_cases(self):
+        cases = [
+            {"name": "Größe", "input": 'Say "€5";\nthen, stop', "expect": {"contains": "007", "tools": ["a", "b"]}},
+            {"name": "two", "input": {"order": 7}, "expect": {"contains": "ok"}},
+        ]
+        rows = [
+            [" Name ", "INPUT", "Expect Contains", "tools", "# owner"],
+            ["Größe", cases[0]["input"], "007", "a, b", "x"],
+        ]
+        rows += [[], [""] * 5, ["two", '{"order": 7}', "ok"]]
+
+        def sheet(delimiter, above=()):
+            text = io.StringIO()
+            csv.writer(text, delimiter=delimiter).writerows([*above, *rows])
+            return text.getvalue()
+
+        yaml = (
+            '- name: Größe\n  input: |-\n    Say "€5";\n    then, stop\n  expect: {contains: 007, tools: [a, b]}\n'
+            "- {name: two, input: {order: 7}, expect: {contains: ok}}\n"
+        )
+        lines = "\r\n\r\n".join(map(json.dumps, cases))
+        files = [
+            ("a.csv", sheet(",").encode("utf-8-sig")),
+            ("a.csv", sheet(";", above=[["Cases of May"], []]).encode("cp1252")),
+            ("a.txt", sheet("\t").encode("utf-16")),
+            ("a.csv", "sep=|\r\n" + sheet("|")),
+            ("a.yaml", yaml),
+            ("-", "cases:\n" + yaml),
+            ("a.jsonl", lines.encode("utf-8-sig")),
+            ("a.json", json.dumps(cases, indent=2)),
+        ]
+        for name, content in files:
+            with self.subTest(content):
+                self.assertEqual(self.read(content, name), cases)
+        self.assertEqual(self.read("input\nOne, two\n", "a.csv")[0]["input"], "One, two")
+
+    def test_mistakes_are_reported_with_their_lines_before_anything_runs(self):
+        model = self.model(echo)
+        agent, good = self.agent(model), '{"input": "a"}\n'
+        table = [
+            (".jsonl", good + '{"input": "a", "expect": {"contain": "x"}}', "line 2", "did you mean 'contains'"),
+            (".jsonl", good + '\n{"input": "a", "expect": {"matches": "("}}\n{oops', "line 3: 'matches'", "line 4"),
+            (".jsonl", good + '{"input": "a", "contains": "x"}\n{}', "inside 'expect'", "line 3: the case lacks"),
+            (".jsonl", "\n", "no cases"),
+            (".yaml", "- input: a\n  expect:\n    contains: a\n    schema: {type: text}\n", "line 4", "'schema'"),
+            (".yaml", "- input: a\n  expect:\n    contains:\n", "line 3", "no value"),
+            (".csv", "input;contains\n", "no cases"),
+            (".csv", "input,contians\na,b\n", "line 1", "did you mean 'contains'"),
+            (".csv", 'input,contains\n"a\nb",c\nd,e,f\n', "line 4", "cell 3"),
+            (".csv", 'input,contains\na,b\n"c,d\n', "line 3", "not closed"),
+            (".xlsx", "PK\x03\x04", "save the sheet as CSV"),
+        ]
+        for suffix, content, *parts in table:
+            with self.subTest(content):
+                self.refuse(self.node.command("eval", agent, self.save(content, suffix)), 2, *parts)
+        file = self.save(good)
+        self.refuse(self.node.command("eval", agent, file, "--csv", file), 2, "twice")
+        self.refuse(self.node.command("eval", "nobody", file), 4, "there is no agent")
+        self.assertEqual(model.requests, [])
