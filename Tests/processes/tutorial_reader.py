@@ -28,9 +28,9 @@ PATIENCE = 900 if IS_REAL else 120
 REPLIES = {
     "Hello!": "Hello! How can I help you today?",
     **{f"Where is order {order}?": ("order_status", order) for order in (7, 12)},
-    **{f"Please refund order {order}.": ("refund", order) for order in (7, 8, 12)},
+    **{f"Please refund order {order}.": ("refund", order) for order in (7, 8)},
     **{f"Order {order} was lost in the mail.": f"Sorry, order {order} was lost in the mail." for order in (7, 12)},
-    **{f"Order {order} is refunded.": f"Your order {order} is refunded." for order in (7, 8, 12)},
+    **{f"Order {order} is refunded.": f"Your order {order} is refunded." for order in (7, 8)},
 }
 VARYING = re.compile(r"(…|\b[0-9a-f]{12}\b|\b\d{4,}\b|\b[\d.]+m?s\b|\b(?:alpha|beta|gamma)\b)")
 # These only look, so a reader repeats them until the mesh has got there.
@@ -119,10 +119,11 @@ class Reader:
         assert is_right, f"wrong exit status, or the output lacks:\n{shown}"
 
     def read(self):
-        blocks = re.findall(r"(?ms)^```(\w*)\n(.*?)^```$", PAGE.read_text())
+        page = PAGE.read_text().replace(PAGE_MODEL, sys.argv[1] if IS_REAL else PAGE_MODEL)
+        blocks = re.findall(r"(?ms)^```(\w*)\n(.*?)^```$", page)
         for (kind, text), (next_kind, shown) in zip(blocks, [*blocks[1:], ("", "")], strict=True):
             if named := re.match(r"# (\S+)\n", text):
-                self.save(named[1], text.replace(PAGE_MODEL, sys.argv[1]) if IS_REAL else text)
+                self.save(named[1], text)
             elif kind == "diff":
                 self.edit(text)
             elif kind == "sh":
