@@ -120,7 +120,9 @@ class Improving(StudioCase):
         self.assertEqual(model.requests[-1].contents("system"), ["Answer in English."])
 
         self.button("Save as case").click()
-        # EVAL
+        self.button("Run cases").click()
+        expect(page.locator(".case .badge")).to_have_text(["Passed"])
+        self.assertEqual(len(model.requests), 3)
 
 
 class Listing(StudioCase):

@@ -102,6 +102,7 @@ export class StepViews {
   render(step, usage) {
     const { detail, error, forget } = this.#load(step);
     const tries = detail?.tries ?? [];
+    const showsTries = tries.length > 1 || Boolean(tries[0]?.model && tries[0].error);
     const fork = this.fork(step);
     const change = (action) => (choice) => {
       action(choice);
@@ -116,10 +117,10 @@ export class StepViews {
             .filter(Boolean).join(" · "))),
         h("div.row", tabs([[false, "Readable"], [true, "Raw"]], this.#isRaw, change((choice) => { this.#isRaw = choice; })),
           detail && h("button", { onclick: save }, "Download"), fork && h("button", { onclick: fork }, "Fork from here"))),
-      step.status === "failed" && !tries.at(-1)?.error && problem(step.error),
+      step.status === "failed" && !(showsTries && tries.at(-1).error) && problem(step.error),
       [...step.warnings ?? [], step.truncated && "The answer ended at the model's token limit"].filter(Boolean)
         .map((warning) => notice("warn", format.sentence(warning))),
-      (tries.length > 1 || tries[0]?.error) && section("Tries", tryList(tries)),
+      showsTries && section("Tries", tryList(tries)),
       error ? [problem(error), h("div.row", h("button", { onclick: change(forget) }, "Load again"))]
         : detail ? this.#values(step, detail) : loading(),
       detail?.sources?.length > 0 && section("Sources", sourceList(detail.sources)),

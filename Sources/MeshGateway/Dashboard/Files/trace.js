@@ -3,6 +3,8 @@
 import { hasEnded } from "./api.js";
 import * as format from "./format.js";
 
+const STATUS_OF_ERROR = new Map([["canceled", "canceled"], ["guardrail_warning", "warned"]]);
+
 export class Trace {
   /** Views of runs by id. */
   runs = new Map();
@@ -35,7 +37,7 @@ export class Trace {
   }
 
   #status(step, runEnded) {
-    if (step.error) return step.error.code === "canceled" ? "canceled" : "failed";
+    if (step.error) return STATUS_OF_ERROR.get(step.error.code) ?? "failed";
     if (step.ended) return "completed";
     if (runEnded) return "canceled";
     const isAsking = step.kind === "question" || this.steps(step.child).some((each) => each.status === "input_required");

@@ -30,7 +30,7 @@ const ICONS = {
 const TONES = {
   good: ["alive", "healthy", "ready", "completed"],
   busy: ["running", "starting", "joining"],
-  warn: ["suspect", "degraded", "input_required", "waiting", "draining", "undoing"],
+  warn: ["suspect", "degraded", "input_required", "waiting", "draining", "undoing", "warned"],
   bad: ["dead", "failed", "unplaceable", "unreachable", "stalled"],
 };
 
