@@ -42,7 +42,7 @@ const agentCard = (agent) => h("a.card.agent", { href: url`#/agents/${agent.name
   h("p.muted", agent.description || "No description."),
   h("div.row", workers(agent), [...agent.tools, ...labels(agent)].slice(0, 4).map(tag)));
 
-export function agentsPage({ signal }) {
+export function agentsPage({ caller, signal }) {
   const list = h("div.stack", loading());
   const [problems, report] = problemArea(list);
   const search = h("input", { type: "search", placeholder: "Search agents", "aria-label": "Search agents", oninput: render });
@@ -61,15 +61,18 @@ export function agentsPage({ signal }) {
     ({ agents } = await api("/v1/agents", { signal }));
     render();
   }, report);
-  return [heading("Agents", "YAML agents, flows and worker functions.", search), problems, list];
+  return [heading("Agents", "YAML agents, flows and worker functions.", search,
+    caller?.role === "admin" && h("a.button", { href: "#/builder?new=Agent" }, "New agent")), problems, list];
 }
 
-export function agentPage({ name, signal }) {
+export function agentPage({ name, caller, signal }) {
   const [top, flow, side, conversation] = [h("div.stack", loading()), h("div.stack"), h("div"), h("div")];
   const [problems, report] = problemArea(top);
   poll(signal, 5000, async () => {
     const agent = await api(url`/v1/agents/${name}`, { signal });
-    patch(top, heading(agent.name, agent.description, h("a.button", { href: url`#/runs?agent=${name}` }, "View runs")));
+    patch(top, heading(agent.name, agent.description,
+      caller?.role === "admin" && agent.kind !== "Function" && h("a.button", { href: url`#/builder/${name}` }, "Edit"),
+      h("a.button", { href: url`#/runs?agent=${name}` }, "View runs")));
     patch(side, contract(agent));
     const form = JSON.stringify([agent.invocable, agent.input_schema]);
     if (conversation.dataset.key !== form) {

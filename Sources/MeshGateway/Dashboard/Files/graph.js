@@ -1,4 +1,4 @@
-// Draws a flow's graph in columns, from left to right.
+// Draws a flow's graph in columns from left to right, or for a narrow place from top to bottom.
 
 import { absent, api, url } from "./api.js";
 import { h, svg } from "./dom.js";
@@ -7,11 +7,12 @@ import { stateName, tone } from "./widgets.js";
 
 const [HEIGHT, ROW, GAP, MARGIN, LETTER] = [34, 56, 26, 16, 7.3];
 const caption = (node) => format.clip(node.label, node.step ? 24 : 18);
+const widthOf = (node) => caption(node).length * LETTER + (node.step ? 38 : 22);
 const edgeCaption = (edge) => format.clip(edge.label, 14);
 
 /** Gives each node a column after those that lead to it, and a free row near them. Edges that go back are loops. */
 function layout({ nodes, edges }) {
-  const boxes = nodes.map((node) => ({ column: 0, width: caption(node).length * LETTER + (node.step ? 38 : 22) }));
+  const boxes = nodes.map((node) => ({ column: 0, width: widthOf(node) }));
   const columns = [];
   const isFree = (column, row) => !columns[column]?.rows.has(row);
   const take = (column, row) => (columns[column] ??= { rows: new Set(), width: 0, gap: GAP }).rows.add(row);
@@ -41,7 +42,10 @@ function layout({ nodes, edges }) {
   const top = MARGIN + HEIGHT / 2 + (edges.some((edge) => edge.to <= edge.from) ? 30 : 0);
   for (const box of boxes) Object.assign(box, { ...columns[box.column], y: top + box.row * ROW });
   const rows = Math.max(...columns.flatMap((column) => [...column.rows]));
-  return { boxes, columns, lanes: lanes.map((row) => top + row * ROW), width: x + MARGIN, height: top + rows * ROW + HEIGHT / 2 + MARGIN };
+  return {
+    boxes, columns, laneRows: lanes, lanes: lanes.map((row) => top + row * ROW),
+    width: x + MARGIN, height: top + rows * ROW + HEIGHT / 2 + MARGIN,
+  };
 }
 
 function arrow(edge, lane, { boxes, columns }, isTaken) {
@@ -91,6 +95,38 @@ export function drawGraph(graph, states = new Map()) {
     },
     graph.edges.map((edge, index) => arrow(edge, plan.lanes[index], plan, isTaken(edge))),
     graph.nodes.map((node, index) => vertex(node, plan.boxes[index], states.get(index)))));
+}
+
+/** The same plan with rows and columns exchanged. */
+export function drawGraphDownward(graph) {
+  const { boxes, laneRows } = layout(graph);
+  const [STEP, half] = [HEIGHT + 38, HEIGHT / 2];
+  const widths = graph.nodes.map(widthOf);
+  const tracks = Array.from({ length: Math.max(...laneRows, ...boxes.map((box) => box.row)) + 1 }, (_, row) =>
+    Math.max(70, ...widths.filter((_, index) => boxes[index].row === row)) + 20);
+  const left = MARGIN + (graph.edges.some((edge) => edge.to <= edge.from) ? 30 : 0);
+  const middle = (row) => tracks.slice(0, row).reduce((sum, width) => sum + width, left) + tracks[row] / 2;
+  const places = boxes.map(({ row, column }, index) =>
+    ({ center: middle(row), x: middle(row) - widths[index] / 2, y: MARGIN + half + column * STEP, width: widths[index] }));
+  const arrows = graph.edges.map((edge, index) => {
+    const [from, to] = [places[edge.from], places[edge.to]];
+    const part = (path, head, label) => svg("g.edge", svg("path", { d: path }), svg("path.head", { d: head }),
+      edge.label && svg("text", label, edgeCaption(edge)));
+    if (edge.to <= edge.from) {
+      return part(`M${from.x} ${from.y + 6}H${MARGIN + 8}q-8 0-8-8V${to.y + 8}q0-8 8-8H${to.x - 5}`, `M${to.x} ${to.y}l-7-4v8z`,
+        { x: MARGIN + 5, y: from.y - half - 12 });
+    }
+    const turn = (y, x1, x2) => `C${x1} ${y + 16} ${x2} ${y + 4} ${x2} ${y + 22}`;
+    const [start, end, isLong] = [from.y + half, to.y - half, to.y - from.y > STEP];
+    const lane = isLong ? middle(laneRows[index]) : to.center;
+    const rest = isLong ? `V${end - STEP + HEIGHT}${turn(end - STEP + HEIGHT, lane, to.center)}` : "";
+    return part(`M${from.center} ${start}${turn(start, from.center, lane)}${rest}V${end - 5}`, `M${to.center} ${end}l-4-7h8z`,
+      { x: lane + 8, y: start + 30 });
+  });
+  const [width, height] = [middle(tracks.length - 1) + tracks.at(-1) / 2 + MARGIN, Math.max(...places.map(({ y }) => y)) + half + MARGIN];
+  return h("div.scroll", { tabindex: 0, role: "group", "aria-label": "Graph of the flow" },
+    svg("svg.graph", { viewBox: `0 0 ${width} ${height}`, style: { maxWidth: `${width}px`, minWidth: `${width * 0.7}px` } },
+      arrows, graph.nodes.map((node, index) => vertex(node, places[index]))));
 }
 
 /** The graph of an agent's contract, or null if it is no flow. */
