@@ -1,11 +1,10 @@
 """The dashboard's builder in Chromium."""
 
-import json
-
 from agent_support import NUMBERS
 from browser_support import BrowserCase, expect
 from scripted import echo
 from sdk_support import sockets, spawn_python
+from support import ROOT, wait_until
 
 MARKUP = '<img src="x"><b>bold</b>'
 SECRET = "tok9Zq81xWv5Rk20pLm7"
@@ -101,7 +100,9 @@ class Builder(BrowserCase):
         self.check_layout("builder-yaml")
         with page.expect_download() as download:
             self.button("Download").click()
-        self.assertEqual((download.value.suggested_filename, download.value.path().read_text()), (f"{name}.yaml", wanted))
+        self.assertEqual(
+            (download.value.suggested_filename, download.value.path().read_text()), (f"{name}.yaml", wanted)
+        )
         self.button("Apply").click()
         expect(page.get_by_role("dialog")).to_contain_text("0.50")
         self.check_layout("builder-review")
@@ -215,8 +216,11 @@ class Builder(BrowserCase):
         expect(self.button("Download")).to_be_enabled()
         self.check_layout("builder-directory")
 
-        WORKER
-        self.visit("builder/shout")
+        command = "-m", "meshnode", "worker", f"{ROOT}/Tests/processes/operating_agents.py:drifting"
+        worker = spawn_python(self.mesh, *command, MESHNODE_NODE=sockets(self.nodes), STEP="first")
+        self.addCleanup(worker.process.terminate)
+        wait_until("the worker is attached", lambda: "serving" in worker.text())
+        self.visit("builder/drift")
         expect(self.page.get_by_text("is code that a worker runs")).to_be_visible()
 
         key = self.request("POST", "/v1/apikeys", {"name": "caller", "role": "invoker"}, status=201)["key"]

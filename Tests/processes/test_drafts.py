@@ -90,26 +90,54 @@ class Drafts(DraftCase):
         prompt = '|  # keep it short\n      Be brief.\n\n      Say "no": often.\n'
         for edit, old, new in [
             ({"path": [*primary, "model"], "value": "no"}, "small   #", '"no"   #'),
-            ({"path": [*primary, "model"], "value": "a\nb"}, "small   # the cheap one", "|-   # the cheap one\n        a\n        b"),
+            (
+                {"path": [*primary, "model"], "value": "a\nb"},
+                "small   # the cheap one",
+                "|-   # the cheap one\n        a\n        b",
+            ),
             ({"path": [*primary, "temperature"], "number": "0.50"}, "ture: 1.0", "ture: 0.50"),
-            ({"path": [*primary, "price", "input"], "number": "2"}, "ture: 1.0", "ture: 1.0\n      price:\n        input: 2"),
+            (
+                {"path": [*primary, "price", "input"], "number": "2"},
+                "ture: 1.0",
+                "ture: 1.0\n      price:\n        input: 2",
+            ),
             ({"path": [*primary, "temperature"], "remove": True}, "      temperature: 1.0\n", ""),
             ({"path": ["metadata", "version"], "value": "2.0"}, "version: 1.0", 'version: "2.0"'),
             ({"path": ["metadata", "version"], "remove": True}, "version: 1.0, ", ""),
             ({"path": ["metadata", "labels", "é"], "value": "a, b"}, "no}}", 'no, é: "a, b"}}'),
             ({"path": SYSTEM, "value": "One.\n  Two.\n"}, prompt, "|  # keep it short\n      One.\n        Two.\n"),
             ({"path": SYSTEM, "value": "Use ${VAR}."}, prompt, "Use ${VAR}.  # keep it short\n"),
-            ({"path": [*tools, 2], "value": {"name": "x", "once": True}}, clock, f"{clock}  - name: x\n    once: true\n"),
+            (
+                {"path": [*tools, 2], "value": {"name": "x", "once": True}},
+                clock,
+                f"{clock}  - name: x\n    once: true\n",
+            ),
             ({"path": [*tools, 0], "remove": True}, lookup, ""),
             ({"path": [*tools, 0], "move_down": True}, lookup + clock, clock + lookup),
             ({"path": [*tools, 0, "name"], "remove": True}, "name: lookup\n    type", "type"),
             ({"path": ["spec", "memory", "x"], "remove": True}, "", ""),
-        ]:  # fmt: skip
+        ]:
             with self.subTest(edit):
                 self.assertEqual(self.edited(support(), edit), support().replace(old, new))
 
     def test_any_sequence_of_edits_gives_the_tree_that_was_asked_for(self):
-        texts = ["", " ", "no", "1.0", "~", "a: b", "a #b", "- x", "${A}", "{{ a }}", "'", '"\\', "😀é", "a\tb", "a\r\nb"]
+        texts = [
+            "",
+            " ",
+            "no",
+            "1.0",
+            "~",
+            "a: b",
+            "a #b",
+            "- x",
+            "${A}",
+            "{{ a }}",
+            "'",
+            '"\\',
+            "😀é",
+            "a\tb",
+            "a\r\nb",
+        ]
         texts += ["a\n", "a\n\n\n", "\n a\n", " a\nb ", "\n", "a\n---\nb", "# a\n# b", "a\u2028b", "\0", "a\n  \n"]
         dice, text = random.Random(47), support()
         tree = self.check(text)["document"]
@@ -182,7 +210,8 @@ class Drafts(DraftCase):
         self.get("/v1/agents/f", status=404)
 
     def test_bad_requests(self):
-        actor = "apiVersion: meshnode/v1\nkind: Actor\nmetadata: {name: a}\nspec: {path: /a, handler: {exec: {command: [cat]}}}"
+        actor = "apiVersion: meshnode/v1\nkind: Actor\nmetadata: {name: a}\n"
+        actor += "spec: {path: /a, handler: {exec: {command: [cat]}}}"
         self.assertIn("Agent, Flow or Workflow", self.check(actor)["errors"][0]["message"])
         self.assertFalse(self.check("")["valid"])
         for edit in [
@@ -202,7 +231,7 @@ class Drafts(DraftCase):
         self.put("other", support(), status=400)
 
     def test_secrets_are_masked_and_come_back(self):
-        name, odd = fresh(), "it's \"Zq81\" #9xWv5Rk20"
+        name, odd = fresh(), 'it\'s "Zq81" #9xWv5Rk20'
         headers = f"X-Token: {SECRET}  # was {SECRET}\n      X-Password: {json.dumps(odd)}"
         original = support(name).replace("X-Region: ${REGION:-eu}", headers)
         self.put(name, original)
@@ -215,7 +244,9 @@ class Drafts(DraftCase):
         wanted = self.edited(original, {"path": SYSTEM, "value": "New."})
         self.assertEqual(self.source(name), wanted)
         body = json.dumps({"definition": report["definition"]})
-        self.assertEqual(self.node.request("POST", "/v1/drafts", body, {"Accept": "application/yaml"}).body.decode(), wanted)
+        self.assertEqual(
+            self.node.request("POST", "/v1/drafts", body, {"Accept": "application/yaml"}).body.decode(), wanted
+        )
         # A text that was copied from the page.
         self.assertEqual(self.node.request("POST", "/v1/definitions", masked).status, 200)
         self.assertEqual(self.source(name), original)
@@ -256,9 +287,15 @@ class Drafts(DraftCase):
 
         self.agent(model, name)
         step = runs[0]["steps"][0]["key"]
-        self.assertIn("draft", self.request("POST", f"/v1/runs/{runs[0]['id']}/retry", {"from": step}, status=409)["error"]["message"])
+        self.assertIn(
+            "draft",
+            self.request("POST", f"/v1/runs/{runs[0]['id']}/retry", {"from": step}, status=409)["error"]["message"],
+        )
         self.post_run(name, {"input": "x", "labels": {"meshnode/trial": "draft"}}, status=400)
-        self.assertIn("requires", self.try_out(name, self.definition(name, model, requires='zone == "a"'), 400)["error"]["message"])
+        self.assertIn(
+            "requires",
+            self.try_out(name, self.definition(name, model, requires='zone == "a"'), 400)["error"]["message"],
+        )
         self.assertIn("line 1", self.try_out(name, self.definition(name, model, tools=1), 400)["error"]["message"])
         headers = {"Idempotency-Key": "same"}
         real = self.post_run(name, {"input": "x"}, headers=headers)
@@ -267,7 +304,10 @@ class Drafts(DraftCase):
 
     def test_a_draft_and_its_children_leave_sessions_and_memory_alone(self):
         model = self.model(echo)
-        memory = {"episodic": {"scope": "agent"}, "semantic": {"embeddings": self.embeddings(), "similarity_threshold": 0}}
+        memory = {
+            "episodic": {"scope": "agent"},
+            "semantic": {"embeddings": self.embeddings(), "similarity_threshold": 0},
+        }
         name = self.agent(model, memory=memory)
         self.ask(name, "real words", session="ann")
 
@@ -278,7 +318,9 @@ class Drafts(DraftCase):
         before = stored()
         run = self.try_out(name, self.definition(name, model, memory=memory), input="tried words", session="ann")
         self.assertEqual((run["status"], run["session"]), ("completed", "trial:ann"))
-        self.assertEqual(self.try_out("f", flow("f", name), input="tried words", session="ann")["output"], "tried words")
+        self.assertEqual(
+            self.try_out("f", flow("f", name), input="tried words", session="ann")["output"], "tried words"
+        )
         self.assertEqual(stored(), before)
         self.assertNotIn("real words", json.dumps([request.body for request in model.requests[1:]]))
 
@@ -294,11 +336,16 @@ class Drafts(DraftCase):
         name, model, team = fresh(), self.model(echo), self.key("admin", namespace="shop")
         outside = self.agent(model)
         for text, path in [
-            (self.definition(name, model, tools=[{"name": "t", "type": "exec", "command": ["true"]}]), "spec.tools[0].type"),
+            (
+                self.definition(name, model, tools=[{"name": "t", "type": "exec", "command": ["true"]}]),
+                "spec.tools[0].type",
+            ),
             (self.definition(name, model, {"api_key_env": "MODEL_KEY"}), "spec.model.primary.api_key_env"),
         ]:
             self.try_out(name, text, 403, team)
-            self.assertEqual(self.fetch(team, "POST", "/v1/drafts", {"definition": text}).json["errors"][0]["path"], path)
+            self.assertEqual(
+                self.fetch(team, "POST", "/v1/drafts", {"definition": text}).json["errors"][0]["path"], path
+            )
         self.try_out(outside, self.definition(outside, model), 409, team)
         self.fetch(team, "GET", f"/v1/drafts/{outside}", status=404)
         run = self.try_out(name, flow(name, outside), key=team)
@@ -323,7 +370,9 @@ class Secrets(AgentCase):
         headers = {"X-Secret": "${MODEL_KEY}", "X-Token": SECRET}
         tool = {"name": "t", "type": "webhook", "url": model.url, "headers": headers}
         body = {"definition": self.definition("a", model, tools=[tool]), "input": "hello"}
-        self.assertEqual(self.request("POST", "/v1/drafts/a/run", body)["output"], "The keys are [redacted] and [redacted].")
+        self.assertEqual(
+            self.request("POST", "/v1/drafts/a/run", body)["output"], "The keys are [redacted] and [redacted]."
+        )
 
 
 class Directory(MeshCase):

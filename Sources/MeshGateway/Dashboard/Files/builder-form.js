@@ -115,7 +115,8 @@ function agentForm(fields) {
       fields.choice("Pattern", at("orchestration", "pattern"), PATTERNS, "react"),
       fields.number("Rounds of tool calls", at("orchestration", "max_iterations"), { placeholder: "10" }),
       fields.number("Time limit", at("orchestration", "timeout_seconds"), { placeholder: "none", hint: "Seconds, or such as 2m" }),
-      fields.number("Runs at once", at("max_concurrency"), { placeholder: "unlimited" })),
+      fields.number("Runs at once", at("max_concurrency"), { placeholder: "unlimited" }),
+      fields.flag("Record inputs and outputs of steps", at("record_steps"), true)),
   ];
 }
 
