@@ -32,6 +32,15 @@ class Guides(AgentCase):
         self.read(guide("memory.md"), model)
         self.assertIn("within 30 days", model.requests[0].contents("system")[0])
 
+    def test_debugging(self):
+        def reply(request):
+            if not request.contents("tool"):
+                return [Call("order_status", {"order": 7})]
+            return ["Have a voucher." if "voucher" in request.contents("system")[0] else "It is lost."]
+
+        self.read(guide("debugging.md"), self.model(reply))
+        self.assertIn("It is lost.", (self.mesh.folder / "test_debugging/good.jsonl").read_text())
+
     def test_actors(self):
         self.read(guide("actors.md"))
 
