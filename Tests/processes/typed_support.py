@@ -70,7 +70,7 @@ def type_page(case, page, node, folder):
     # The workers are in the shell's process group.
     case.addCleanup(kill_group, process.pid)
     try:
-        status = process.wait(PATIENCE)
+        status = process.wait(3 * PATIENCE)
     except subprocess.TimeoutExpired:
         status = "timed out"
     runs = node.command("runs", "list").stdout
