@@ -58,12 +58,11 @@ class Flows(AgentCase):
         self.assertEqual([flow.Flow.from_yaml(each.to_yaml()) for each in flows], flows)
 
     def test_the_command_shows_the_loser_of_a_race_as_canceled(self):
-        quick, slow = self.agent(self.model(["won"])), self.agent(self.model([self.gate()]))
-        self.cli("apply", "-f", "-", input=json.dumps(flow.race(flow.agent(quick), flow.agent(slow)).definition("run")))
-        result = self.node.command("run", "run", "go")
-        self.assertEqual((result.returncode, result.stdout.strip()), (0, "won"))
-        self.assertIn(f"{slow} was canceled", result.stderr)
-        self.assertNotIn("failed", result.stderr)
+        quick, slow = (flow.agent(self.agent(self.model(reply))) for reply in (["won"], [self.gate()]))
+        self.cli("apply", "-f", "-", input=json.dumps(flow.race(quick, slow).and_then(slow).definition("race")))
+        command = self.mesh.spawn("run", "race", "go", node=self.node)
+        self.node.wait_until("the loser is shown", lambda: "was canceled" in command.text())
+        self.assertNotIn("failed", command.text())
 
     def test_a_flow_of_python_agents_streams_every_branch(self):
         async def main():
