@@ -112,10 +112,9 @@ class Evaluation(EvalCase):
         self.assertRegex(text, r"CASE +RESULT +TIME +TOKENS +COST +RUN\nWhere\? +pass .* 36 +0.0500 ")
         self.assertIn(f"3 of 3 cases passed, {6 * (TOKENS_IN + TOKENS_OUT)} tokens, cost 0.1500", text)
         self.assertEqual((len(hook.requests), [each.hung_up for each in model.requests]), (3, [None] * 6))
-        run, *_ = self.runs("label=batch=may", 6)
-        self.assertIn(
-            "evaluation", self.request("POST", f"/v1/runs/{run}/retry", {"from": "x"}, status=409)["error"]["message"]
-        )
+        run = next(each for each in self.runs("label=batch=may", 6) if self.get(f"/v1/runs/{each}")["parent"])
+        refusal = self.request("POST", f"/v1/runs/{run}/retry", {"from": "model#1"}, status=409)
+        self.assertIn("evaluation", refusal["error"]["message"])
 
     def test_a_judge_decides_and_an_identical_reference_needs_none(self):
         def verdict(request):
@@ -260,7 +259,7 @@ class Evaluation(EvalCase):
 
     def test_a_timeout_fails_a_case_and_ctrl_c_cancels_the_open_runs(self):
         ((reason,),) = self.failures(self.flow({"sleep": "1h"}), [{"input": 1}], "--timeout", "1s")
-        self.assertRegex(reason, "timeout|timed out|did not finish")
+        self.assertRegex(reason, "did not end within")
         model = self.model([self.gate()])
         agent = self.agent(model)
         command = self.mesh.spawn("eval", agent, self.save([{"input": 1}] * 5), "--parallel", "2", node=self.node)
