@@ -56,6 +56,7 @@ struct AgentMemory: Sendable {
         }
         if let semantic = self.spec.semantic {
             recall.semantic = try await Self.step("recall", in: run) { _ in
+                StepActivity.current?.note(input: ["query": .string(query)])
                 let found = try await self.environment.memory().collection(semantic, of: run.agent).search(
                     query, among: semantic.scope(of: run).recalled, limit: 2 * semantic.resultsMax)
                 var seen: Set<String> = []

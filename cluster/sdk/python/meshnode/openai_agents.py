@@ -23,8 +23,9 @@ from pydantic import TypeAdapter
 
 from ._run._context import BlockingContext, Context, current_context
 from ._run._scope import Scope, current_scope
-from ._run._steps import run_step, run_tool
+from ._run._steps import note_input, run_step, run_tool
 from ._threads import block
+from ._values import _shown
 from ._values._typed import Packer, Unpackable, Unpacker
 
 if TYPE_CHECKING:
@@ -201,6 +202,7 @@ class _Model(_Proxy):
 
     async def get_response(self, *arguments: Any, **options: Any) -> ModelResponse:
         async def body() -> dict[str, Any]:
+            note_input(lambda: self._request(arguments, options))
             response: ModelResponse = await self._inner.get_response(*arguments, **options)
             self._count(response.usage)
             await self._show(Response.construct(output=response.output).output_text)
@@ -222,6 +224,7 @@ class _Model(_Proxy):
         async def body() -> list[dict[str, Any]]:
             nonlocal has_executed
             has_executed = True
+            note_input(lambda: self._request(arguments, options))
             kept: list[dict[str, Any]] = []
             async for event in self._inner.stream_response(*arguments, **options):
                 if event.type == _TEXT:
@@ -246,6 +249,12 @@ class _Model(_Proxy):
                     yield _Event.construct(event=record).event
         finally:
             step.cancel()
+
+    @staticmethod
+    def _request(arguments: tuple[Any, ...], options: dict[str, Any]) -> Any:
+        """What the model's client is given. The request that it makes of that is not visible here."""
+        given = {**dict(zip(("system_instructions", "input"), arguments, strict=False)), **options}
+        return _shown.of_model({"instructions": given.get("system_instructions"), "input": given.get("input")})
 
     async def _show(self, text: str) -> None:
         if text and self._is_shown:
@@ -299,7 +308,7 @@ async def _invoke_tool(*, function_tool: Any, context: Any, arguments: str) -> A
         output = _packed({"output": result.output}).get("output", str(result.output))
         return {"output": output, "is_error": result.is_sdk_generated_error, "context": changed}
 
-    record = await run_tool(recording.context._execution, scope, key, name, body)
+    record = await run_tool(recording.context._execution, scope, key, name, arguments, body)
     if not has_executed:
         fields.update({name: Unpacker().unpack(value) for name, value in record["context"].items()})
     return _FunctionToolInvocationResult(Unpacker().unpack(record["output"]), record["is_error"])

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 from collections.abc import AsyncIterable, AsyncIterator, Awaitable, Callable, Iterator, Mapping
+from contextvars import ContextVar
 from typing import Any, ClassVar
 
 from pydantic_ai import AgentRunResult, DeferredToolRequests, DeferredToolResults, RunContext, ToolDenied
@@ -36,9 +37,13 @@ from pydantic_ai.models import Model
 
 from ._run._context import Context, current_context
 from ._run._scope import current_scope
+from ._run._steps import note_input
 from ._threads import on_loop
+from ._values import _shown
 
 __all__ = ["MeshDurability", "ask_for_approval"]
+
+_current_call: ContextVar[ToolCallPart | None] = ContextVar("meshnode_tool_call", default=None)
 
 
 class MeshDurability(BaseDurabilityCapability[Any]):
@@ -94,8 +99,12 @@ class MeshDurability(BaseDurabilityCapability[Any]):
         response = next((each for each in reversed(ctx.messages) if isinstance(each, ModelResponse)), None)
         ids = [each.tool_call_id for each in response.tool_calls] if response else []
         position = ids.index(call.tool_call_id) if call.tool_call_id in ids else call.tool_name
-        with _named_scope(f"tool.{ctx.run_step}.{position}"):
-            return await super().wrap_tool_execute(ctx, call=call, **arguments)
+        token = _current_call.set(call)
+        try:
+            with _named_scope(f"tool.{ctx.run_step}.{position}"):
+                return await super().wrap_tool_execute(ctx, call=call, **arguments)
+        finally:
+            _current_call.reset(token)
 
     async def durable_sleep(self, seconds: float) -> None:
         ctx = _required_context()
@@ -145,10 +154,16 @@ class _Steps(JournalCallableOperationBackend[None]):
         # `run_sync` has a loop of its own. Steps execute on the worker's, but an MCP session belongs to its loop.
         is_mcp = getattr(operation_id, "toolset_kind", None) == "mcp"
         loop = asyncio.get_running_loop() if is_mcp else ctx._execution.loop
+        call = _current_call.get() if hasattr(operation_id, "toolset_kind") else None
 
         async def step() -> object:
             nonlocal has_executed
             has_executed = True
+            if call is not None:
+                note_input(lambda: _shown.of_model(call.args or {}), always=True)
+            elif isinstance(operation_id, ModelRequestId):
+                messages = next((each for each in cache_key if isinstance(each, list)), None)
+                note_input(lambda: _shown.of_model({"messages": messages}))
             result = await on_loop(loop, body)
             if isinstance(operation_id, ModelRequestId | ModelCompactMessagesId) and isinstance(result, dict):
                 _report_usage(ctx, JSON_CODEC.load(ModelResponse, result.get("response", result)))

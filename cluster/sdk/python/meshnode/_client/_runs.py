@@ -113,6 +113,11 @@ class Run:
         """The run as it is now."""
         return RunInfo.model_validate(await self._transport.get(self._path))
 
+    async def step(self, key: str) -> dict[str, Any]:
+        """One step with its `input`, `output`, `model` and `tries`: `(await run.step("model#0"))["input"]`."""
+        step: dict[str, Any] = await self._transport.get(f"{self._path}/steps/{segment(key)}")
+        return step
+
     async def questions(self) -> list[Question]:
         """The open questions of the run and its children."""
         return (await self._latest()).questions

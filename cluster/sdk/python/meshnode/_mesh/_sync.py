@@ -174,6 +174,9 @@ class SyncRun:
     def get(self) -> RunInfo:
         return self._client._block(self._run.get)
 
+    def step(self, key: str) -> dict[str, Any]:
+        return self._client._block(lambda: self._run.step(key))
+
     def questions(self) -> list[Question]:
         return self._client._block(self._run.questions)
 

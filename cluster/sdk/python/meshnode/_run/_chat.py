@@ -152,7 +152,7 @@ class Chat:
                 raise
 
         try:
-            text = await run_tool(execution, scope, key, name, body)
+            text = await run_tool(execution, scope, key, name, call["arguments"], body)
         except Exception as error:
             text = f"Error: {error if isinstance(error, MeshError) else f'{type(error).__name__}: {error}'}"
         return {"role": "tool", "content": text, "tool_call_id": call["id"], "name": name}

@@ -39,6 +39,8 @@ class ExecutedAgent(Protocol):
     name: str
     package: str
     keep_types: bool
+    records_steps: bool
+    records_arguments: bool
     has_text_chunks: bool
     streaming: bool
     function: Callable[..., Any]

@@ -15,7 +15,7 @@ from typing import Any, Generic, NoReturn, TypeVar, overload
 
 from .. import _threads
 from .._errors import ContinueAsNew, InvalidInput, InvalidOutput, from_wire
-from .._values import _arguments, _json
+from .._values import _arguments, _json, _shown
 from .._values._chunks import ChunkFilter
 from .._values._durations import SLEEP_MS_MAX, Seconds, milliseconds
 from .._values._losses import Loss
@@ -28,7 +28,7 @@ from ._options import Options, Retry
 from ._scope import Scope, current_scope, escaped
 from ._step_method import Steps
 from ._step_options import run_tries
-from ._steps import ActiveStep, current_step, result_adapter, run_step
+from ._steps import ActiveStep, current_step, note_input, result_adapter, run_step
 
 T = TypeVar("T")
 Pending = Coroutine[Any, Any, T]
@@ -149,7 +149,11 @@ class Methods(Steps):
         if not self._execution.handler.has_text_chunks:
             fields["values"] = True
         adapter = result_adapter(function) if returns is None else _json.adapter_for(returns)
-        body = functools.partial(_threads.invoke, function, *args, **kwargs)
+
+        def body() -> Awaitable[Any]:
+            note_input(lambda: _shown.of_call(function, args, kwargs))
+            return _threads.invoke(function, *args, **kwargs)
+
         scope = self._scope()
         policy = Retry(retry) if isinstance(retry, int) else retry
         keeps = returns is not Any and self._execution.handler.keep_types

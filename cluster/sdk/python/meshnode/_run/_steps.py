@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 import asyncio
-import contextlib
 import functools
 import inspect
+import time
 from collections.abc import Awaitable, Callable
 from contextvars import ContextVar
 from dataclasses import dataclass, field
@@ -16,11 +16,14 @@ from pydantic import PydanticUserError, TypeAdapter
 from .. import _tracing
 from .._errors import InvalidOutput
 from .._state._files import View, current_view
-from .._values import _exceptions, _json, _results
+from .._values import _exceptions, _json, _results, _shown
 from .._values._usage import Usage
 from ._execution import Execution
 from ._options import Retry
 from ._scope import Scope, current_scope
+
+_TRIES_MAX = 63
+_TRACEBACKS_MAX = 3
 
 
 @dataclass
@@ -34,9 +37,34 @@ class ActiveStep:
     has_chunks: bool = False
     has_ended: bool = False
     changed_files: set[str] = field(default_factory=set)
+    is_recorded: bool = True
+    wants_arguments: bool = False
+    shown: dict[str, Any] = field(default_factory=dict)
+    """The fields of the `end` frame that no replay reads: `input` and `tries`."""
+    began: float = field(default_factory=time.monotonic)
+
+    def milliseconds(self) -> int:
+        return min(int((time.monotonic() - self.began) * 1000), 2**32 - 1)
+
+    def note_failure(self, error: BaseException, started: int, ended: int) -> None:
+        """The function is called again after this error."""
+        tries = self.shown.setdefault("tries", [])
+        described = _exceptions.describe(error)
+        tries.append({"error": described, "started_ms": started, "ended_ms": ended, "next_ms": self.milliseconds()})
+        del tries[:-_TRIES_MAX]
+        if len(tries) > _TRACEBACKS_MAX:
+            tries[-_TRACEBACKS_MAX - 1]["error"].pop("details")
 
 
 current_step: ContextVar[ActiveStep | None] = ContextVar("meshnode_step", default=None)
+
+
+def note_input(make: Callable[[], Any], *, always: bool = False) -> None:
+    """Gives the executing step its input, if arguments are recorded. Call it before the function can change them."""
+    step = current_step.get()
+    is_wanted = step is not None and step.is_recorded and (always or step.wants_arguments)
+    if step is not None and is_wanted and "input" not in step.shown and (value := make()) is not None:
+        step.shown["input"] = value
 
 
 async def run_step(
@@ -68,6 +96,8 @@ async def run_step(
                 raise
             await execution.stall(key, str(error))
     step = ActiveStep(key, answer["idempotency_key"], answer.get("traceparent"))
+    step.is_recorded = execution.handler.records_steps
+    step.wants_arguments = execution.handler.records_arguments or answer.get("record_input", False)
     try:
         with _tracing.continuing(step.traceparent):
             result = await _execute(execution, scope.below(key), step, body, retry)
@@ -85,13 +115,18 @@ async def run_step(
 
 
 def run_tool(
-    execution: Execution, scope: Scope, key: str, name: str, body: Callable[[], Awaitable[Any]]
+    execution: Execution, scope: Scope, key: str, name: str, arguments: str, body: Callable[[], Awaitable[Any]]
 ) -> Awaitable[Any]:
     """A model's call of a tool, as a step that keeps its result's type. The run parks while the tool only waits."""
     fields = {"kind": "tool", "name": name[:128], "parks": True}
     if not execution.handler.has_text_chunks:
         fields["values"] = True
-    return run_step(execution, scope, key, fields, body, keep_types=True)
+
+    def call() -> Awaitable[Any]:
+        note_input(lambda: _shown.of_model(arguments), always=True)
+        return body()
+
+    return run_step(execution, scope, key, fields, call, keep_types=True)
 
 
 async def _execute(
@@ -119,11 +154,15 @@ async def _execute(
         if retry is not None:
             pauses = retry.pauses()
             for _ in range(retry.attempts - 1):
-                with contextlib.suppress(retry.on):  # type: ignore[arg-type]  # `suppress` takes a tuple too
+                started = step.milliseconds()
+                try:
                     return await attempt()
+                except retry.on as error:
+                    failure, ended = error, step.milliseconds()
                 if step.has_chunks:
                     execution.send("reset", step.key, {})
                 await asyncio.sleep(next(pauses))
+                step.note_failure(failure, started, ended)
         return await attempt()
     finally:
         step.has_ended = True
@@ -135,7 +174,7 @@ async def _execute(
 
 async def _record(execution: Execution, step: ActiveStep, outcome: dict[str, Any]) -> None:
     files = execution.files.step_fields(step.changed_files)
-    answer = await execution.request("end", step.key, {**outcome, **step.usage.fields(), **files})
+    answer = await execution.request("end", step.key, {**outcome, **step.shown, **step.usage.fields(), **files})
     if answer.get("error"):
         raise _exceptions.rebuild(answer["error"])
 

@@ -17,7 +17,7 @@ from ._typed import Packer, Unpackable, Unpacker, attributes_of
 _BYTES_MAX = 256 << 10
 _PARTS_MAX = 10_000
 _DEPTH_MAX = 6
-_CREDENTIAL = re.compile(r"authoriz|(^|_)auth$|api.?key|token$|secret|passw|credential|cookie|userinfo|dsn", re.I)
+CREDENTIAL = re.compile(r"authoriz|(^|_)auth$|api.?key|token$|secret|passw|credential|cookie|userinfo|dsn", re.I)
 
 
 class Unrecorded:
@@ -60,7 +60,7 @@ class AttributePacker(Packer):
 
     def part(self, name: object, value: Any) -> Any:
         self._parts_left -= 1
-        is_credential = self._depth and isinstance(name, str) and _CREDENTIAL.search(name) and value is not None
+        is_credential = self._depth and isinstance(name, str) and CREDENTIAL.search(name) and value is not None
         if self._parts_left >= 0 and not is_credential:
             with contextlib.suppress(Exception):
                 return self.pack(value)

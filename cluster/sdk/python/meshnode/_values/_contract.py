@@ -6,7 +6,7 @@ import copy
 import re
 from typing import Any, Literal
 
-from pydantic import BaseModel, ConfigDict, Field, field_validator
+from pydantic import BaseModel, ConfigDict, Field, field_validator, model_validator
 
 from .._errors import InvocationMismatch
 from ._coercions import DECLARED
@@ -37,6 +37,16 @@ class AgentSpec(BaseModel):
     """Whether a run counts against `max_concurrency` also while it waits for a person or sleeps."""
     mcp: bool = True
     """Whether the MCP server offers the agent as a tool."""
+    record_steps: bool = True
+    """Whether its steps show their input and output."""
+    record_arguments: bool = False
+    """Whether `ctx.step` records its arguments. Under `meshnode dev` it always does."""
+
+    @model_validator(mode="after")
+    def _check_recording(self) -> AgentSpec:
+        if self.record_arguments and not self.record_steps:
+            raise ValueError("record_arguments needs record_steps; leave one of them out")
+        return self
 
     @field_validator("name")
     @classmethod

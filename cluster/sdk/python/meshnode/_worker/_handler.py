@@ -64,6 +64,7 @@ class Handler:
         """
         self.function, self.spec, self.name = function, spec, spec.name
         self.keep_types = keep_types
+        self.records_steps, self.records_arguments = spec.record_steps, spec.record_arguments
         self.note: Note = lambda *_: None
         """Takes the log events of its runs."""
         self._source = functools.cache(functools.partial(_code.source_digest, origin or function, declared_in))
@@ -177,12 +178,15 @@ class Handler:
         return "watcher" if returns_nothing and not self._context else "trigger"
 
     def _contract(self) -> dict[str, Any]:
-        contract = self.spec.model_dump(exclude={"timeout", "mcp", "hold_slot"}, exclude_none=True)
+        special = {"timeout", "mcp", "hold_slot", "record_steps", "record_arguments"}
+        contract = self.spec.model_dump(exclude=special, exclude_none=True)
         contract.update(streaming=self.streaming, invocable=self.invocable)
         if "version" not in self.spec.model_fields_set:
             del contract["version"]  # The default is not a given version.
         if self.spec.hold_slot:
             contract["hold_slot"] = True
+        if not self.records_steps:
+            contract["record_steps"] = False
         if "mcp" in self.spec.model_fields_set:
             contract["mcp"] = self.spec.mcp
         if self.spec.timeout is not None:
