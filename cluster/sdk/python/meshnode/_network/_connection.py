@@ -25,6 +25,8 @@ class Connection:
         self._socket = websocket
         self.features: list[str] = []
         """What the node has announced in its `welcome`."""
+        self.messages = 0
+        """How many have arrived, including the ping that a node sends every second."""
         self._outbox: deque[bytes] = deque()
         self._backlog = 0
         self._yielded_at = 0.0
@@ -55,10 +57,21 @@ class Connection:
 
     async def frames(self) -> AsyncIterator[Frame]:
         async for message in self._socket:
-            if message.type is aiohttp.WSMsgType.TEXT:
+            self.messages += 1
+            if message.type is aiohttp.WSMsgType.PING:
+                await self._socket.pong(message.data)
+            elif message.type is aiohttp.WSMsgType.TEXT:
                 for line in message.data.split("\n"):
                     if line:
                         yield _json.decode(line)
+
+    async def stays_silent(self, since: int, seconds: int) -> bool:
+        """Whether `messages` stays at `since`. Time in which a handler blocks the loop counts as one second at most."""
+        for _ in range(seconds):
+            await asyncio.sleep(1)
+            if self.messages != since:
+                return False
+        return True
 
     async def close(self) -> None:
         try:

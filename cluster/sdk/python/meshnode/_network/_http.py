@@ -233,11 +233,21 @@ class Transport:
 
     async def websocket(self, node: Address, path: str) -> aiohttp.ClientWebSocketResponse:
         # No heartbeat: after a handler has blocked the loop, its timeout would close a healthy connection.
+        # `Connection` answers the node's pings itself, since it also notices their absence.
         session = await self._session(node)
-        connecting = session.ws_connect(node.url + path, max_msg_size=MESSAGE_BYTES_MAX + 1)
+        connecting = session.ws_connect(node.url + path, max_msg_size=MESSAGE_BYTES_MAX + 1, autoping=False)
         socket = await asyncio.wait_for(connecting, 10)
         self.has_connected = True
         return socket
+
+    async def answers(self, node: Address) -> bool:
+        """Whether the node gives any response to a new request."""
+        session = await self._session(node)
+        try:
+            async with session.get(node.url + "/healthz", timeout=aiohttp.ClientTimeout(_CONNECT_SECONDS)):
+                return True
+        except NETWORK_ERRORS:
+            return False
 
     async def _send(
         self,

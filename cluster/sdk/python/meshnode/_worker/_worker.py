@@ -25,6 +25,7 @@ from ._handler import Handler
 from ._runner import Runner
 
 PROTOCOL = 1
+_SILENCE_SECONDS = 10
 log = logging.getLogger("meshnode")
 
 
@@ -125,6 +126,19 @@ class Worker:
         attachment.task.add_done_callback(lambda _: self._attachments.discard(attachment))
         return await asyncio.shield(attachment.ending)
 
+    async def wait_until_frozen(self, node: Address, connection: Connection) -> None:
+        """Returns when the node has stopped responding while its machine keeps the connection, if there is another."""
+        while True:
+            heard = connection.messages
+            if (
+                await connection.stays_silent(heard, _SILENCE_SECONDS)
+                and len(self._transport.nodes) > 1
+                # On a slow link, the pings may only be waiting behind a large message.
+                and not await self._transport.answers(node)
+                and await connection.stays_silent(heard, 2)
+            ):
+                return
+
     def _hello(self) -> Frame:
         hello = {
             "type": "hello",
@@ -157,7 +171,7 @@ class _Attachment:
         self._is_draining.set()
 
     async def _run(self) -> None:
-        tasks = [asyncio.create_task(self._read()), asyncio.create_task(self._wait_until_drained())]
+        tasks = [asyncio.create_task(each()) for each in (self._read, self._wait_until_drained, self._watch_node)]
         try:
             done, _ = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
             if (error := done.pop().exception()) is not None:
@@ -178,6 +192,10 @@ class _Attachment:
         # The node may have sent work before it saw the drain.
         await asyncio.sleep(0.05)
         await self._is_idle.wait()
+
+    async def _watch_node(self) -> None:
+        await self._worker.wait_until_frozen(self._node, self.connection)
+        self._end(ConnectionFailed(f"the node at {self._node} has stopped responding"))
 
     async def _read(self) -> None:
         async for frame in self.connection.frames():
