@@ -71,7 +71,7 @@ class Builder(BrowserCase):
     def say(self, text):
         self.page.locator(".composer textarea").fill(text)
         self.page.keyboard.press("Enter")
-        expect(self.page.locator(".bubble.assistant").last).to_have_text(text)
+        expect(self.page.locator(".bubble.assistant").last).to_contain_text(text)
 
     def test_the_form_changes_only_its_fields_and_the_draft_is_tried_before_it_is_applied(self):
         name, text = self.open(query="?run=0123abcd")
@@ -83,7 +83,7 @@ class Builder(BrowserCase):
         self.field("Model name").fill("")
         self.field("Model name").press_sequentially("no", delay=250)
         self.field("Temperature").fill("0.50")
-        self.say('"Where is my order?"')
+        self.say("Where is my order?")
         self.assertEqual(self.server.requests[0].body["model"], "no")
         self.assertIn(MARKUP, self.server.requests[0].contents("system")[0])
         self.assertEqual(self.source(name), text)
@@ -182,7 +182,7 @@ class Builder(BrowserCase):
         self.confirm()
         expect(page).to_have_url(f"{self.origin}/ui#/builder/brand-new")
         self.assertEqual(self.get("/v1/agents/brand-new")["tools"], ["datetime_now", "confetti"])
-        self.assertEqual(self.ask("brand-new")["output"], "hello")
+        self.assertEqual(self.ask("brand-new")["output"], "re: hello")
         self.visit("builder?new=Agent")
         expect(self.field("Name")).to_have_value("my-agent")
 

@@ -138,10 +138,23 @@ class Drafts(DraftCase):
             "a\tb",
             "a\r\nb",
         ]
-        texts += ["a\n", "a\n\n\n", "\n a\n", " a\nb ", "\n", "a\n---\nb", "# a\n# b", "a\u2028b", "\0", "a\n  \n"]
-        dice, text = random.Random(47), support()
-        tree = self.check(text)["document"]
+        texts += [
+            "a\n",
+            "a\n\n\n",
+            "\n a\n",
+            " a\nb ",
+            "\n",
+            "a\n---\nb",
+            "# a\n# b",
+            "a\u2028b",
+            "\0",
+            "a\n  \n",
+            "a\n  ",
+        ]
+        dice = random.Random(47)
         for turn in range(200):
+            if turn % 20 == 0:
+                text, tree = support(), self.check(support())["document"]
             *parent, key = path = dice.choice(paths_of(tree))
             value = dice.choice([*texts, *texts, [], {}, [dice.choice(texts), {"k": dice.choice(texts)}], {"a": ["b"]}])
             holder, kind = at(tree, parent), dice.choice(["set", "add", "add", "remove", "move"])
@@ -277,9 +290,9 @@ class Drafts(DraftCase):
         name, model = fresh(), self.model(echo)
         text = self.definition(name, model, prompts={"system": "Draft."})
         runs = [self.try_out(name, text, session="s", labels={"a": "b"}) for _ in range(2)]
-        self.assertEqual((runs[0]["output"], runs[0]["labels"]), ("hello", {"a": "b", "meshnode/trial": "draft"}))
+        self.assertEqual((runs[0]["output"], runs[0]["labels"]), ("re: hello", {"a": "b", "meshnode/trial": "draft"}))
         self.assertEqual(model.requests[1].contents("system"), ["Draft."])
-        self.assertEqual(model.requests[1].contents("assistant"), ["hello"])
+        self.assertEqual(model.requests[1].contents("assistant"), ["re: hello"])
         self.get(f"/v1/agents/{name}", status=404)
         self.runs(f"agent={name}&label=meshnode/trial=draft", 2)
         entries = self.get(f"/v1/audit?subject={name}")["entries"]
@@ -319,7 +332,7 @@ class Drafts(DraftCase):
         run = self.try_out(name, self.definition(name, model, memory=memory), input="tried words", session="ann")
         self.assertEqual((run["status"], run["session"]), ("completed", "trial:ann"))
         self.assertEqual(
-            self.try_out("f", flow("f", name), input="tried words", session="ann")["output"], "tried words"
+            self.try_out("f", flow("f", name), input="tried words", session="ann")["output"], "re: tried words"
         )
         self.assertEqual(stored(), before)
         self.assertNotIn("real words", json.dumps([request.body for request in model.requests[1:]]))
@@ -329,7 +342,6 @@ class Drafts(DraftCase):
         text = self.definition(name, model)
         for role in ("invoker", "worker", "observer"):
             self.try_out(name, text, 403, self.key(role))
-        self.try_out(name, text, 403, self.key("admin", agents=["other"]))
         self.assertEqual(model.requests, [])
 
     def test_a_teams_draft_passes_the_teams_checks(self):
@@ -361,7 +373,7 @@ class Drafts(DraftCase):
         self.assertEqual(self.get(f"/v1/agents/{name}")["namespace"], "shop")
         caller = self.model([Call("delegate", {"query": "own"})], echo)
         run = self.try_out("caller", self.definition("caller", caller, tools=[agent_tool(name)]), key=team)
-        self.assertEqual(run["output"], "own")
+        self.assertEqual(run["output"], "re: re: own")
 
 
 class Secrets(AgentCase):

@@ -49,7 +49,9 @@ package struct YAMLEditor {
 
     /// Replaces a text in every value that has it, with the quotes that the result needs.
     package mutating func replace(_ old: String, with new: String) throws(DocumentError) {
-        for path in self.document.descendants().map(\.path) {
+        let found = self.document.descendants().filter { $0.value.typedScalar?.string?.contains(old) == true }
+        for path in found.map(\.path) {
+            // A change at an anchor has also changed its aliases.
             guard let text = self.document.written.value(at: path)?.string, text.contains(old) else { continue }
             try self.apply(YAMLEdit(.set(.string(text.replacing(old, with: new))), at: path))
         }

@@ -70,9 +70,10 @@ struct YAMLOutline {
             let limit = end
             while end > start, self.scalars[end - 1] == " " || self.scalars[end - 1] == "\n" { end -= 1 }
             if end < limit {
-                let kept = scalar.text.unicodeScalars.reversed().prefix { $0 == "\n" }.count
+                let tail = scalar.text.unicodeScalars.reversed().prefix { $0 == "\n" || $0 == " " }
+                let kept = tail.count { $0 == "\n" } - (tail.first == "\n" ? 1 : 0)
                 end = min(limit, self.endOfLine(at: end))
-                for _ in 0..<max(0, kept - 1) where end < limit { end = self.endOfLine(at: end + 1) }
+                for _ in 0..<kept where end < limit { end = self.endOfLine(at: end + 1) }
             }
             return Node(content: .scalar(scalar.text), range: start..<end, anchor: anchor)
         case .alias: return Node(content: .alias, range: start..<end)
