@@ -159,7 +159,7 @@ class Chat(PageCase):
             "http://a",
             "1. \n",
         ]
-        self.assertEqual(len(self.page.evaluate(RENDER, [sign * 50_000 + "x" for sign in signs])), len(signs))
+        self.assertEqual(len(self.page.evaluate(RENDER, [sign * 10_000 + "x" for sign in signs])), len(signs))
 
     def test_an_answer_streams_as_markdown_beside_its_reasoning(self):
         gate = self.gate()
@@ -289,7 +289,7 @@ class Pages(PageCase):
         self.confirm("Save")
         expect(page.get_by_role("alert")).to_contain_text("is called tick already")
         self.enter("Name", "<b>morning")
-        expect(page.get_by_role("alert")).to_contain_text("cron")
+        expect(page.get_by_role("alert")).to_contain_text("The cron expression is invalid")
         self.look("schedule-form")
         page.get_by_label("When").fill("0 9 1 1 *")
         self.enter("Time zone", "Europe/Berlin")

@@ -72,7 +72,7 @@ function report({ rows, total }, filter, { start, end, step }) {
       ["Cost", money(total.cost), "in the currency of your prices"], ["Tokens in", format.number(total.tokens_in)],
       ["Tokens out", format.number(total.tokens_out)], ["Steps", format.number(total.steps), "that used a model"],
     ]),
-    h("div.stack", !total.cost && notice("idle", "These models have no price", "Give a model a price in its definition, and later runs will have a cost.")),
+    h("div.stack", !total.cost && notice("idle", "These models have no price, so the chart shows tokens", "Give a model a price in its definition, and later runs will have a cost.")),
     card([title, h("span.muted.small", " (UTC)")], columnChart({ name: title, series: names, columns, ...measure })),
     h("div.card", table([
       [GROUPS.find(([each]) => each === by)[1], (group) => h("span.entry", swatch(series.get(group.name)),
@@ -93,7 +93,7 @@ export function costPage({ query, signal }) {
   const form = filters([
     labeled("Period", select("period", PERIODS.some(([each]) => each === period) ? PERIODS : [...PERIODS, [period, period]], period)),
     labeled("Group by", select("by", GROUPS, query.get("by"))),
-    labeled("Show", select("show", [["", "Cost, if any"], ["tokens", "Tokens"]], query.get("show"))),
+    labeled("Show", select("show", [["", "Cost"], ["tokens", "Tokens"]], query.get("show"))),
     agentField(query.get("agent"), signal), textField("Model", "model", query.get("model")), textField("API key", "key", query.get("key")),
   ], (filter) => {
     save.disabled = true;

@@ -1,11 +1,11 @@
 // RAG pipelines, their documents, and a trial search.
 
-import { api, parse, remember, send, url, withQuery } from "./api.js";
+import { api, remember, send, url, withQuery } from "./api.js";
 import { acceptDrops, filePicker } from "./attachments.js";
 import { actionButton, breadcrumb, liveArea } from "./controls.js";
 import { h, patch } from "./dom.js";
 import * as format from "./format.js";
-import { card, confirmed, empty, heading, notice, problem, problemArea, table, tag } from "./widgets.js";
+import { card, confirmed, empty, heading, notice, problem, problemArea, table, tag, toast } from "./widgets.js";
 
 const PAGE_SIZE = 50;
 // The node's limit for a document, and its time to embed one.
@@ -46,6 +46,12 @@ async function allDocuments(name, signal) {
     [documents, after] = [documents.concat(page.documents), page.next];
   } while (after);
   return documents;
+}
+
+async function put(name, file) {
+  if (file.size > BYTES_MAX) throw { message: `It has more than ${format.bytes(BYTES_MAX)}`, hint: "Split it." };
+  // `api` would not wait long enough.
+  await send(pathOf(name) + url`/documents?source=${file.name}`, { method: "PUT", body: file, signal: AbortSignal.timeout(UPLOAD_TIMEOUT_MS) });
 }
 
 function trialSearch(name, input, signal, changed) {
@@ -94,19 +100,24 @@ function pipelinePage({ name, query, signal }) {
 
   /** One after the other, and also after the user has left the page. A file that fails does not stop the others. */
   async function upload(files) {
+    if (files.length === 0) return;
     const replaced = files.filter((file) => documents.some(({ source }) => source === file.name)).map((file) => file.name);
     if (replaced.length && !await confirmed(`Replace ${format.counted(replaced.length, "document")}?`,
       `The pipeline already has ${format.clip(replaced.join(", "), 300)}.`, "Replace")) return;
-    for (const file of files) {
-      const status = uploads.appendChild(h("div", h("p.muted", { role: "status" }, `Adding ${file.name}…`)));
-      queue = queue.then(async () => {
-        if (file.size > BYTES_MAX) throw { message: `It has more than ${format.bytes(BYTES_MAX)}`, hint: "Split it." };
-        const options = { method: "PUT", body: file, signal: AbortSignal.timeout(UPLOAD_TIMEOUT_MS) };
-        const { chunks, changed } = parse(await (await send(pathOf(name) + url`/documents?source=${file.name}`, options)).text());
-        patch(status, h("p.muted", { role: "status" }, changed ? `Added ${file.name} as ${format.counted(chunks, "chunk")}.` : `${file.name} is unchanged.`));
-        if (!signal.aborted) refresh();
-      }).catch((error) => patch(status, notice("bad", `${file.name} was not added`, `${format.sentence(error.message)}. ${format.sentence(error.hint ?? "")}`)));
-    }
+    const status = h("p.muted", { role: "status" }, `Waiting to add ${format.counted(files.length, "file")}…`);
+    if (!uploads.querySelector("[role=status]")) uploads.replaceChildren();
+    uploads.append(status);
+    queue = queue.then(async () => {
+      let added = 0;
+      for (const [index, file] of files.entries()) {
+        patch(status, `Adding ${file.name} (${index + 1} of ${files.length})…`);
+        await put(name, file).then(() => added++, ({ message, hint }) =>
+          status.before(notice("bad", `${file.name} was not added`, [message, hint].filter(Boolean).map(format.sentence).join(". "))));
+      }
+      status.remove();
+      toast(`Added ${added} of ${format.counted(files.length, "file")} to ${name}`);
+      if (!signal.aborted) refresh();
+    });
   }
 
   const columns = [

@@ -35,6 +35,12 @@ const COLUMNS = [
   ["Next", nextTime, "number"],
 ];
 
+/** The node names a wrong member in its hint, by that member's path in a command. */
+function plainly(error) {
+  const [, member, reason] = /^(\w+) of set: (.*)/s.exec(error.hint ?? "") ?? [];
+  return member ? { message: `The ${{ cron: "cron expression", timezone: "time zone", every_ms: "interval" }[member] ?? member} is invalid`, hint: reason } : error;
+}
+
 /** Sets a new schedule for an agent, or changes `view` and keeps the members that the form lacks. */
 function openForm(view, signal, done) {
   const plan = view?.schedule ?? {};
@@ -59,7 +65,7 @@ function openForm(view, signal, done) {
 
   function onsubmit(event) {
     event.preventDefault();
-    save(Object.fromEntries(new FormData(event.target))).catch(report);
+    save(Object.fromEntries(new FormData(event.target))).catch((error) => report(plainly(error)));
   }
 
   const title = view ? "Edit schedule" : "New schedule";

@@ -40,6 +40,9 @@ function listPage({ name, query, caller, signal }) {
       sessions.length ? table(columns(caller), sessions, ({ agent, session, owner }) => JSON.stringify([agent, session, owner]))
         : isFiltered ? empty("search", "No sessions match", next ? "Older ones may match. Continue with the next page." : "Change or clear the filters.")
           : empty("sessions", "No sessions yet", "A session keeps a conversation. Chat with an agent on its page, or in a terminal.", "meshnode chat AGENT"),
+      // A session of an earlier release is not listed until its next message.
+      !sessions.length && filter.agent && filter.q && h("footer.small",
+        h("a", { href: withQuery(url`#/sessions/${filter.agent}/${filter.q}`, { owner: filter.owner }) }, "Open the session of exactly this name")),
       (next || after) && h("footer.row.end",
         after && h("a.button", { href: withQuery("#/sessions", filter) }, "Newest"),
         next && h("a.button", { href: withQuery("#/sessions", { ...filter, after: next }) }, "Older")));
@@ -52,7 +55,7 @@ function listPage({ name, query, caller, signal }) {
   return [heading("Sessions", "Conversations and what agents remember of them, the latest first."), form, list.element];
 }
 
-function message({ role, content, files, tool_calls: calls = [], tool_name: tool }) {
+function message({ role, content, files, tool_calls: calls = [], name: tool }) {
   const aside = (title, text) => h("details.aside", h("summary", title), value(text));
   if (role === "system") return aside("Summary of the earlier messages", content);
   if (role === "tool") return aside(`Result of ${tool ?? "a tool"}`, content);
