@@ -13,7 +13,7 @@ ARG BINARY=build
 
 FROM ${BUILD_IMAGE} AS build
 RUN apt-get update -qq \
-    && apt-get install -y -qq --no-install-recommends librocksdb-dev libsodium-dev liblz4-dev libyaml-dev libpcre2-dev pkg-config \
+    && apt-get install -y -qq --no-install-recommends librocksdb-dev libsodium-dev liblz4-dev libyaml-dev libpcre2-dev libedit-dev pkg-config \
     && rm -rf /var/lib/apt/lists/*
 WORKDIR /source
 COPY . .
@@ -28,21 +28,22 @@ FROM ${BINARY} AS binary
 FROM ${RUN_IMAGE} AS base
 # What the daemon is linked against, certificates for model providers, time zones for schedules, the interpreter of the
 # example actors, and the readers of PDF and DOCX. An image that has all of it needs no package archive.
-ARG RUN_PACKAGES="librocksdb7.8 libsodium23 liblz4-1 libstdc++6 libyaml-0-2 libpcre2-8-0 ca-certificates tzdata python3 poppler-utils pandoc"
+ARG RUN_PACKAGES="librocksdb7.8 libsodium23 liblz4-1 libstdc++6 libyaml-0-2 libpcre2-8-0 libedit2 ca-certificates tzdata python3 poppler-utils pandoc"
 RUN dpkg -s ${RUN_PACKAGES} >/dev/null 2>&1 \
     || { apt-get update -qq && apt-get install -y -qq --no-install-recommends ${RUN_PACKAGES} \
     && rm -rf /var/lib/apt/lists/*; }
 
 FROM base AS run
 COPY --from=binary /image/ /opt/meshnode/
-# A volume that is mounted over an empty folder takes over the folder's owner: the daemon is not root.
+# A new volume takes the mode of the directory that it is mounted over, and any user id must be able to write there.
+# What the daemon creates inside is closed to other users.
 RUN ln -s /opt/meshnode/meshnode /usr/local/bin/meshnode \
-    && install -d -m 0700 -o 7946 -g 7946 /data /mesh /home/meshnode \
+    && install -d -m 1777 -o 7946 -g 7946 /data /mesh /home/meshnode \
     && echo 'meshnode:x:7946:7946::/home/meshnode:/usr/sbin/nologin' >>/etc/passwd \
     && echo 'meshnode:x:7946:' >>/etc/group \
     && meshnode version
-# PyTorch needs a user name, also where the container gets another user id.
-ENV USER=meshnode
+# For a user id that /etc/passwd does not have. PyTorch needs a user name, and many libraries a home for their caches.
+ENV USER=meshnode HOME=/home/meshnode
 ENV MESHNODE_DATA=/data
 # A published port cannot reach the container's loopback. Requests need the admin token.
 ENV MESHNODE_HTTP=0.0.0.0:7950
@@ -57,9 +58,11 @@ CMD ["start"]
 FROM run AS python
 USER root
 COPY cluster/sdk/python /tmp/sdk
-RUN apt-get update -qq && apt-get install -y -qq --no-install-recommends python3-venv \
-    && python3 -m venv /opt/python && /opt/python/bin/pip install --no-cache-dir /tmp/sdk \
-    && rm -rf /tmp/sdk /var/lib/apt/lists/*
+ARG PYTHON_PACKAGES="python3-venv"
+RUN dpkg -s ${PYTHON_PACKAGES} >/dev/null 2>&1 \
+    || { apt-get update -qq && apt-get install -y -qq --no-install-recommends ${PYTHON_PACKAGES} \
+    && rm -rf /var/lib/apt/lists/*; }
+RUN python3 -m venv /opt/python && /opt/python/bin/pip install --no-cache-dir /tmp/sdk && rm -rf /tmp/sdk
 ENV PATH=/opt/python/bin:$PATH
 USER 7946:7946
 

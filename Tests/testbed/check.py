@@ -1,8 +1,8 @@
 """Shows on the running testbed what a mesh must stand: check.py SCRIPTS/TESTBED [--short].
 
-Partition of the zones, datagrams blocked between two nodes, a rolling restart under load, and a rotation of the keys
-during a partition, each ending in one mesh on which every node agrees, with every acknowledged message processed. Every wait has a deadline; the figures printed
-are what was seen, not what is demanded.
+Runs of a YAML agent and a Python agent go on throughout (runs.py), while zones are parted, nodes and workers are killed,
+frozen and cut off, datagrams are blocked, the nodes restart and the keys rotate. Each fault must end in one mesh on which
+every node agrees. Every wait has a deadline; the figures printed are what was seen, not what is demanded.
 """
 import json
 import os
@@ -12,18 +12,17 @@ import sys
 import time
 import uuid
 
+from runs import Failure, Remote
+
 HERE = pathlib.Path(__file__).resolve().parent
 NODES = [1, 2, 3, 4, 5]
 EAST, WEST = [1, 2, 3], [4, 5]
+WORKERS = ["worker", "worker2"]
 # Seconds: what happens at all happens within them, on whatever machine.
-PATIENCE = 180
+PATIENCE = 300
 DOCKER = os.environ.get("DOCKER", "docker")
 PROJECT = os.environ.get("COMPOSE_PROJECT_NAME", "meshnode-testbed")
 IMAGE = os.environ.get("MESHNODE_IMAGE", "meshnode:testbed")
-
-
-class Failure(Exception):
-    """What did not hold."""
 
 
 def say(text):
@@ -43,7 +42,7 @@ def wait_until(what, condition, seconds, otherwise=lambda: ""):
     while not condition():
         if time.monotonic() - began > seconds:
             raise Failure(f"not within {seconds} s: {what}\n{otherwise()}")
-        time.sleep(0.2)
+        time.sleep(1)
     return time.monotonic() - began
 
 
@@ -51,16 +50,17 @@ class Testbed:
     def __init__(self, script):
         self.script = script
         self.ids = {}
-        for n in NODES:
+        for n, service in [*((n, f"node{n}") for n in NODES), *((name, name) for name in ["model", *WORKERS])]:
             label = "label=com.docker.compose."
-            found = run(DOCKER, "ps", "-aq", "--filter", f"{label}project={PROJECT}", "--filter", f"{label}service=node{n}")
+            found = run(DOCKER, "ps", "-aq", "--filter", f"{label}project={PROJECT}", "--filter", f"{label}service={service}")
             self.ids[n] = found.stdout.strip()
-        missing = [n for n, id in self.ids.items() if not id]
+        self.workers = [name for name in WORKERS if self.ids[name]]
+        missing = [n for n in [*NODES, "model"] if not self.ids[n]]
         if missing:
-            raise Failure(f"nodes {missing} do not exist; start the testbed with: scripts/testbed up")
+            raise Failure(f"{missing} do not exist; start the testbed with: scripts/testbed up")
 
     def __call__(self, *arguments):
-        return run(self.script, *arguments, timeout=300)
+        return run(self.script, *arguments, timeout=2 * PATIENCE)
 
     def node(self, n, *command, allow=(0,)):
         """Runs a command in a node."""
@@ -74,10 +74,10 @@ class Testbed:
 
     def logs(self, n):
         done = run(DOCKER, "logs", "--tail", "12", self.ids[n])
-        return "".join(f"    node{n}| {line}\n" for line in (done.stdout + done.stderr).splitlines())
+        return "".join(f"    {n}| {line}\n" for line in (done.stdout + done.stderr).splitlines())
 
     def all_logs(self):
-        return "".join(self.logs(n) for n in NODES)
+        return "".join(self.logs(n) for n in [*NODES, *self.workers])
 
     def wait_agreement(self, seconds=PATIENCE):
         """One mesh: every node says that all five are alive, and nothing else of anybody."""
@@ -91,6 +91,14 @@ class Testbed:
 
         return wait_until("every status says that all five are alive", agree, seconds, self.all_logs)
 
+    def wait_workers(self):
+        def attached():
+            done = self.node(1, "meshnode", "workers", "-o", "json", allow=range(256))
+            return done.returncode == 0 and sum(
+                not each.get("frozen") for each in json.loads(done.stdout)["workers"]) == len(self.workers)
+
+        wait_until("the workers are attached", attached, PATIENCE, self.all_logs)
+
 
 def hardened(testbed):
     """What the compose file promises about a container."""
@@ -100,6 +108,74 @@ def hardened(testbed):
         if uid == "0" or int(capabilities.split()[1], 16) != 0 or "Read-only" not in refusal or mode != "600":
             raise Failure(f"node{n} is not hardened: {identity.stdout}")
     say("five nodes: not root, no capability, read-only root, token in a file of mode 600")
+
+
+def any_user(testbed):
+    """The image on a new volume: as its own user, as one that it does not know, and as OpenShift would run it."""
+    name, image = f"{PROJECT}-user", f"{IMAGE}-python" if testbed.workers else IMAGE
+    inside = lambda *command, **options: run(DOCKER, "exec", name, *command, **options)
+    users = ["7946:7946", "12345:12345", "1000680000:0"]
+    for user in users:
+        run(DOCKER, "run", "--detach", "--name", name, "--user", user, "--network", "none", "--cap-drop", "ALL",
+            "--volume", f"{HERE.parents[1]}/cluster/compose/testbed:/agents:ro", image,
+            "start", "--replicas", "1", "--bind", "127.0.0.1:7946", "--definitions", "/agents")
+        try:
+            wait_until(f"the node of user {user} is ready",
+                       lambda: inside("meshnode", "status", "--ready", allow=range(256)).returncode == 0, PATIENCE,
+                       lambda: run(DOCKER, "logs", name).stderr)
+            inside("sh", "-euc", "mkdir ~/.cache; python3 -c 'import getpass; getpass.getuser()'")
+            if testbed.workers:
+                run(DOCKER, "exec", "--detach", name, "meshnode", "worker", "/agents/packer.py")
+                wait_until(f"the worker of user {user} answers",
+                           lambda: "GO MESH" in inside("meshnode", "run", "cheer", "mesh", allow=range(256)).stdout, PATIENCE)
+            # The addresses and the format's number are no secret.
+            exposed = inside("find", "/data", "-mindepth", "1", "-maxdepth", "1", "-perm", "/077", "!", "-name", "format",
+                             "!", "-name", "addresses.json").stdout
+            if exposed:
+                raise Failure(f"other users can access {exposed}")
+        finally:
+            run(DOCKER, "rm", "--force", "--volumes", name)
+    say(f"the image works as {', '.join(users)}")
+
+
+def start_runs(testbed):
+    agents = ["clerk", "packer"] if testbed.workers else ["clerk"]
+    if not testbed.workers:
+        say("NOT TESTED: Python agents, since the testbed has no workers")
+    testbed.wait_workers()
+    wait_until("the agents are defined", lambda: "clerk" in testbed.node(1, "meshnode", "agents").stdout, PATIENCE)
+    volumes = [part for n in NODES for part in ("--volume", f"{PROJECT}_node{n}:/nodes/{n}")]
+    command = [DOCKER, "run", "--rm", "--interactive", "--name", f"{PROJECT}-runs", "--network", f"{PROJECT}_mesh", *volumes,
+               "--entrypoint", "python3", IMAGE]
+    return Remote(command, "model:8000", ",".join(agents), *(f"/nodes/{n}/api.sock" for n in NODES))
+
+
+def survives(testbed, runs, what, *faults, needs_healing=False):
+    """Injects the faults while runs are in their last step. Unless `needs_healing`, they must end while the faults last."""
+    runs("hold")
+    for fault in faults:
+        testbed(*fault)
+    runs("release")
+    if needs_healing:
+        testbed("heal")
+    outcome = runs("settle")
+    if not needs_healing:
+        testbed("heal")
+    testbed.wait_agreement()
+    testbed.wait_workers()
+    say(f"{what}: {outcome}")
+
+
+def crashes(testbed, runs):
+    # Each of these hits the node to which the fault before it has driven the workers.
+    survives(testbed, runs, "node2 killed", ("kill", 2))
+    survives(testbed, runs, "node4 frozen", ("pause", 4))
+    survives(testbed, runs, "node2 cut off from the other nodes", ("partition", 2, "1,3,4,5"))
+    survives(testbed, runs, "node3 slow", ("slow", 3))
+    if testbed.workers:
+        survives(testbed, runs, "worker killed", ("kill", "worker"))
+        survives(testbed, runs, "worker2 cut off from all nodes", ("partition", "worker2", "1,2,3,4,5"))
+    survives(testbed, runs, "everything killed", *(("kill", n) for n in [*NODES, *testbed.workers]), needs_healing=True)
 
 
 def part_zones(testbed):
@@ -114,12 +190,16 @@ def part_zones(testbed):
     return time.monotonic() - began
 
 
-def partition(testbed):
+def partition(testbed, runs):
+    runs("hold")
     apart = part_zones(testbed)
+    runs("release")
     # The packets of the last pair flow again at the end of this, those of the first about two seconds before.
     testbed("heal")
     healed = testbed.wait_agreement()
     say(f"zones parted: each side held the other for dead after {apart:.1f} s; healed: one mesh {healed:.1f} s later")
+    say(f"zones parted: {runs('settle')}")
+    testbed.wait_workers()
 
 
 def key_rotation(testbed):
@@ -244,11 +324,19 @@ def main():
         testbed("heal")
         testbed.wait_agreement()
         hardened(testbed)
-        for _ in range(1 if short else 3):
-            partition(testbed)
-        datagrams_blocked(testbed, 15 if short else 60)
-        rolling_restart(testbed)
-        key_rotation(testbed)
+        any_user(testbed)
+        runs = start_runs(testbed)
+        try:
+            for _ in range(1 if short else 3):
+                partition(testbed, runs)
+            crashes(testbed, runs)
+            datagrams_blocked(testbed, 15 if short else 60)
+            rolling_restart(testbed)
+            key_rotation(testbed)
+            say(runs("finish"))
+        finally:
+            run(DOCKER, "rm", "--force", f"{PROJECT}-runs", allow=(0, 1))
+            runs.close()
     except (Failure, subprocess.TimeoutExpired) as failure:
         sys.exit(f"check: failed: {failure}")
     say("everything held")

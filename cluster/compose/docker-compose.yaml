@@ -1,4 +1,4 @@
-# Five nodes in two zones, an agent and a Python worker. For docker-compose 1.29 and, by its documented syntax, Compose v2.
+# Five nodes in two zones, agents, a scripted model and two Python workers. For docker-compose 1.29 and, by its documented syntax, Compose v2.
 #
 # scripts/testbed builds the image and brings this up; by hand, from this folder, it is `docker compose up -d`.
 # No node is the first: all get the same token and each other's names, and the mesh is whoever finds each other
@@ -10,6 +10,9 @@ x-environment: &environment
   MESHNODE_JOIN: node1,node2,node3,node4,node5
   # Of the example actor: what it counted.
   WORDCOUNT_JOURNAL: /data/wordcount.journal
+  # Where `ctx.chat("openai:...")` goes.
+  OPENAI_BASE_URL: http://model:8000/v1
+  OPENAI_API_KEY: testbed-placeholder
 
 x-hardened: &hardened
   image: ${MESHNODE_IMAGE:-meshnode:testbed}
@@ -36,10 +39,19 @@ x-node: &node
   mem_limit: 512m
   healthcheck:
     test: [CMD, meshnode, status, --ready]
-    interval: 2s
+    interval: 5s
     timeout: 10s
     retries: 3
     start_period: 30s
+
+x-worker: &worker
+  <<: *hardened
+  image: ${MESHNODE_IMAGE:-meshnode:testbed}-python
+  init: true
+  working_dir: /agents
+  networks: [mesh]
+  depends_on: [node2, node4, model]
+  volumes: ["node2:/node2", "node4:/node4", "./testbed:/agents:ro"]
 
 services:
   # Makes the mesh's token once; started again, it leaves it as it is.
@@ -81,17 +93,30 @@ services:
     environment: {<<: *environment, MESHNODE_NAME: node5, MESHNODE_ZONE: west, MESHNODE_CAPABILITY: "gpu.count=1,gpu.0.model=testbed"}
     volumes: ["token:/mesh:ro", "node5:/data", "../examples/wordcount:/handlers:ro"]
 
-  # Serves the agent `shout`, through a node of either zone.
-  worker:
+  # The model and the tool of the agents `clerk` and `packer`.
+  model:
     <<: *hardened
-    image: ${MESHNODE_IMAGE:-meshnode:testbed}-python
-    command: [worker, shout.py]
+    entrypoint: [python3, /agents/model.py]
     init: true
-    working_dir: /agents
-    network_mode: none
-    depends_on: [node2, node4]
+    networks: [mesh]
+    volumes: ["./testbed:/agents:ro"]
+
+  # Serves `shout` and `packer`, through the socket of a node of either zone.
+  worker:
+    <<: *worker
+    command: [worker, packer.py]
     environment: {MESHNODE_NODE: "unix:/node2/api.sock,unix:/node4/api.sock"}
-    volumes: ["node2:/node2", "node4:/node4", "../examples/shout:/agents:ro"]
+
+  # The same over TCP, so that a partition can cut it off. Each node generates its own admin token.
+  worker2:
+    <<: *worker
+    entrypoint: [sh, -euc]
+    command:
+      - |
+        until test -s /node4/admin.token && test -s /node2/admin.token; do sleep 1; done
+        export MESHNODE_ADMIN_TOKEN="$$(cat /node4/admin.token),$$(cat /node2/admin.token)"
+        exec meshnode worker packer.py
+    environment: {MESHNODE_NODE: "http://node4:7950,http://node2:7950", MESHNODE_ZONE: west}
 
 networks:
   mesh:

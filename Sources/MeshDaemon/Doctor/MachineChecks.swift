@@ -47,7 +47,9 @@ struct MachineChecks {
                     .problem, "folder", self.folder, "this user cannot write there",
                     mend: "chown -R it to the user of the daemon"))
         }
-        if status.st_mode & 0o077 != 0 {
+        // The container image's volume is sticky and open, so that any user id can start in it.
+        let isImageVolume = self.folder == "/data" && status.st_mode & 0o1777 == 0o1777
+        if status.st_mode & 0o077 != 0, !isImageVolume {
             findings.append(
                 Finding(
                     .warning, "folder", self.folder,
@@ -55,7 +57,8 @@ struct MachineChecks {
                     mend: "chmod 700 \(self.folder)"))
         }
         findings += ["node.key", "keyring", "mesh.token", "admin.token", "api.sock"].compactMap(self.openToOthers)
-        return findings.isEmpty ? [Finding(.fine, "folder", self.folder, "only its owner can access it")] : findings
+        let fine = isImageVolume ? "only their owner can access its secrets" : "only its owner can access it"
+        return findings.isEmpty ? [Finding(.fine, "folder", self.folder, fine)] : findings
     }
 
     private func openToOthers(_ name: String) -> Finding? {

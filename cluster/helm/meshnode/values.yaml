@@ -25,6 +25,8 @@ tolerations: []
 affinity: {}
 # DoNotSchedule requires an even spread over machines, and ScheduleAnyway only prefers it.
 hostSpread: DoNotSchedule
+# Never two pods on one machine, in either pool. A pod stays Pending until a machine is free for it.
+separateMachines: false
 
 # A second pool of members, on machines with GPUs.
 gpu:
@@ -75,6 +77,8 @@ serviceMonitor:
   # With TLS. By default it trusts `ca.crt` of that Secret, and expects the name SERVICE.NAMESPACE.svc.
   tlsConfig: {}
 
+# The user and group id of the pods.
+userId: 7946
 # Leaves the user and group ids to the cluster. An installation on OpenShift detects this itself.
 openShift: false
 

@@ -3,6 +3,7 @@
 {{- $tls := .Values.tls.secretName }}
 {{- $main := pick .Values "replicas" "resources" "storage" "nodeSelector" "tolerations" "affinity" "hostSpread" }}
 {{- $openShift := or .Values.openShift (.Capabilities.APIVersions.Has "security.openshift.io/v1") }}
+{{- $user := .Values.userId | default 7946 | int }}
 {{- $pools := dict "main" $main }}
 {{- if .Values.gpu.replicas }}{{ $_ := set $pools "gpu" .Values.gpu }}{{ end }}
 {{- range $poolName, $pool := $pools }}
@@ -29,9 +30,8 @@ spec:
       labels:
         {{- include "meshnode.selector" $ | nindent 8 }}
         app.kubernetes.io/component: {{ $poolName }}
-      {{- with $.Values.podAnnotations }}
-      annotations: {{- toYaml . | nindent 8 }}
-      {{- end }}
+      {{- $annotations := dict "kubectl.kubernetes.io/default-container" "meshnode" }}
+      annotations: {{- merge (dict) ($.Values.podAnnotations | default dict) $annotations | toYaml | nindent 8 }}
     spec:
       # Kubernetes would add variables named MESHNODE_*, which is where the daemon reads its settings.
       enableServiceLinks: false
@@ -44,9 +44,9 @@ spec:
       securityContext:
         runAsNonRoot: true
         {{- if not $openShift }}
-        runAsUser: 7946
-        runAsGroup: 7946
-        fsGroup: 7946
+        runAsUser: {{ $user }}
+        runAsGroup: {{ $user }}
+        fsGroup: {{ $user }}
         {{- end }}
         # Otherwise every start would make the node's keys accessible to the group.
         fsGroupChangePolicy: OnRootMismatch
@@ -63,7 +63,16 @@ spec:
       {{- with $pool.tolerations }}
       tolerations: {{- toYaml . | nindent 8 }}
       {{- end }}
-      {{- with $pool.affinity }}
+      {{- $affinity := deepCopy ($pool.affinity | default dict) }}
+      {{- if $.Values.separateMachines }}
+      {{- $required := "requiredDuringSchedulingIgnoredDuringExecution" }}
+      {{- $apart := $affinity.podAntiAffinity | default dict }}
+      {{- $members := dict "matchLabels" (include "meshnode.selector" $ | fromYaml) }}
+      {{- $term := dict "topologyKey" "kubernetes.io/hostname" "labelSelector" $members }}
+      {{- $_ := set $apart $required (append (get $apart $required | default list) $term) }}
+      {{- $_ := set $affinity "podAntiAffinity" $apart }}
+      {{- end }}
+      {{- with $affinity }}
       affinity: {{- toYaml . | nindent 8 }}
       {{- end }}
       topologySpreadConstraints:
