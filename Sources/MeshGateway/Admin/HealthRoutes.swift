@@ -10,8 +10,8 @@ struct HealthRoutes: RouteGroup {
 
     func register(in routes: inout Routes) {
         routes.add(.get, "/healthz", label: "healthz", access: .anyone) { _ in .text("ok\n") }
-        routes.add(.get, "/readyz", label: "readyz", access: .anyone, query: ["replicated"]) {
-            try await self.ready(replicated: $0.flag("replicated"))
+        routes.add(.get, "/readyz", label: "readyz", access: .anyone, query: ["replicated", "connected"]) {
+            try await self.ready(replicated: $0.flag("replicated"), connected: $0.flag("connected"))
         }
         routes.add(.get, "/metrics", label: "metrics", access: .observe) { _ in
             await self.control.measure()
@@ -19,7 +19,7 @@ struct HealthRoutes: RouteGroup {
         }
     }
 
-    private func ready(replicated: Bool) async throws -> Response {
+    private func ready(replicated: Bool, connected: Bool) async throws -> Response {
         let phase = self.control.phase()
         guard phase == .ready else {
             return HTTPFailure(
@@ -29,6 +29,16 @@ struct HealthRoutes: RouteGroup {
             ).response
         }
         try await self.control.checkReadiness(replicated: replicated)
+        if connected, await self.isCutOff() {
+            return HTTPFailure(MeshError(.unavailable, "the node reaches no other member", hint: "use another node"))
+                .response
+        }
         return .text("ready\n")
+    }
+
+    /// Whether there are other members, and this node holds all of them for dead.
+    private func isCutOff() async -> Bool {
+        let states = await self.control.status().members.map(\.state).filter { $0 != "left" }
+        return states.count > 1 && states.count { $0 != "dead" } == 1
     }
 }
