@@ -11,7 +11,7 @@ import { badge, card, confirmed, empty, facts, heading, notice, problem, problem
 
 const PAGE_SIZE = 25;
 const MESSAGES_SHOWN = 100;
-const [EPISODES_SHOWN, FILES_SHOWN] = [20, 100];
+const [EPISODES_SHOWN, PASSAGES_SHOWN, FILES_SHOWN] = [20, 10, 100];
 
 /** An empty owner is the admin token, so it is not left out. */
 const ownerQuery = (owner) => (owner == null ? "" : url`owner=${owner}&`);
@@ -64,7 +64,7 @@ function message({ role, content, files, tool_calls: calls = [], name: tool }) {
 
 const episode = (each) => h("article.item",
   h("div.row.apart", badge(each.type), h("a.small", { href: url`#/runs/${each.run}` }, time(each.time))),
-  h("p.prose", format.clip(each.input, 200)), h("p.prose.muted", format.clip(each.output, 300)), h("div.row", each.tools.map(tag)));
+  h("p", format.clip(each.input, 200)), h("p.muted", format.clip(each.output, 300)), h("div.row", each.tools.map(tag)));
 
 const note = (...text) => h("p.padded.muted", text);
 
@@ -133,13 +133,14 @@ function sessionPage({ name: agent, rest: [session], query, caller, signal }) {
   const search = h("input", { type: "search", value: query.get("q"), placeholder: "What would it recall?", "aria-label": "Search the memory" });
   const showRecall = () => recall.show(async (current) => {
     // A search needs a text to compare with, and the session's name is as good as any.
-    const found = await api(path(`${memory}/semantic`, { session, query: search.value.trim() || session }), { signal: current })
+    const found = await api(path(`${memory}/semantic`, { session, top_k: PASSAGES_SHOWN, query: search.value.trim() || session }), { signal: current })
       .catch((error) => ({ error }));
     search.form.hidden = found.error?.status === 404;
     if (search.form.hidden) return note("None. An agent with ", h("code", "memory.semantic"), " recalls earlier messages by their meaning.");
     if (found.error) return h("div.padded", problem(found.error));
     return h("div", found.results.map((each) => passage(each, h("a", { href: url`#/runs/${each.source}` }, `Run ${format.shortID(each.source)}`),
       Boolean(search.value.trim()), isAdmin(caller) && actionButton("button.danger.slight", "Forget", report, () => forgetPassage(each)))),
+    found.results.length === PASSAGES_SHOWN && h("footer.muted.small", `${PASSAGES_SHOWN} are shown. Search for others.`),
     found.results.length === 0 && note("This session has stored nothing."));
   });
   const semantic = card("Semantic memory", h("form.search", {
