@@ -1838,7 +1838,9 @@ paths:
       operationId: getReadiness
       tags: [Inspection]
       summary: Succeeds if the node takes requests.
-      parameters: [{name: replicated, in: query, schema: {type: boolean}, description: Also require that all replicas are up and current.}]
+      parameters:
+      - {name: replicated, in: query, schema: {type: boolean}, description: Also require that all replicas are up and current.}
+      - {name: connected, in: query, schema: {type: boolean}, description: 'Also require that it reaches another member, if there is one.'}
       responses: {'200': {description: OK, content: {text/plain: {}}}, default: *error}
   /metrics:
     get:
