@@ -111,7 +111,10 @@ class Improving(StudioCase):
         expect(page.locator(".tries")).to_contain_text("unsupported language")
 
         page.get_by_role("link", name="Edit agent").click()
-        # BUILDER
+        page.get_by_label("System prompt").fill("Answer in English.")
+        self.button("Apply").click()
+        self.confirm("Apply now")
+        page.get_by_role("link", name="Back to the run").click()
 
         self.button("Fork from here").click()
         self.confirm("Fork run")

@@ -56,18 +56,23 @@ function filterForm(filter, change, signal) {
     event.preventDefault();
     const { label, ...fields } = Object.fromEntries(new FormData(form));
     // A label from a link may itself look like a list.
+    patch(toggle, caption({ ...fields, label }));
     change({ ...fields, q: fields.q.trim(), label: label === labels ? filter.label : label.split(/,\s*(?=[\w./-]+=)/) });
   }
   const field = (title, name, placeholder, more) =>
     h("label.field", { class: `filter-${name}` }, h("span", title), h("input", { name, value: filter[name], placeholder, autocomplete: "off", ...more }));
   const [names, ages] = [h("datalist", { id: "agent-names" }), h("datalist", { id: "ages" }, AGES.map((age) => h("option", age)))];
   const times = { list: ages.id, title: "An age such as 24h, a day in UTC such as 2026-03-01, or a time such as 2026-03-01T12:00:00+01:00" };
-  const isOpen = Object.values({ ...filter, q: "" }).flat().some(Boolean);
+  const caption = (shown) => {
+    const count = Object.values({ ...shown, q: "" }).flat().filter(Boolean).length;
+    return count ? `Filters (${count})` : "Filters";
+  };
+  // A phone shows only the search until the user asks for the other fields.
   const toggle = h("button.unfold", {
-    type: "button", "aria-expanded": String(isOpen), onclick: () => { toggle.ariaExpanded = String(toggle.ariaExpanded === "false"); },
-  }, "Filters");
+    type: "button", "aria-expanded": "false", onclick: () => { toggle.ariaExpanded = String(toggle.ariaExpanded === "false"); },
+  }, caption(filter));
   const form = h("form.filters", { role: "search", onchange: apply, onsubmit: apply },
-    field("Search", "q", "Words of the input, output or error", { type: "search" }), toggle,
+    field("Search", "q", "Words of input, output or error", { type: "search" }), toggle,
     field("Agent", "agent", "Any", { list: names.id }),
     h("label.field", h("span", "Status"), h("select", { name: "status" }, h("option", { value: "" }, "Any"),
       STATUSES.map((status) => h("option", { value: status, selected: status === filter.status }, stateName(status))))),

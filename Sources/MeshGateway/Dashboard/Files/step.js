@@ -5,7 +5,7 @@ import { h } from "./dom.js";
 import { download } from "./download.js";
 import * as format from "./format.js";
 import { readAnswer, readRequest } from "./prompt.js";
-import { badge, facts, loading, notice, problem, tabs, value } from "./widgets.js";
+import { badge, facts, icon, loading, notice, problem, tabs, value } from "./widgets.js";
 
 const MESSAGES_SHOWN = 12;
 const DECISIONS = { pass: ["good", "Passed"], warn: ["warn", "Warned"], redact: ["warn", "Redacted"], block: ["bad", "Blocked"] };
@@ -29,7 +29,7 @@ function readableRequest(request) {
     earlier.length > 0 && folded(format.counted(earlier.length, "earlier message"), earlier.map(message)),
     messages.slice(1 + earlier.length).map(message),
     tools.length > 0 && folded(`${format.counted(tools.length, "tool")} offered: ${format.clip(tools.map((tool) => tool.name ?? tool.type).join(", "), 80)}`, raw(tools)),
-    h("div.row", Object.entries(settings).filter(([name]) => !name.startsWith("stream")).map(([name, setting]) =>
+    h("div.row", Object.entries(settings).filter(([name]) => name !== "model" && !name.startsWith("stream")).map(([name, setting]) =>
       h("span.tag", format.clip(`${name}: ${format.text(setting, 0)}`, 60)))),
   ];
 }
@@ -91,7 +91,7 @@ export class StepViews {
     const input = detail.input ?? step.arguments ?? this.trace.runs.get(step.child)?.input;
     return [
       h("div.halves",
-        section(inputTitle, input == null ? missing("input") : show(input, step.kind === "model" ? readableRequest : value)),
+        (input != null || step.kind !== "guardrail") && section(inputTitle, input == null ? missing("input") : show(input, step.kind === "model" ? readableRequest : value)),
         section(outputTitle, detail.output != null ? show(detail.output, () => readableOutput(detail))
           : streamed ? value(streamed) : missing("output"))),
       detail.output != null && streamed && step.kind !== "model" && folded("Streamed text", value(streamed)),
@@ -116,7 +116,8 @@ export class StepViews {
           h("span.muted", [format.tokensInAndOut(usage), usage?.cost > 0 && `cost ${format.cost(usage)}`, new Date(step.started).toLocaleString()]
             .filter(Boolean).join(" · "))),
         h("div.row", tabs([[false, "Readable"], [true, "Raw"]], this.#isRaw, change((choice) => { this.#isRaw = choice; })),
-          detail && h("button", { onclick: save }, "Download"), fork && h("button", { onclick: fork }, "Fork from here"))),
+          fork && h("button", { onclick: fork }, "Fork from here"),
+          detail && h("button.download", { onclick: save, title: "Download", "aria-label": "Download" }, icon("download")))),
       step.status === "failed" && !(showsTries && tries.at(-1).error) && problem(step.error),
       [...step.warnings ?? [], step.truncated && "The answer ended at the model's token limit"].filter(Boolean)
         .map((warning) => notice("warn", format.sentence(warning))),
