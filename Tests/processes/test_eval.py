@@ -350,6 +350,7 @@ class Evaluation(EvalCase):
             (".jsonl", good + '\n{"input": "a", "expect": {"matches": "("}}\n{oops', "line 3: 'matches'", "line 4"),
             (".jsonl", good + '{"input": "a", "contains": "x"}\n{}', "inside 'expect'", "line 3: the case lacks"),
             (".jsonl", "\n", "no cases"),
+            (".jsonl", f"```json\n{good}```", "line 1", "Markdown fence"),
             (".yaml", "- input: a\n  expect:\n    contains: a\n    schema: {type: text}\n", "line 4", "'schema'"),
             (".yaml", "- input: a\n  expect:\n    contains:\n", "line 3", "no value"),
             (".csv", "input;contains\n", "no cases"),

@@ -83,6 +83,9 @@ package struct CaseFile: Sendable {
             .map { (number: $0 + 1, text: $1.drop { $0.isWhitespace || $0 == "\u{FEFF}" }) }
             .filter { !$0.text.isEmpty && !$0.text.hasPrefix("#") && !$0.text.hasPrefix("//") }
         guard let first = lines.first?.text else { return [] }
+        guard !first.hasPrefix("```") else {
+            throw Mistake(line: lines[0].number, message: "this is a Markdown fence", hint: "remove both fences")
+        }
         let isYAML =
             [".yaml", ".yml"].contains(where: name.hasSuffix) || first == "-"
             || (["- ", "---", "cases:"] + EvaluationCase.fields.map { $0 + ":" }).contains(where: first.hasPrefix)

@@ -47,7 +47,8 @@ extension RunRecord {
 
     /// Its children have the label too, but applied definitions. The run of a case calls the draft as its child.
     var isDraft: Bool {
-        self.tags?.labels?[Trial.label] == Trial.draft && self.parent?.run == self.tags?.evaluation?.run
+        self.tags?.labels?[Trial.label] == Trial.draft
+            && (self.parent == nil || self.parent?.run == self.tags?.evaluation?.run)
     }
 }
 

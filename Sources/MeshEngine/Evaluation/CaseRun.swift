@@ -56,6 +56,8 @@ struct CaseRun: Codable, Sendable {
         if !isLive {
             verdict.differences = Recording(test.recorded ?? []).differences(from: calls, except: self.liveTools)
         }
+        // A run that has failed had no chance to make them.
+        if end.error != nil { verdict.differences.removeAll { $0.kind == .missing } }
         if end.error == nil {
             let output = verdict.output ?? .null
             verdict.failures += test.expectations.failures(of: output, calling: calls)

@@ -4,9 +4,9 @@ internal import MeshCore
 // The steps of a run as the calls that a case records.
 extension RunHistory {
     private static let builtinKinds: Set = ["now", "random", "uuid", "sleep"]
-    /// The steps of a worker that change nothing outside. All others may.
+    /// The steps of a worker that need no entry. All others may change something outside.
     private static let harmlessKinds: Set = [
-        "model", "body", "timeout", "race", "sequence", "zip", "recover", "undo", ReplayCheck.patchKind,
+        "model", "body", "timeout", "race", "sequence", "zip", "recover", "undo", "graph", ReplayCheck.patchKind,
     ]
 
     /// The call that a step makes, without its outcome. Nil for a step that always executes.

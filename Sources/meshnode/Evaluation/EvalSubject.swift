@@ -19,7 +19,10 @@ struct EvalSubject: Sendable {
             let parts = text.split(separator: "@", maxSplits: 1, omittingEmptySubsequences: false).map(String.init)
             self.agent = parts[0]
             if parts.count == 2 { self.fields["version"] = .string(parts[1]) }
-            self.hasAppliedModel = try await client.contract(of: parts[0]).kind == AgentDefinitions.kind
+            let contract = try await client.contract(of: parts[0])
+            self.hasAppliedModel = contract.kind == AgentDefinitions.kind
+            // The node may start one on demand.
+            if contract.workers == 0 { warn("no worker serves \(contract.name) now; the cases wait for one") }
             return
         }
         let body: JSONValue = ["definition": .string(try readText(text, limit: DocumentParser.bytesMax))]

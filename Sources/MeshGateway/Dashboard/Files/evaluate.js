@@ -232,7 +232,10 @@ function optionsView(suite, agents, signal, report) {
   const { options } = suite;
   const field = (title, control) => h("label.field", h("span", title), control);
   const check = (name, title) => h("label.row", h("input", {
-    type: "checkbox", checked: options[name], onchange: ({ target }) => { options[name] = target.checked; },
+    type: "checkbox", checked: options[name], onchange: ({ target }) => {
+      options[name] = target.checked;
+      suite.onChange();
+    },
   }), title);
   const own = { title: suite.agent, agent: suite.agent };
   const choices = new Map([own, ...agents.map(({ name }) => ({ title: name, agent: name })), options.subject, options.other]
@@ -361,10 +364,10 @@ function caseView(suite, each, view, draw) {
   return h("article.case",
     h("button.summary", { "aria-expanded": String(isOpen), onclick: toggle },
       resultBadge(results[0], suite),
-      h("span.title", h("span.clip", titleOf(each)), !isOpen && reasons[0] && h("small.clip.muted", format.sentence(reasons[0]))),
+      h("span.title", h("span.clip", titleOf(each)), !isOpen && reasons[0] && h("small.clip.muted", reasons[0])),
       h("span.row.end.marks",
         results.length > 1 && [h("small.muted", suite.sides[1].title), resultBadge(results[1], suite)],
-        tag(tools ? format.counted(tools.length, "recorded call") : "tools execute"))),
+        tag(tools && !suite.options.live ? format.counted(tools.length, "recorded call") : "tools execute"))),
     isOpen && h("div.stack.details",
       h("div", { class: results.length > 1 ? "halves" : "stack" },
         results.map((result, index) => result?.failures && resultView(result, results.length > 1 && suite.sides[index].title))),
@@ -383,7 +386,7 @@ function caseView(suite, each, view, draw) {
 
 function resultView(result, title) {
   const places = new Map(result.differences.filter(({ run }) => run).map((each) => [each.message, each]));
-  const reason = (text) => h("li", format.sentence(text), " ", places.has(text)
+  const reason = (text) => h("li", text, " ", places.has(text)
     && h("a", { href: withQuery(url`#/runs/${places.get(text).run}`, { step: places.get(text).step }) }, "Show step"));
   return h("div.stack.result", title && h("h3", title),
     reasonsOf(result).length > 0 && h("ul.notice", { class: result.passed ? "warn" : "bad" }, reasonsOf(result).map(reason)),
