@@ -1,5 +1,6 @@
 """`ctx.chat` and the adapters on a real node, with the worker killed in every model call and every tool."""
 
+import json
 import os
 import signal
 from pathlib import Path
@@ -188,6 +189,13 @@ class Frameworks(AgentCase):
                     self.assertEqual(run.result(2 * PATIENCE), "done: ok")
                     self.assertEqual({Path(each).read_text() for each in self.mesh.folder.glob(f"{case}.*")}, {"x"})
                     self.assertEqual({seen.count(each) for each in seen if each[0] == case}, {2})
+                    steps = self.get(f"/v1/runs/{run.id}/steps")["steps"]
+                    calls = [step for step in steps if step["input"] == {"case": case}]
+                    # The checkpoints of a graph have its tool calls.
+                    self.assertTrue(calls or case == "graph", steps)
+                    for call in calls[:1]:
+                        self.assertIn("ok", json.dumps(call["output"]))
+                        self.assertEqual([each["error"] and each["error"]["code"] for each in call["tries"]][-1], None)
 
     def test_open_graphs_of_the_released_sdk_continue(self):
         old = self.python(RELEASED, **released_sdk(self.mesh, FIXTURES / "67b6fa7"))

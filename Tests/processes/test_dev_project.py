@@ -36,6 +36,13 @@ def agent(name, mesh="mesh"):
     return f"@{mesh}.agent\ndef {name}(text: str) -> str:\n    return '{name} ' + text\n"
 
 
+STEPPING = """
+@mesh.agent
+async def stepping(text: str, ctx):
+    return await ctx.step("name", lambda word: "stepping " + word, text)
+"""
+
+
 class DevProject(MeshCase):
     def setUp(self):
         super().setUp()
@@ -144,15 +151,19 @@ class DevProject(MeshCase):
                 "main.py": "from shop import late, mesh\nlate.register(mesh)\nmesh.run()\n",
                 "src/billing/__init__.py": MESH + agent("bill"),
                 "alone.py": MESH + agent("alone"),
+                "steps.py": MESH + STEPPING,
                 "old/draft.py": MESH + agent("draft"),
             }
         )
         self.start()
-        names = ["alone", "bill", "late", "price", "stock"]
+        names = ["alone", "bill", "late", "price", "stepping", "stock"]
         workers = json.loads(self.cli("workers", "-o", "json").stdout)["workers"]
         self.assertEqual(sorted(name for worker in workers for name in worker["agents"]), names)
         self.assertEqual([self.output(name) for name in names], [f"{name} x" for name in names])
         self.assertIn("not running old/draft.py", self.dev.text())
+        # Nobody has asked for the arguments.
+        (run,) = json.loads(self.cli("runs", "list", "--agent", "stepping", "-o", "json").stdout)["runs"]
+        self.assertIn('arguments  {"word":"x"}', self.cli("runs", "show", run["id"]).stdout)
 
     def test_dev_is_not_ready_until_a_broken_file_is_fixed(self):
         self.save({"app.py": "import missing\n" + MESH + agent("greet"), "a.yaml": "apiVersion: meshnode/v1\n"})

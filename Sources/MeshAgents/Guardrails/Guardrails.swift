@@ -82,6 +82,7 @@ struct Guardrails: Sendable {
         let texts = value.texts
         let text = texts.map(\.text).joined(separator: "\n")
         var redacting: [Detector] = []
+        var redactions: [(rule: Guardrail, reason: String, key: String)] = []
         for (index, rule) in rules.enumerated() {
             let key = "guardrail/\(side)/\(index)"
             let found = try await Self.classify(text, by: rule, key: key + "/classifier", in: run)
@@ -96,9 +97,10 @@ struct Guardrails: Sendable {
             if !redacts {
                 try await rule.enforce("the \(side) \(reason)", key: key, in: run)
             } else if try texts.contains(where: { try rule.changes($0, detectors) }) {
-                try await rule.noteRedaction("the \(side) \(reason)", key: key, in: run)
+                redactions.append((rule, "the \(side) \(reason)", key))
             }
         }
+        for (rule, reason, key) in redactions { try await rule.noteRedaction(reason, key: key, in: run) }
         let limit = Self.limit(of: rules.filter { $0.action == .redact })
         let result = try value.mapTexts {
             var limit = limit

@@ -21,7 +21,7 @@ package struct StepReader: Sendable {
             service.maySee(record)
         else { throw MeshError.noRun(id) }
         (self.service, self.history) = (service, RunHistory(id: id, record: record))
-        var (rules, hasRecords) = (Set<RawJSON>(), false)
+        var rules: Set<RawJSON> = []
         for entry in entries {
             if case .began(let start) = entry {
                 if let earlier = self.history.steps[start.key], earlier.end == nil { self.add(earlier) }
@@ -32,11 +32,13 @@ package struct StepReader: Sendable {
             guard case .ended(let end) = entry, let own = end.decodedRecord else { continue }
             self.pool.load(own.additions ?? [])
             if let conversation = own.conversation { self.conversations.insert(conversation) }
-            hasRecords = true
         }
         for step in self.history.orderedSteps { self.add(step) }
-        // An older release has kept no rules, so the current ones apply.
-        guard rules.isEmpty, !hasRecords,
+        // An older node has kept neither records nor rules, so the current rules apply.
+        let isOld = self.history.steps.values.contains {
+            $0.start.kind == "model" && $0.end != nil && $0.end?.record == nil
+        }
+        guard rules.isEmpty, isOld,
             let stored = service.actors.mesh.definition(named: AgentCatalog.key(of: record.agent))
                 .flatMap(StoredAgent.init),
             let current = (try? JSON.decode(JSONValue.self, from: stored.spec.utf8))?["spec"]?["guardrails"]
