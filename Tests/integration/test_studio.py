@@ -348,7 +348,13 @@ class Reading(StudioCase):
         self.button("Compare").click()
         output = page.locator(".card", has=page.get_by_role("heading", name="Output", level=2))
         expect(output.locator("del, ins")).to_have_text(["30", "14"])
-        verdicts = ["Only in the second", "Differs: input", "Differs: prompt", "Same", "Differs: prompt, output"]
+        verdicts = [
+            "Only in the second",
+            "Differs: input, output",
+            "Differs: prompt",
+            "Same",
+            "Differs: prompt, output",
+        ]
         expect(page.locator(".step-pair > summary .badge")).to_have_text(verdicts)
         expect(page.locator(".step-pair").last.locator("del").first).to_have_text("shop")
         self.check_layout("compare")
