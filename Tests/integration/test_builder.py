@@ -28,7 +28,7 @@ spec:
       type: webhook
       url: URL/orders
       headers: {X-Token: SECRET, X-Region: "${REGION:-eu}"}
-  output_schema: {type: string}
+  permissions: {denied_actions: [refund]}
 """
 FLOW = """\
 apiVersion: meshnode/v1
@@ -78,7 +78,7 @@ class Builder(BrowserCase):
         page = self.page
         expect(self.button("Apply")).to_be_disabled()
         expect(self.field("Temperature")).to_have_value("1.0")
-        expect(page.get_by_role("group", name="More in the YAML")).to_contain_text("spec.output_schema")
+        expect(page.get_by_role("group", name="More in the YAML")).to_contain_text("spec.permissions")
         self.field("System prompt").fill(f"Say: no\n  {MARKUP}\n")
         self.field("Model name").fill("")
         self.field("Model name").press_sequentially("no", delay=250)
@@ -190,7 +190,7 @@ class Builder(BrowserCase):
         name, text = self.open(FLOW)
         page = self.page
         graph = page.get_by_role("group", name="Graph of the flow")
-        expect(graph).to_contain_text("approval")
+        expect(graph).to_contain_text("Send this long text?")
         self.field("Add step").last.select_option("Call an agent")
         expect(page.locator(".beside .stale")).to_be_visible()
         self.field("Agent").fill("translator")

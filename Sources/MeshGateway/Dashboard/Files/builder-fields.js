@@ -121,7 +121,7 @@ export class Fields {
     });
     const names = find(this.draft.tree, []);
     return this.section("More in the YAML", null, h("div.whole.others-note",
-      h("p.muted.small", names.length ? "The form keeps these as they are." : "Schemas, chains, channels and placement are written there."),
+      h("p.muted.small", names.length ? "The form keeps these as they are." : "Further fields, such as schemas, are written there."),
       h("div.row", names.map((name) => h("button.tag.mono", { type: "button", onclick: () => this.showLine(name) }, name)))));
   }
 
