@@ -7,27 +7,37 @@ import sys
 from dataclasses import dataclass
 from typing import TypedDict
 
+import pydantic_ai
 from langgraph.graph import START, StateGraph
+from openai import AsyncOpenAI
+from pydantic_ai.models.openai import OpenAIChatModel
+from pydantic_ai.providers.openai import OpenAIProvider
 
+import agents
 import test_eval
 from agent_support import webhook_tool
 from scripted import Call, Status
 from sdk_support import with_mesh
 from test_eval import calling
+from test_frameworks import IdentifyingHandler
 
 # isort: split
 from meshnode import Context
 from meshnode.langgraph import MeshSaver
+from meshnode.openai_agents import MeshRunner
+from meshnode.pydantic_ai import MeshDurability
 
 logging.getLogger("meshnode").setLevel(logging.CRITICAL)
+agents.set_tracing_disabled(True)
 
 MCP_SERVER = """
 import json, sys
+SERVER = {"name": "mail", "version": "1"}
 for request in map(json.loads, sys.stdin):
     if request["method"] == "tools/call":
         print("called", file=open(sys.argv[1], "a"), flush=True)
     result = {
-        "initialize": {"protocolVersion": "2025-06-18", "capabilities": {"tools": {}}, "serverInfo": {"name": "m", "version": "1"}},
+        "initialize": {"protocolVersion": "2025-06-18", "capabilities": {"tools": {}}, "serverInfo": SERVER},
         "tools/list": {"tools": [{"name": "send.mail", "inputSchema": {"type": "object"}}]},
         "tools/call": {"content": [{"type": "text", "text": "sent"}]},
     }.get(request["method"])
@@ -139,3 +149,39 @@ class Kinds(test_eval.EvalCase):
         self.assertEqual(effects, ["send"])
         self.assertEqual(len(failures), 1, failures)
         self.assertRegex(failures[0], "LangGraph.*--live")
+
+    @with_mesh
+    async def test_a_framework_asks_its_model_again_and_its_tools_are_compared(self, mesh):
+        effects, wanted = [], [7]
+        server = self.serve(
+            IdentifyingHandler, [lambda sent: calling(Call("refund", f'{{"order": {wanted[0]}}}'))(sent)]
+        )
+        client = AsyncOpenAI(base_url=f"{server.url}/v1", api_key="none")
+
+        def refund(order: int) -> str:
+            """Refunds an order."""
+            effects.append(order)
+            return "refunded"
+
+        model = OpenAIChatModel("m", provider=OpenAIProvider(openai_client=client))
+        clerk = pydantic_ai.Agent(model, name="clerk", tools=[refund], capabilities=[MeshDurability()])
+        model = agents.OpenAIChatCompletionsModel("m", client)
+        billing = agents.Agent("billing", model=model, tools=[agents.function_tool(refund)])
+
+        @mesh.agent
+        async def with_pydantic(text: str) -> str:
+            return (await clerk.run(text)).output
+
+        @mesh.agent
+        async def with_agents(text: str) -> str:
+            return (await MeshRunner.run(billing, text, stream=True)).final_output
+
+        async with mesh, client:
+            for agent in ("with_pydantic", "with_agents"):
+                wanted[0] = 7
+                run = await asyncio.to_thread(self.ask, agent)
+                self.assertEqual(await asyncio.to_thread(self.replayed, run), [], agent)
+                wanted[0] = 8
+                failures = await asyncio.to_thread(self.replayed, run)
+                self.assertEqual(failures, ['refund was called with {"order":8} instead of {"order":7}'], agent)
+        self.assertEqual((effects, len(server.requests)), ([7, 7], 12))

@@ -182,7 +182,9 @@ class Evaluation(EvalCase):
         draft = self.save(self.definition(agent, changed, tools=tools), ".yaml")
 
         new, old = self.report(draft, [case], "--against", agent, status=1)["cases"][0]["results"]
-        self.assertEqual((old["passed"], new["differences"][0]["step"]), (True, "model#0/0"))
+        places = {each["kind"]: each.get("step") for each in new["differences"]}
+        self.assertEqual(places, {"changed": "model#0/0", "added": "model#0/1", "missing": None})
+        self.assertTrue(old["passed"])
         self.assertEqual(
             sorted(new["failures"]),
             [
@@ -278,9 +280,9 @@ class Evaluation(EvalCase):
         start_worker(self.mesh, self.nodes, "shop1.py")
         checkout, clerk = self.cases(self.ask("checkout", 5)["id"], self.ask("clerk")["id"])
         self.assertEqual(checkout["expect"], {"equals": {"receipt": "charge 5", "notice": "notified"}})
-        self.assertEqual(clerk["recorded"][1]["arguments"], {"order": 8})
+        clerk["recorded"].sort(key=lambda entry: -entry["arguments"]["order"])
+        self.assertEqual(clerk["recorded"][0]["result"], "order 8 has shipped")
         before = effects.read_text()
-        clerk["recorded"].reverse()
         for entry in clerk["recorded"]:
             del entry["step"]
         clerk["expect"] = {"equals": clerk["expect"]["similar"], "tools": ["lookup"]}

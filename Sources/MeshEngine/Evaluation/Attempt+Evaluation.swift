@@ -63,7 +63,8 @@ extension Attempt {
         async throws -> Result<JSONValue, AgentError>?
     {
         if !evaluation.isLive, let result = Self.skipped(start) { return result }
-        if ["tool", "agent"].contains(start.kind), !evaluation.isLive { await self.refresh() }
+        // The history may lack the model's step that has asked for the tool.
+        if ["tool", "agent"].contains(start.kind) || start.isPydanticTool, !evaluation.isLive { await self.refresh() }
         guard let call = self.state.withLock({ $0.history.call(of: start, prompt: prompt, below: evaluation.path) })
         else { return nil }
         // Nobody approves a tool that would execute.
