@@ -240,14 +240,15 @@ class Transport:
         self.has_connected = True
         return socket
 
-    async def answers(self, node: Address) -> bool:
-        """Whether the node gives any response to a new request."""
+    async def probe(self, node: Address, path: str) -> int | None:
+        """The status of one health check, or None if the node gives no response."""
         session = await self._session(node)
         try:
-            async with session.get(node.url + "/healthz", timeout=aiohttp.ClientTimeout(_CONNECT_SECONDS)):
-                return True
+            async with session.get(node.url + path, timeout=aiohttp.ClientTimeout(_CONNECT_SECONDS)) as response:
+                await response.read()
+                return response.status
         except NETWORK_ERRORS:
-            return False
+            return None
 
     async def _send(
         self,

@@ -26,6 +26,8 @@ from ._runner import Runner
 
 PROTOCOL = 1
 _SILENCE_SECONDS = 10
+_CONNECTED = "/readyz?connected=true"
+_CONNECTED_PERIOD_SECONDS = 10
 log = logging.getLogger("meshnode")
 
 
@@ -134,10 +136,20 @@ class Worker:
                 await connection.stays_silent(heard, _SILENCE_SECONDS)
                 and len(self._transport.nodes) > 1
                 # On a slow link, the pings may only be waiting behind a large message.
-                and not await self._transport.answers(node)
+                and await self._transport.probe(node, "/healthz") is None
                 and await connection.stays_silent(heard, 2)
             ):
                 return
+
+    async def wait_until_cut_off(self, node: Address) -> None:
+        """Returns when the node reaches no other member, and another of this worker's nodes does."""
+        while True:
+            await asyncio.sleep(_CONNECTED_PERIOD_SECONDS)
+            others = [each for each in self._transport.nodes if each != node]
+            if others and await self._transport.probe(node, _CONNECTED) == 503:
+                for other in others:
+                    if await self._transport.probe(other, _CONNECTED) == 200:
+                        return
 
     def _hello(self) -> Frame:
         hello = {
@@ -171,7 +183,8 @@ class _Attachment:
         self._is_draining.set()
 
     async def _run(self) -> None:
-        tasks = [asyncio.create_task(each()) for each in (self._read, self._wait_until_drained, self._watch_node)]
+        jobs = self._read, self._wait_until_drained, self._leave_frozen_node, self._leave_cut_off_node
+        tasks = [asyncio.create_task(job()) for job in jobs]
         try:
             done, _ = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
             if (error := done.pop().exception()) is not None:
@@ -193,9 +206,16 @@ class _Attachment:
         await asyncio.sleep(0.05)
         await self._is_idle.wait()
 
-    async def _watch_node(self) -> None:
+    async def _leave_frozen_node(self) -> None:
         await self._worker.wait_until_frozen(self._node, self.connection)
         self._end(ConnectionFailed(f"the node at {self._node} has stopped responding"))
+
+    async def _leave_cut_off_node(self) -> None:
+        await self._worker.wait_until_cut_off(self._node)
+        if self._is_draining.is_set():
+            # A node that is shutting down answers 503 too, and the current steps may still finish.
+            await self._is_idle.wait()
+        self._end(ConnectionFailed(f"the node at {self._node} is cut off from its mesh"))
 
     async def _read(self) -> None:
         async for frame in self.connection.frames():
