@@ -98,6 +98,10 @@ class ReleasedRuns(MeshCase):
                 found = self.get(f"/v1/runs/{run}")
                 found["steps"] = [step for step in found["steps"] if step["ended"] or view["ended"]]
                 self.assertEqual(differences(lasting(view), found, str(view["input"])[:60]), [])
+        steps = self.get(f"/v1/runs/{self.runs['calling']}/steps")["steps"]
+        step = self.get(f"/v1/runs/{self.runs['calling']}/steps/model%230")
+        self.assertEqual((step, step["input"]), (steps[0], None))
+        self.assertTrue(step["model"] and step["output"]["tool_calls"] and step["notes"], step)
         events = list(follow([self.node], self.runs["tree"]))
         self.assertEqual([event.name for event in events].count("completed"), 4)
 
