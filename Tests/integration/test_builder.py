@@ -214,7 +214,11 @@ class Builder(BrowserCase):
         expect(self.page.get_by_role("alert")).to_contain_text("comes from a watched directory")
         expect(self.button("Apply")).to_be_disabled()
         expect(self.button("Download")).to_be_enabled()
+        self.button("Changes").click()
         self.check_layout("builder-directory")
+        saved = text.replace("small", "other")
+        self.assertEqual(self.node.request("POST", "/v1/definitions?watched=true", saved).status, 200)
+        self.expect_status("Applied")
 
         command = "-m", "meshnode", "worker", f"{ROOT}/Tests/processes/operating_agents.py:drifting"
         worker = spawn_python(self.mesh, *command, MESHNODE_NODE=sockets(self.nodes), STEP="first")

@@ -35,7 +35,7 @@ export function reviewed(base, current, { name, definition, warnings }) {
   const clash = conflict(base, name, current?.version);
   const dialog = h("dialog.stack.review", { "aria-label": `Apply ${name}` },
     h("h2", `Apply ${name}?`),
-    clash ? notice("warn", clash, current ? "Applying replaces what is on the left, with the changes of others." : "Applying creates it again.")
+    clash ? notice("warn", clash, current ? "Applying removes what is marked in red, including the changes of others." : "Applying creates it again.")
       : h("p.muted", current ? "New runs use the draft. Open runs keep their definition."
         : `This creates ${name}.${base.name ? ` ${base.name} stays as it is.` : ""}`),
     difference([current ? `Applied, version ${current.version}` : "Nothing is applied", current?.definition ?? ""], ["Draft", definition]),

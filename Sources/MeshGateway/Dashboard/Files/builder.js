@@ -154,7 +154,7 @@ function editorPage(id, base, run, caller, signal) {
     const why = readOnly ? readOnly.message : isApplied ? "nothing has changed" : !valid && draft.isSettled && "the draft has an error";
     patch(top, heading(
       [title(id), h("span.badge", { class: isApplied ? "good" : "warn" }, isApplied ? "Applied" : "Draft")],
-      [kind, base.version != null && `version ${base.version}`, isChanged && draft.isKept && "kept in this browser until you apply it"]
+      [kind, base.version != null && `version ${base.version}`, isChanged && draft.isKept && "draft kept in this browser"]
         .filter(Boolean).join(" · "),
       run && h("a.button", { href: url`#/runs/${run}` }, "Back to the run"),
       isChanged && h("button", { "data-key": "discard", onclick: discard, disabled: isBusy }, "Discard"),
@@ -231,11 +231,12 @@ function editorPage(id, base, run, caller, signal) {
     h("section.card.editing", modes, form.element, yaml.element, status), h("div.beside", views, view, conversation));
   poll(signal, 5000, async () => {
     await draft.check(true);
-    // An untouched draft follows what others apply.
+    // An untouched draft follows what others apply, and one that was applied from its download is done.
     const { name, version } = draft.report ?? {};
-    if (!draft.isChanged && !isBusy && name === id && version != null && version !== draft.base.version) {
+    if (!isBusy && name === id && version != null && version !== draft.base.version) {
       const current = await applied(id, signal);
-      if (current?.definition && !draft.isChanged) draft.reset(current);
+      const isDone = !draft.hasEdits && current?.definition === draft.text;
+      if (current?.definition && !isBusy && (!draft.isChanged || isDone)) draft.reset(current);
     }
   }, () => {});
   api("/v1/agents", { signal }).then(({ agents }) => patch(names, agents.map(({ name }) => h("option", { value: name }))), () => {});
