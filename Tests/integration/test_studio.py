@@ -230,7 +230,7 @@ class Listing(StudioCase):
             self.assertEqual({cell for cell in cells if cell.startswith(tuple("=+-@"))} - {"-5"}, set(), delimiter)
         self.page.get_by_label("Select run").first.check()
         [row] = self.export()[1:]
-        self.assertEqual([row[head.index(name)] for name in ("session", "user", "labels")], ["'=s()", "'@u", "a=1"])
+        self.assertEqual([row[head.index(name)] for name in ("session", "user", "labels")], ["'=s()", "'@u", "a==1"])
 
 
 class Reading(StudioCase):
@@ -329,6 +329,7 @@ class Reading(StudioCase):
         page = self.visit(f"runs/{self.ask('checkout', MARKUP, 'failed')['id']}")
         expect(page.locator(".details .value").first).to_contain_text('"card": "<img')
         expect(page.locator(".details .traceback")).to_contain_text('raise LookupError(f"no account for {card}")')
+        expect(page.locator(".details .traceback > pre").last).to_contain_text("in charge")
         expect(page.get_by_role("link", name="Edit agent")).to_have_count(0)
         self.expect_no_markup()
         self.check_layout("run-traceback")

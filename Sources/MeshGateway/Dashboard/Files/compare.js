@@ -112,7 +112,7 @@ export function comparePage(ids, signal) {
 
   return [
     h("p.small", h("a", { href: "#/runs" }, "Runs"), h("span.muted", " / Compare")),
-    heading("Compare runs", ["Marked are words ", h("del", "only in the first"), " and ", h("ins", "only in the second"), "."],
+    heading("Compare runs", [h("del", "Only in the first"), " ", h("ins", "Only in the second")],
       h("a.button", { href: url`#/runs/${ids[1]}/compare/${ids[0]}` }, "Swap sides")),
     problems, body,
   ];

@@ -72,7 +72,7 @@ function filterForm(filter, change, signal) {
     type: "button", "aria-expanded": "false", onclick: () => { toggle.ariaExpanded = String(toggle.ariaExpanded === "false"); },
   }, caption(filter));
   const form = h("form.filters", { role: "search", onchange: apply, onsubmit: apply },
-    field("Search", "q", "Words of input, output or error", { type: "search" }), toggle,
+    field("Search", "q", "Input, output or error", { type: "search" }), toggle,
     field("Agent", "agent", "Any", { list: names.id }),
     h("label.field", h("span", "Status"), h("select", { name: "status" }, h("option", { value: "" }, "Any"),
       STATUSES.map((status) => h("option", { value: status, selected: status === filter.status }, stateName(status))))),

@@ -8,6 +8,7 @@ import { readAnswer, readRequest } from "./prompt.js";
 import { badge, facts, icon, loading, notice, problem, tabs, value } from "./widgets.js";
 
 const MESSAGES_SHOWN = 12;
+const SDK_FRAME = /^ {2}File "[^"]*\/(meshnode\/_|asyncio\/|concurrent\/futures\/)/;
 const DECISIONS = { pass: ["good", "Passed"], warn: ["warn", "Warned"], redact: ["warn", "Redacted"], block: ["bad", "Blocked"] };
 
 const section = (title, ...body) => h("section.part", h("h3", title), body);
@@ -39,7 +40,18 @@ export const sourceList = (sources) => h("ul.sources", sources.map(({ source, pi
     pipeline, chunks?.length && `passage${chunks.length > 1 ? "s" : ""} ${chunks.join(", ")}`, score != null && `score ${Number(score).toFixed(2)}`,
   ].filter(Boolean).join(" · ")))));
 
-export const traceback = (text) => h("pre.value.traceback", { tabindex: 0 }, format.text(text));
+/** Folds the frames of the SDK and of the event loop, which would bury the user's own. */
+export function traceback(text) {
+  const groups = [];
+  for (const frame of format.text(text).split(/^(?= {2}File "|\S)/m)) {
+    const isFolded = SDK_FRAME.test(frame);
+    if (groups.at(-1)?.isFolded !== isFolded) groups.push({ isFolded, frames: [] });
+    groups.at(-1).frames.push(frame);
+  }
+  return h("div.value.traceback", { tabindex: 0 }, groups.map(({ isFolded, frames }) => (isFolded
+    ? h("details", h("summary", `${format.counted(frames.length, "frame")} of the SDK`), h("pre", frames.join("")))
+    : h("pre", frames.join("")))));
+}
 
 function readableOutput({ kind, output }) {
   const answer = kind === "model" && readAnswer(output);
