@@ -74,6 +74,8 @@ extension RunHistory {
         {
             // The Python SDK records JSON as text.
             call.result = plain
+        } else if step.start.isChatTool, let text = value["typed"]?.parsed, text.string != nil {
+            call.result = text
         } else {
             call.encoded = value
         }

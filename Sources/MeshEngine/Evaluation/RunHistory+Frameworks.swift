@@ -11,8 +11,9 @@ extension RunHistory {
             step.end?.result?.value.parsed?.objects(with: field) ?? []
         }
         guard start.isPydanticTool else {
-            // The OpenAI Agents SDK has the call's id in the key.
+            // The OpenAI Agents SDK has the call's id in the key. A stream announces the call without arguments.
             return earlier.lazy.filter { $0.start.kind == "model" }.flatMap { objects(with: "call_id", in: $0) }
+                .filter { $0["arguments"]?.parsed != nil }
                 .first { parts.last?.hasPrefix("\(start.name ?? "").\($0["call_id"]?.text ?? "")#") == true }
         }
         // The key ends in `tool.TURN.POSITION#N/NAME#N`.
