@@ -161,7 +161,7 @@ function sessionPage({ name: agent, rest: [session], query, caller, signal }) {
     const list = await api(path(filesPath, { session, limit: FILES_SHOWN }), { signal: current }).catch(absent);
     return list?.files.length > 0 && card("Files", table([
       ["Path", (file) => file.path, "fill mono"], ["Size", (file) => format.bytes(file.size), "number"],
-      ["", (file) => actionButton("button.slight", "Download", report, () => save(file)), "number"],
+      ["", (file) => actionButton("button.slight", "Download", report, () => save(file), { "aria-label": `Download ${file.path}` }), "number"],
     ], list.files, (file) => file.path), list.next && h("footer.muted.small", `The first ${FILES_SHOWN}`));
   });
 
