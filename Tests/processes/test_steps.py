@@ -1,5 +1,6 @@
 """Steps show their input and output."""
 
+import asyncio
 import base64
 import json
 import logging
@@ -13,6 +14,7 @@ from access_support import AccessCase
 from agent_support import API_KEY, NUMBERS, AgentCase, agent_tool, webhook_tool
 from document_support import PNG
 from memory_support import MemoryCase
+from provider_replies import claude, responses, stream
 from scripted import Call, Status, echo
 from sdk_support import with_mesh
 
@@ -29,6 +31,25 @@ DOWN = Status(500, {"error": {"message": "on fire"}})
 def noise(size: int) -> str:
     """Text that repeats nothing, with characters of several lengths."""
     return "".join(random.choices("abcdefghijklmnopqrstuvwxyz  \né\U0001f600", k=size))
+
+
+def ollama_line(**message: Any) -> list[Status]:
+    return [
+        Status(200, json.dumps({"message": message, "done": True}) + "\n", {"Content-Type": "application/x-ndjson"})
+    ]
+
+
+def ollama(text: str | None) -> list[Status]:
+    call = {"function": {"name": "lookup", "arguments": {"order": 7}}}
+    return ollama_line(thinking="Let me see.", content=text or "", tool_calls=[] if text else [call])
+
+
+# Each reply takes the answer, or None for a call of `lookup`.
+OTHER_PROVIDERS = [
+    ({"provider": "anthropic"}, lambda text: stream(claude(text))),
+    ({"provider": "ollama"}, ollama),
+    ({"provider": "openai_responses"}, lambda text: stream(responses(text))),
+]
 
 
 def step_path(run: dict[str, Any], key: str) -> str:
@@ -131,6 +152,24 @@ class Declared(StepCase, MemoryCase):
                 run = self.ask(self.agent(model, orchestration={"pattern": pattern}), noise(1500))
                 self.assertCountEqual(self.requests(run), [request.body for request in model.requests])
 
+    def test_other_providers_show_their_own_requests_and_reasoning(self) -> None:
+        tools = [webhook_tool(self.webhook(["found"]))]
+        for primary, reply in OTHER_PROVIDERS:
+            with self.subTest(primary):
+                model = self.model(reply(None), reply("shipped"))
+                run = self.ask(self.agent(model, primary=primary, tools=tools, prompts={"system": noise(2000)}))
+                self.assertEqual(self.requests(run), [request.body for request in model.requests])
+                first, last = (self.step(run, f"model#{index}")["output"] for index in (0, 1))
+                self.assertEqual((first["tool_calls"][0]["name"], last["text"]), ("lookup", "shipped"))
+                self.assertEqual(first["reasoning"], "Let me see.")
+
+    def test_deeply_nested_arguments_do_not_break_the_journal(self) -> None:
+        nested = json.loads('{"a":' * 505 + "1" + "}" * 505)
+        call = {"function": {"name": "lookup", "arguments": json.dumps(nested)}}
+        model = self.model(ollama_line(tool_calls=[call]), ollama_line(content="ok"))
+        run = self.ask(self.agent(model, primary={"provider": "ollama"}, tools=[webhook_tool(self.webhook(["no"]))]))
+        self.assertEqual(self.step(run, "model#1")["input"]["messages"], "[too deep to record]")
+
     def test_a_long_tool_loop_stores_each_message_once(self) -> None:
         count, size = 40, 2000
         model = self.model(*[[ORDER]] * count, ["done"])
@@ -210,6 +249,14 @@ class Declared(StepCase, MemoryCase):
             (step,) = self.all_steps(self.ask(name, "hi"))
             self.assertEqual((step["input"], step["output"]), ("hi", "re: hi") if records else (None, None))
 
+    def test_turning_recording_off_covers_earlier_runs_that_have_no_records(self) -> None:
+        name, child = f"flow{next(NUMBERS)}", self.agent(self.model(echo))
+        document = {"apiVersion": "meshnode/v1", "kind": "Flow", "metadata": {"name": name}}
+        self.request("POST", "/v1/definitions", {**document, "spec": {"flow": [child]}})
+        run = self.ask(name, "hi")
+        self.request("POST", "/v1/definitions", {**document, "spec": {"flow": [child], "record_steps": False}})
+        self.assertEqual([(step["output"], step["recorded"]) for step in self.all_steps(run)], [(None, False)])
+
     def test_an_agent_can_turn_recording_off(self) -> None:
         spec = {"tools": [webhook_tool(self.webhook(["shipped"]))], "prompts": {"system": "Rules for {{ 'Ann' }}."}}
         run = self.ask(self.agent(self.model([ORDER], ["ok"]), record_steps=False, **spec))
@@ -281,13 +328,52 @@ class Access(StepCase, AccessCase):
                 self.fetch(key, "GET", path, status=status)
 
     def test_a_team_sees_the_requests_of_its_own_agents_and_not_of_shared_ones(self) -> None:
-        team, spec = self.key(namespace="a"), self.agent_spec(self.model(["ok"]), prompts={"system": "Our rules."})
+        team = self.key("admin", namespace="a")
+        spec = self.agent_spec(self.model(["ok"]), prompts={"system": "Our rules."})
         self.apply_as(None, "Agent", "own", spec, namespace="a")
         self.apply_as(None, "Agent", "lent", spec, namespace="b")
         self.apply_as(None, "Share", "lending", {"with": ["a"], "agents": ["lent"]})
         for agent in "own", "lent":
             step = self.fetch(team, "GET", step_path(self.run_as(team, agent), "model#0")).json
             self.assertEqual(("Our rules." in json.dumps(step), step["output"]["text"]), (agent == "own", "ok"))
+        run = self.run_as(team, "lent")
+        self.succeed(self.node.command("delete", "--kind", "agent", "lent"))
+        self.assertIsNone(self.fetch(team, "GET", step_path(run, "model#0")).json["input"])
+
+    def test_an_invoker_gets_no_system_prompt_and_no_passages(self) -> None:
+        invoker, observer, pipeline = self.key(), self.key("observer"), self.pipeline()
+        self.ingest(pipeline, "whales.md", "blue whales")
+        spec = {"prompts": {"system": "Our rules."}, "knowledge": {"pipeline": pipeline}}
+        for primary, reply in ({}, lambda text: [text]), *OTHER_PROVIDERS:
+            run = self.run_as(invoker, self.agent(self.model(reply("ok")), primary=primary, **spec), "which whales")
+            for key in invoker, observer:
+                shown = json.dumps([self.fetch(key, "GET", step_path(run, each["key"])).json for each in run["steps"]])
+                found = [text in shown for text in ("Our rules.", "blue whales", "which whales", "whales.md")]
+                self.assertEqual(found, [key == observer, key == observer, True, True], primary)
+
+    def test_an_invoker_gets_no_draft_of_a_blocked_answer(self) -> None:
+        rule = {"type": "topic_filter", "allowed_topics": ["chess"], "action": "block"}
+        spec = {"guardrails": {"output": [rule]}, "orchestration": {"pattern": "pipeline"}}
+        invoker, agent = self.key(), self.agent(self.model(["Bluff often"]), **spec)
+        self.run_as(invoker, agent, status=None)
+        run = {"id": self.runs(f"agent={agent}", 1)[0]}
+        keys = [each["key"] for each in self.get(f"/v1/runs/{run['id']}")["steps"]]
+        self.assertIn("Bluff", json.dumps([self.step(run, key) for key in keys]))
+        self.assertNotIn("Bluff", json.dumps([self.fetch(invoker, "GET", step_path(run, key)).json for key in keys]))
+
+    @with_mesh
+    async def test_an_invoker_gets_no_values_of_python_steps(self, mesh: Any) -> None:
+        @mesh.agent(record_arguments=True)
+        async def banking(_: str, ctx: Context) -> str:
+            await ctx.step("login", lambda account: "ticket-51", "account-17")
+            return "done"
+
+        invoker = self.key()
+        async with mesh:
+            run = await asyncio.to_thread(self.run_as, invoker, "banking")
+        for path in step_path(run, "login#0"), f"/v1/runs/{run['id']}/steps", f"/v1/cases?run={run['id']}":
+            self.assertIn("ticket-51", json.dumps(self.get(path)))
+            self.assertNotRegex(json.dumps(self.fetch(invoker, "GET", path).json), "ticket-51|account-17")
 
 
 @dataclass
@@ -314,9 +400,8 @@ class Python(StepCase):
     @with_mesh
     async def test_arguments_are_recorded_on_request(self, mesh: Any) -> None:
         async def pay(_: str, ctx: Context) -> None:
-            await ctx.step(
-                "a/b ?%é", price, Cart(["tea"]), [b"12", 2**70, float("nan"), iter([]), "\ud800"], api_key="k"
-            )
+            rest = [b"12", 2**70, float("nan"), iter([]), "\ud800", "pg://ann:p@ss@db:5/shop?ssl=1&access_token=t"]
+            await ctx.step("a/b ?%é", price, Cart(["tea"]), rest, api_key="k")
 
         mesh.agent("plain")(pay)
         mesh.agent("curious", record_arguments=True)(pay)
@@ -326,9 +411,10 @@ class Python(StepCase):
         async with mesh:
             runs = [await self.finished(mesh, name) for name in ("plain", "curious", "private")]
             steps = [await mesh.get_run(run["id"]).step(run["steps"][0]["key"]) for run in runs]
+        url = "pg://ann:[redacted]@db:5/shop?ssl=1&access_token=[redacted]"
         arguments = {
             "cart": {"items": ["tea"], "password": "[redacted]"},
-            "rest": ["<2 bytes>", str(2**70), "nan", "<list_iterator>", "?"],
+            "rest": ["<2 bytes>", str(2**70), "nan", "<list_iterator>", "?", url],
             "api_key": "[redacted]",
         }
         expected = [(None, {"total": 3}), (arguments, {"total": 3}), (None, None)]
@@ -347,6 +433,20 @@ class Python(StepCase):
             before, run = self.stored(), await self.finished(mesh, "growing")
         self.assertEqual(self.step(run, "ask#29")["input"], {"history": messages, "text": "".join(messages)})
         self.check_growth(before, 4 * len("".join(messages).encode()))
+
+    @with_mesh
+    async def test_a_list_that_grows_within_an_argument_is_stored_once(self, mesh: Any) -> None:
+        messages = [{"role": "user", "content": noise(800)} for _ in range(40)]
+
+        @mesh.agent(record_arguments=True)
+        async def stateful(_: str, ctx: Context) -> None:
+            for count in range(1, len(messages) + 1):
+                await ctx.step("ask", lambda state: None, {"messages": messages[:count]})
+
+        async with mesh:
+            before, run = self.stored(), await self.finished(mesh, "stateful")
+        self.assertEqual(self.step(run, "ask#39")["input"], {"state": {"messages": messages}})
+        self.check_growth(before, 4 * len(json.dumps(messages, ensure_ascii=False).encode()))
 
     @with_mesh
     async def test_each_try_has_its_traceback_with_source_lines(self, mesh: Any) -> None:

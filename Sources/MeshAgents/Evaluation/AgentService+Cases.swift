@@ -96,6 +96,7 @@ extension AgentService {
             guard let details = steps[entry.run], let step = details.first(where: { $0.step.key == entry.key }),
                 step.isRecorded
             else { throw MeshError(.conflict, "its agent has turned the recording of steps off") }
+            guard !step.isWithheld else { throw MeshError(.conflict, "this key may not read the results of its steps") }
             var call = entry.call
             let input = step.input == .null ? nil : step.input
             // A remote agent answers in the last of its steps.

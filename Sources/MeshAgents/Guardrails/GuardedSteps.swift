@@ -27,8 +27,10 @@ private struct GuardedSteps {
     private var limit = LengthLimit()
     /// A rule judges the answer as a whole, and has not let it pass.
     private var holdsAnswers = false
+    private let audience: StepAudience
 
     init(_ reader: StepReader) {
+        self.audience = reader.audience
         do {
             for var section in reader.guardrails.compactMap(\.object) {
                 // The rules were checked when they were applied, perhaps with this version's tolerance.
@@ -67,6 +69,8 @@ private struct GuardedSteps {
     private func redact(_ detail: inout StepDetail) throws {
         guard var detectors = self.detectors else { throw AgentError(.guardrailFailed, "the rules cannot be read") }
         let step = detail.step
+        // A request may quote a draft of the answer.
+        if step.kind == "model", self.holdsAnswers, self.audience != .operators { detail.input = .null }
         if step.kind == "agent", step.key.hasPrefix("guardrail/") || step.key.hasSuffix("/classifier") {
             // A classifier gets the text before any rule, and answers with the names that are to be removed.
             let found = Guardrails.found(in: detail.output)

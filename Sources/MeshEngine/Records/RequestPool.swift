@@ -54,6 +54,7 @@ struct RequestPool: Sendable {
     /// A reference to a shorter value would save nothing.
     static let sharedBytesMin = 64
     private static let pieceBytes = 512...4_096
+    private static let innerListMin = (items: 4, bytes: 1_024)
 
     private var values: [String: JSONValue] = [:]
     private var lists: [String: (before: String?, item: String)] = [:]
@@ -95,7 +96,7 @@ struct RequestPool: Sendable {
             } else if value.json.utf8.count >= Self.sharedBytesMin {
                 result[name] = self.list(.single, of: [self.entry(for: value, pieces)])
             } else {
-                result[name] = self.pack(value, pieces)
+                result[name] = self.pack(Secrets.redactor.redact(value), pieces)
             }
         }
         return (.object(result), exchange(&self.additions, with: []))
@@ -134,7 +135,12 @@ struct RequestPool: Sendable {
 
     private mutating func pack(_ value: JSONValue, _ pieces: (String) -> [Piece]) -> JSONValue {
         switch value {
-        case .array(let elements): return .array(elements.map { self.pack($0, pieces) })
+        case .array(let elements):
+            // A list within an argument may grow from step to step too.
+            guard elements.count >= Self.innerListMin.items, elements[0].object != nil || elements[0].string != nil,
+                JSON.encode(value).count >= Self.innerListMin.bytes
+            else { return .array(elements.map { self.pack($0, pieces) }) }
+            return self.list(.list, of: elements.map { self.entry(for: $0, pieces) })
         case .object(let members):
             return Mark.of(value) == nil
                 ? .object(members.mapValues { self.pack($0, pieces) }) : Mark.literal.with(value)

@@ -16,13 +16,13 @@ extension RunHistory.Step {
     }
 
     /// A retry names a node in every step that it copies, so the node alone does not tell a worker's step.
-    private var isPython: Bool {
+    var isPython: Bool {
         let start = self.start
         guard start.node != nil, start.name != nil || ["now", "random", "uuid", "graph"].contains(start.kind) else {
             return false
         }
         if start.kind == "tool" { return start.digest == nil && start.arguments == nil }
-        return !["agent", "memory", "signal"].contains(start.kind)
+        return !["agent", "memory", "signal", "guardrail", "rate_limit", "a2a"].contains(start.kind)
     }
 
     private static func withoutTypes(_ value: JSONValue) -> JSONValue {

@@ -29,6 +29,8 @@ public struct StepDetail: Sendable {
     public var isRecorded = true
     /// Guardrails have changed or withheld a value.
     public var isRedacted = false
+    /// The caller may not read its input and output. In JSON only a note says so.
+    package var isWithheld = false
 }
 
 extension StepDetail: Codable {

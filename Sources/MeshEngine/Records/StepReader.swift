@@ -9,7 +9,10 @@ package struct StepReader: Sendable {
     package private(set) var history: RunHistory
     /// The `spec.guardrails` under which its steps were taken.
     package private(set) var guardrails: [JSONValue] = []
+    package let audience: StepAudience
     private let service: AgentService
+    /// For steps that do not say so themselves, because an older node has stored them.
+    private var isRecordingOff = false
     /// By the key of their first try, with those that a crash has interrupted.
     private var executions: [String: [RunHistory.Step]] = [:]
     private var pool = RequestPool()
@@ -21,6 +24,7 @@ package struct StepReader: Sendable {
             service.maySee(record)
         else { throw MeshError.noRun(id) }
         (self.service, self.history) = (service, RunHistory(id: id, record: record))
+        self.audience = StepAudience(service, reading: record)
         var rules: Set<RawJSON> = []
         for entry in entries {
             if case .began(let start) = entry {
@@ -34,6 +38,10 @@ package struct StepReader: Sendable {
             if let conversation = own.conversation { self.conversations.insert(conversation) }
         }
         for step in self.history.orderedSteps { self.add(step) }
+        if self.history.steps.values.allSatisfy({ $0.end?.record == nil }) {
+            let current = try? service.catalog.find(record.agent, in: service.actors.mesh)
+            self.isRecordingOff = current?.agent.contract.recordsSteps == false
+        }
         // An older node has kept neither records nor rules, so the current rules apply.
         let isOld = self.history.steps.values.contains {
             $0.start.kind == "model" && $0.end != nil && $0.end?.record == nil
@@ -63,14 +71,13 @@ package struct StepReader: Sendable {
         let record = step.end?.decodedRecord
         var detail = try await self.detail(of: step, record)
         guard let record, let body = record.request else { return detail }
-        // A team may call an agent that another shares with it, and may not read its definition.
-        if let namespace = self.service.caller.namespace, self.service.namespace(of: self.history.agent) != namespace,
-            self.service.actors.mesh.definition(named: AgentCatalog.key(of: self.history.agent)) != nil
-        {
-            detail.notes.append("The request is not shown, because the agent does not belong to your namespace.")
+        guard self.audience != .otherTeam else {
+            detail.notes.append(self.audience.note(hiding: "The request is"))
             return detail
         }
-        let (request, isWhole) = try await self.request(body)
+        let (sent, isWhole) = try await self.request(body)
+        let request = self.audience == .operators ? sent : StepAudience.withoutSystemPrompt(sent)
+        if request != sent { detail.notes.append(self.audience.note(hiding: "The system prompt is")) }
         if record.input == nil, record.arguments == nil { detail.input = request } else { detail.request = request }
         if !isWhole {
             detail.notes.append("Parts of the request are no longer stored, such as the messages of a deleted session.")
@@ -103,8 +110,12 @@ package struct StepReader: Sendable {
         detail.provider = answered?.provider ?? reply?["provider"]?.string
         detail.tries = self.tries(of: step, record)
         detail.sources = step.end?.findings?.sources ?? []
-        guard step.start.isUnrecorded != true else {
+        guard step.start.isUnrecorded != true, !self.isRecordingOff else {
             (detail.isRecorded, detail.notes) = (false, ["The agent has turned recording off."])
+            return detail
+        }
+        if self.audience != .operators, step.isPython && reply == nil || step.start.key == "memory/knowledge" {
+            (detail.isWithheld, detail.notes) = (true, [self.audience.note(hiding: "Its input and output are")])
             return detail
         }
         var input = record?.input ?? step.start.arguments

@@ -17,6 +17,7 @@ final class StepRecorder: Sendable {
 
     /// Larger arguments may repeat earlier ones, as a growing list of messages does.
     private static let plainBytesMax = 512
+    private static let depthMax = 2 * AgentLimits.valueDepthMax
 
     private let state = Mutex(State())
     /// Loaded when it is first needed.
@@ -59,7 +60,11 @@ final class StepRecorder: Sendable {
             record.input = nil
             record.arguments = self.pack(members, into: &record, of: attempt) { [.text($0)] }
         }
-        if let request = notes.request { self.add(request, to: &record, of: attempt) }
+        if var request = notes.request {
+            // Some providers take a model's arguments as objects, and the journal could not be read with any depth.
+            request.body = request.body.mapValues { $0.depth <= Self.depthMax ? $0 : "[too deep to record]" }
+            self.add(request, to: &record, of: attempt)
+        }
         return RawJSON(encoding: record)
     }
 
@@ -102,7 +107,8 @@ final class StepRecorder: Sendable {
     private static func pieces(of text: ArraySlice<UInt8>, with files: ArraySlice<ChatFile>) -> [RequestPool.Piece] {
         for (index, file) in zip(files.indices, files) where file.size <= text.count {
             guard let bytes = file.bytes else { continue }
-            var found = file.mediaType.hasPrefix("text/") ? text.firstRange(of: bytes) : nil
+            let isBinary = ["image/", "audio/", "application/pdf"].contains { file.mediaType.hasPrefix($0) }
+            var found = isBinary ? nil : text.firstRange(of: bytes)
             let length = (bytes.count + 2) / 3 * 4
             if found == nil, length...length + 256 ~= text.count,
                 Array(text.suffix(length)) == Array(Base64.encode(bytes).utf8)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import functools
 import inspect
 import time
@@ -155,10 +156,13 @@ async def _execute(
             pauses = retry.pauses()
             for _ in range(retry.attempts - 1):
                 started = step.milliseconds()
-                try:
-                    return await attempt()
-                except retry.on as error:
-                    failure, ended = error, step.milliseconds()
+                # Unlike `except`, this also matches a group of such exceptions, since Python 3.12.
+                with contextlib.suppress(retry.on):  # type: ignore[arg-type]  # `suppress` takes a tuple too
+                    try:
+                        return await attempt()
+                    except BaseException as error:
+                        failure, ended = error, step.milliseconds()
+                        raise
                 if step.has_chunks:
                     execution.send("reset", step.key, {})
                 await asyncio.sleep(next(pauses))

@@ -6,6 +6,7 @@ import dataclasses
 import enum
 import inspect
 import math
+import re
 from collections import deque
 from collections.abc import Callable, Mapping
 from datetime import date, time, timedelta
@@ -22,6 +23,8 @@ from ._attributes import CREDENTIAL
 _CHARACTERS_MAX = 1 << 20
 _DEPTH_MAX = 32
 _CUT = "[cut]"
+_URL_PASSWORD = re.compile(r"(://[^\s:/?#@]{0,256}:)[^\s/?#]{1,1024}(?=@)")
+_URL_PARAMETER = re.compile(r"([?&]([\w.-]{1,64})=)[^\s&#]+")
 
 
 def of_call(function: Callable[..., Any], args: tuple[Any, ...], kwargs: Mapping[str, Any]) -> Any:
@@ -40,7 +43,7 @@ def of_model(arguments: Any) -> Any:
     if isinstance(arguments, str):
         try:
             arguments = _json.decode(arguments.strip() or "{}")
-        except (ValueError, TypeError):
+        except (ValueError, TypeError, RecursionError):
             return _Writer(hides_credentials=False).write(arguments)
     return _Writer(hides_credentials=False).write(arguments)
 
@@ -67,6 +70,8 @@ class _Writer:
             return int(value) if abs(value) < 1 << 63 else self._text(str(value))
         if isinstance(value, float):
             return float(value) if math.isfinite(value) else str(value)
+        if isinstance(value, str) and self._hides_credentials and "://" in value:
+            return self._text(_without_credentials(value))
         if isinstance(value, str | timedelta | Decimal | UUID | PurePath):
             return self._text(str(value))
         if isinstance(value, date | time):
@@ -95,6 +100,12 @@ class _Writer:
         kept = text[: max(64, self._room)]
         self._room -= len(kept)
         return kept.encode(errors="replace").decode() + (_CUT if len(kept) < len(text) else "")
+
+
+def _without_credentials(text: str) -> str:
+    """Removes the passwords of the URLs in a text, and the parameters whose names suggest a credential."""
+    text = _URL_PASSWORD.sub(r"\1[redacted]", text)
+    return _URL_PARAMETER.sub(lambda found: f"{found[1]}[redacted]" if CREDENTIAL.search(found[2]) else found[0], text)
 
 
 def _members(value: Any) -> Mapping[Any, Any] | None:
