@@ -120,7 +120,10 @@ class Declared(StepCase, MemoryCase):
         short, whole = self.show(run["id"][:8]), self.show(run["id"], "--step", "model#0/0")
         self.assertIn('arguments  {"order":7}\n  result     shipped ?[2J[redacted]xxx', short)
         self.assertEqual(("x" * 500 in short, "x" * 500 in whole, "\x1b" in short + whole), (False, True, False))
-        self.assertIn('"Where is order 7?"', self.show(run["id"], "--step", "model#1"))
+        self.assertIn("models     scripted", short)
+        self.assertEqual(self.show(run["id"], "--step", "lookup"), whole)
+        last = self.show(run["id"], "--step", "model#1")
+        self.assertRegex(last, r"(?s)\[user]\n    Where is order 7\?\n.*\noutput\n  \[text]\n    It has shipped")
         self.assertEqual(json.loads(self.show(run["id"], "--step", "model#0", "-o", "json")), first)
 
     def test_failed_tries_and_fallbacks_are_listed(self) -> None:
@@ -162,6 +165,7 @@ class Declared(StepCase, MemoryCase):
                 first, last = (self.step(run, f"model#{index}")["output"] for index in (0, 1))
                 self.assertEqual((first["tool_calls"][0]["name"], last["text"]), ("lookup", "shipped"))
                 self.assertEqual(first["reasoning"], "Let me see.")
+                self.assertRegex(self.show(run["id"], "--step", "model#0"), r"(?s)\[system].*\[user]\n    hello\n")
 
     def test_deeply_nested_arguments_do_not_break_the_journal(self) -> None:
         nested = json.loads('{"a":' * 505 + "1" + "}" * 505)

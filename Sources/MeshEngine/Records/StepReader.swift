@@ -58,16 +58,25 @@ package struct StepReader: Sendable {
         self.executions[step.start.of ?? step.start.key, default: []].append(step)
     }
 
-    package func step(_ key: String) async throws -> StepDetail {
-        guard let step = self.history.steps[key] else {
-            let keys = self.history.orderedSteps.map(\.start.key)
-            throw MeshError(
-                .notFound, "run \(self.history.id) has no step '\(key.prefix(128))'",
-                hint: keys.isEmpty
-                    ? "it has no steps"
-                    : "its steps are \(keys.prefix(20).joined(separator: ", "))\(keys.count > 20 ? ", ..." : "")"
-                        + (key.contains("#") ? "" : "; in a URL, write # as %23"))
+    /// By its key, or by a name that no other step has.
+    private func find(_ key: String) throws(MeshError) -> RunHistory.Step {
+        if let step = self.history.steps[key] { return step }
+        let steps = self.history.orderedSteps
+        let named = steps.filter { $0.start.name == key }
+        if named.count == 1 { return named[0] }
+        let titles = (named.isEmpty ? steps : named).map(\.start).map { start -> String in
+            guard let name = start.name, !start.key.contains(name) else { return start.key }
+            return "\(start.key) (\(name))"
         }
+        var hint = "name one of: " + titles.prefix(20).joined(separator: ", ") + (titles.count > 20 ? ", ..." : "")
+        if steps.contains(where: { $0.start.key.hasPrefix(key + "#") }) { hint += "; in a URL, write # as %23" }
+        throw MeshError(
+            .notFound, "run \(self.history.id) has \(named.isEmpty ? "no step" : "several steps") '\(key.prefix(128))'",
+            hint: steps.isEmpty ? "it has no steps" : hint)
+    }
+
+    package func step(_ key: String) async throws -> StepDetail {
+        let step = try self.find(key)
         let record = step.end?.decodedRecord
         var detail = try await self.detail(of: step, record)
         guard let record, let body = record.request else { return detail }

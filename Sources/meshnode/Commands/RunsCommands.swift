@@ -86,7 +86,7 @@ struct RunsShowCommand: FolderCommand {
             }
             let details = self.output.isText && !run.steps.isEmpty ? await Self.steps(of: run.id, node) : []
             try self.output.show(bytes) {
-                printLine(RunText().details(run, children: children))
+                printLine(RunText().details(run, children: children, models: Set(details.compactMap(\.model)).sorted()))
                 if let summary = StepText.summary(of: details, run: run.id) { printLine("\n" + summary) }
             }
         }

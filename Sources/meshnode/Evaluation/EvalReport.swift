@@ -140,7 +140,7 @@ extension EvalReport {
     }
 
     /// Prices have no currency.
-    private static func cost(_ usage: Usage) -> String {
+    static func cost(_ usage: Usage) -> String {
         let (digits, unit) = usage.cost < 0.001 ? (6, 1_000_000) : (4, 10_000)
         guard usage.cost > 0, let units = Int(exactly: (usage.cost * Double(unit)).rounded()) else { return "-" }
         return "\(units / unit).\(padded(units % unit, to: digits))"

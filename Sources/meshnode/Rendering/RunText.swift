@@ -38,14 +38,15 @@ struct RunText {
     }
 
     /// A summary, and the steps as a waterfall. The steps of the `children` stand below the steps that called them.
-    func details(_ run: RunView, children: [String: RunView]) -> String {
+    func details(_ run: RunView, children: [String: RunView], models: [String] = []) -> String {
         let span = self.span(run.created, run.ended)
         let condition = Self.condition(of: run).map { " (\($0))" } ?? ""
         let status = Self.style(of: run).applied(to: run.status.rawValue + condition, color: self.color)
         var fields: [(String, String?)] = [
             ("agent", run.agent), ("session", run.session), ("parent", run.parent), ("started", run.created),
             ("time", Self.length(of: span)), ("attempts", String(run.attempts)),
-            ("tokens", "\(run.usage.tokensIn) in, \(run.usage.tokensOut) out"),
+            ("tokens", "\(run.usage.tokensIn) in, \(run.usage.tokensOut) out"), ("cost", Self.cost(run.usage)),
+            ("models", models.isEmpty ? nil : models.joined(separator: ", ")),
             ("waits for", run.stalled == nil ? run.waitingFor : nil),
             ("input", run.input.text), ("output", run.output?.text), ("error", run.error.map { "\($0) (\($0.code))" }),
         ]
@@ -149,6 +150,9 @@ struct RunText {
         let last = max(column(span.upperBound), first + 1)
         return String((0..<Self.barWidth).map { (first..<last).contains($0) ? "█" : "·" })
     }
+
+    /// Nil if no model had a price.
+    static func cost(_ usage: Usage) -> String? { usage.cost > 0 ? EvalReport.cost(usage) : nil }
 
     private static func tokens(_ usage: Usage) -> String {
         usage == Usage() ? "-" : "\(usage.tokensIn)+\(usage.tokensOut)"

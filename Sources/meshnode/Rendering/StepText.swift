@@ -48,7 +48,7 @@ enum StepText {
             ("started", step.started), ("ended", step.ended), ("child", step.child),
             ("model", detail.model.map { $0 + (detail.provider.map { " (\($0))" } ?? "") }),
             ("tokens", step.usage == Usage() ? nil : "\(step.usage.tokensIn) in, \(step.usage.tokensOut) out"),
-            ("error", step.error.map { "\($0) (\($0.code))" }),
+            ("cost", RunText.cost(step.usage)), ("error", step.error.map { "\($0) (\($0.code))" }),
         ]
         if detail.tries.count > 1 {
             for (index, one) in detail.tries.enumerated() {
@@ -62,8 +62,11 @@ enum StepText {
         }
         fields += (step.warnings ?? []).map { ("warning", $0) } + detail.notes.map { ("note", $0) }
         var lines = fields.compactMap { name, value in value.map { self.label(name) + printable($0) } }
+        let isModel = step.kind == "model"
         let sections: [(String, JSONValue?)] = [
-            ("input", detail.input), ("request", detail.request), ("output", detail.output),
+            ("input", isModel ? ModelText.request(detail.input) : detail.input),
+            ("request", detail.request.map(ModelText.request)),
+            ("output", isModel ? ModelText.answer(detail.output) : detail.output),
             ("traceback", step.error?.details?["traceback"]),
         ]
         for case (let name, let value?) in sections where value != .null {
@@ -89,7 +92,7 @@ enum StepText {
     }
 
     /// JSON in which each member has a line, unless its object or list is short.
-    private static func indented(_ value: JSONValue, by indent: String = "") -> String {
+    static func indented(_ value: JSONValue, by indent: String = "") -> String {
         let (line, inner) = (value.json, indent + "  ")
         guard line.utf8.count + indent.count > 80 else { return line }
         let members = value.object?.map { JSONValue.string($0.key).json + ": " + self.indented($0.value, by: inner) }
