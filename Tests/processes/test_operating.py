@@ -2,10 +2,11 @@
 
 import json
 import pathlib
+import sys
 
 from access_support import AccessCase
 from agent_support import NUMBERS
-from sdk_support import sockets, spawn_python
+from sdk_support import SDK, sockets, spawn_python
 from support import PATIENCE, wait_until
 
 AGENTS = pathlib.Path(__file__).resolve().with_name("operating_agents.py")
@@ -298,6 +299,16 @@ class Operating(AccessCase):
         self.wait_metric("meshnode_workers_frozen 1")
         self.open()
         self.wait_run(run)
+
+    def test_a_check_of_the_code_reads_the_project_s_variables(self):
+        folder = pathlib.Path(self.mesh.workdir)
+        (folder / ".env").write_text("SHOP=north\nMESHNODE_NODE=http://127.0.0.1:1\n")
+        self.addCleanup((folder / ".env").unlink)
+        source = "import os, meshnode\nmesh = meshnode.AgentMesh()\nprint('shop', os.environ['SHOP'])\n"
+        (folder / "shop.py").write_text(source + "@mesh.agent\nasync def shop(text: str) -> str: return text\n")
+        environment = {"MESHNODE_DATA": str(self.node.data), "MESHNODE_PYTHON": sys.executable, "PYTHONPATH": str(SDK)}
+        result = self.succeed(self.mesh.command("worker", "shop.py", "--check", environment=environment))
+        self.assertRegex(result.stdout, "shop north\nchecked 0 open runs")
 
     def test_a_stalled_run_is_reported_and_retried(self):
         old = self.worker("drifting")

@@ -8,14 +8,21 @@ struct WorkerCommand: AsyncParsableCommand {
         discussion: """
             The arguments go to 'python -m meshnode worker', which needs the Python SDK. Python is MESHNODE_PYTHON, or \
             else that of the active virtual environment, of ./.venv, or python3. With --check it replays the open runs \
-            against the code, executes nothing, and exits with 1 if some would stall.
+            against the code, executes nothing, and exits with 1 if some would stall. That code gets the variables of \
+            ./.env, as under 'meshnode dev'.
             """, helpNames: [])
 
     @Argument(parsing: .captureForPassthrough, help: ArgumentHelp("FILE.py, or MODULE:NAME.", valueName: "TARGET"))
     var arguments: [String] = []
 
     func run() async throws {
-        let python = PythonWorker.interpreter(in: ".")
+        let project = DevEnvironment(project: ".")
+        if self.arguments.contains("--check") { project.load() }
+        let python = PythonWorker.interpreter(in: ".", adding: project.variables)
+        for (name, value) in project.variables where !name.hasPrefix("MESHNODE_") {
+            // The call copies both strings.
+            _ = unsafe setenv(name, value, 1)
+        }
         let words = [python] + PythonWorker.arguments(self.arguments, stopsWithInput: false)
         // This thread blocks signals, and Python would inherit that. The pointers are valid during each call.
         var none = sigset_t()
