@@ -45,6 +45,9 @@ extension Guardrails {
         let judged = Set(system + results)
         let earlier = messages.indices.filter { !judged.contains($0) }
         try await self.filter(&messages, at: earlier[...], known: known, key: "guardrail/earlier", in: run)
+        try await run.filterCaseHistory {
+            try await self.filter(&$0, at: Array($0.indices)[...], known: known, key: "guardrail/history", in: run)
+        }
         var variables = run.variables.merging(SuppliedConversation(messages).variables) { $1 }
         guard var request = ClientRequest(in: variables) else { return variables }
         // Names and the rest of a schema are for programs, and an example in a description must not block every run.

@@ -99,6 +99,8 @@ final class Attempt: Sendable {
         var partialText: StepEnd?
         /// Of the case that the run is evaluated with.
         var recording: Recording?
+        /// That case's conversation after the agent's input rules.
+        var filteredHistory: [ChatMessage]?
 
         var busy: Int { self.busyKeys.count }
 
