@@ -34,7 +34,7 @@ struct RunChanges: PartitionQuery {
         while true {
             let entries = try await mesh.entries(prefix: prefix, from: start, limit: Self.readMax, in: partition)
             for stored in entries {
-                let entry = try JSON.decode(IndexEntry.self, from: stored.value)
+                let entry = try RunIndex.entry(in: stored.value)
                 guard self.filter.matches(entry, terms: terms) else { continue }
                 self.add(RunChange(at: entry.changed ?? 0, run: entry.run), isSequel: entry.isSequel == true, to: &list)
             }

@@ -53,8 +53,10 @@ public struct RunFilter: Codable, Equatable, Sendable {
             return false
         }
         guard let words = self.words else { return true }
+        // A search that matched a hidden secret would tell it, one character after the other.
         let values = [
-            run.input, run.output ?? .null, run.end?.error.map { [.string($0.code), .string($0.message)] } ?? .null,
+            Secrets.lastRedactor.redact(run.input), run.output ?? .null,
+            run.end?.error.map { [.string($0.code), .string($0.message)] } ?? .null,
         ]
         let text = Self.text(of: .array(values))
         return words.allSatisfy { text.contains($0.lowercased()) }

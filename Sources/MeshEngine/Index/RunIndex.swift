@@ -85,6 +85,11 @@ struct RunIndex: PartitionQuery {
         return entry + [0x0A] + sketch.bytes
     }
 
+    /// The entry in such a value.
+    static func entry(in value: [UInt8]) throws -> IndexEntry {
+        try JSON.decode(IndexEntry.self, from: Array(value.prefix { $0 != 0x0A }))
+    }
+
     private static func list(agent: String) -> String { "a:" + agent }
     private static func list(end: RunStatus?) -> String { "e:" + (end?.rawValue ?? "open") }
     private static func list(session: String) -> String { "s:" + digest(session).prefix(16) }
@@ -120,9 +125,9 @@ struct RunIndex: PartitionQuery {
             let position = String(decoding: stored.key.dropFirst(prefix.utf8.count), as: UTF8.self)
             if let oldest, position > oldest { return Page(matches: page.matches) }
             if entries.count == limit { page.horizon = position }
-            let end = stored.value.firstIndex(of: 0x0A) ?? stored.value.count
-            guard WordSketch(stored: stored.value.dropFirst(end + 1)).mayContain(words) else { continue }
-            let entry = try JSON.decode(IndexEntry.self, from: Array(stored.value[..<end]))
+            guard words.isEmpty || WordSketch(stored: stored.value.drop { $0 != 0x0A }.dropFirst()).mayContain(words)
+            else { continue }
+            let entry = try Self.entry(in: stored.value)
             guard self.filter.matches(entry, terms: terms) else { continue }
             page.matches.append(
                 Match(position: position, run: entry.run, isPending: entry.status == .pending ? true : nil))

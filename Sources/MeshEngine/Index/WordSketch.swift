@@ -1,6 +1,6 @@
 internal import MeshAPI
 
-/// A Bloom filter of every three consecutive bytes in a run's input, output and error, in lower case.
+/// A Bloom filter of every three consecutive bytes in a run's input, output and error, in lower case and NFC.
 ///
 /// A search reads only the runs whose sketch may contain its words. This is a stored format.
 struct WordSketch {
@@ -15,7 +15,7 @@ struct WordSketch {
         guard let entry, case .accepted(let input, _, nil)? = try? JSON.decode(JournalEntry.self, from: entry),
             end.blob == nil, end.outputStep == nil || end.output != nil
         else { return nil }
-        let error = end.error.map { Array("\($0.code)\n\($0.message)".lowercased().utf8) }
+        let error = end.error.map { Self.composed("\($0.code)\n\($0.message)".lowercased()) }
         let texts = [Self.text(of: input), end.output.map(Self.text), error].compactMap(\.self)
         let size = texts.reduce(0) { $0 + $1.count } / 2
         self.bytes = Array(repeating: 0, count: min(max(size, Self.sizes.lowerBound), Self.sizes.upperBound))
@@ -23,7 +23,9 @@ struct WordSketch {
     }
 
     /// What `mayContain` takes for these words.
-    static func hashes(of words: [String]) -> [Int] { words.flatMap { Self.hashes(in: Array($0.lowercased().utf8)) } }
+    static func hashes(of words: [String]) -> [Int] {
+        words.flatMap { Self.hashes(in: Self.composed($0.lowercased())) }
+    }
 
     func mayContain(_ hashes: [Int]) -> Bool {
         self.bytes.isEmpty || hashes.allSatisfy { self.bytes[($0 >> 3) % self.bytes.count] & (1 << ($0 & 7)) != 0 }
@@ -34,11 +36,18 @@ struct WordSketch {
         var previous: UInt8 = 0
         for byte in value.bytes {
             guard byte < 0x80, previous != UInt8(ascii: "\\") || byte != UInt8(ascii: "u") else {
-                return Array(RunFilter.text(of: value.value).utf8)
+                return Self.composed(RunFilter.text(of: value.value))
             }
             previous = byte
         }
         return value.bytes
+    }
+
+    /// A search takes `é` and `e` with a combining accent as equal. FoundationEssentials cannot normalize text.
+    private static func composed(_ text: String) -> [UInt8] {
+        var bytes: [UInt8] = []
+        text._withNFCCodeUnits { bytes.append($0) }
+        return bytes
     }
 
     private static func hashes(in text: [UInt8]) -> [Int] {
