@@ -53,6 +53,10 @@ RENDERINGS = {
         "<div><table><thead><tr><th>a</th><th>b</th></tr></thead>"
         "<tbody><tr><td><code>|</code></td><td>2</td></tr></tbody></table></div>"
     ),
+    "a|b\n-|-\n1|2|3|4": (
+        "<div><table><thead><tr><th>a</th><th>b</th></tr></thead>"
+        "<tbody><tr><td>1</td><td>2 | 3 | 4</td></tr></tbody></table></div>"
+    ),
     "```\n<b>\n\n\t# open": "<pre><code>&lt;b&gt;\n\n\t# open</code></pre>",
     "> a\n> > b\n\n---": "<blockquote><p>a</p><blockquote><p>b</p></blockquote></blockquote><hr>",
     "(https://a.example/b_(c)_d). [**e**](mailto:e@a.example)": (
@@ -160,6 +164,15 @@ class Chat(PageCase):
             "1. \n",
         ]
         self.assertEqual(len(self.page.evaluate(RENDER, [sign * 10_000 + "x" for sign in signs])), len(signs))
+
+    def test_a_long_answer_of_signs_is_one_text_without_ligatures(self):
+        answer = "[a](" * 20_000
+        page = self.visit(f"agents/{self.agent(self.model([answer]))}")
+        self.enter("Message", "go")
+        paragraph = page.locator(".bubble.assistant p")
+        expect(paragraph).to_have_text(answer)
+        self.assertEqual(paragraph.evaluate("p => p.childNodes.length"), 1)
+        expect(paragraph).to_have_css("font-variant-ligatures", "none")
 
     def test_an_answer_streams_as_markdown_beside_its_reasoning(self):
         gate = self.gate()

@@ -172,10 +172,13 @@ class Listing(StudioCase):
         self.confirm("Go back")
         self.runs(f"agent={flow}&status=input_required", 24)
         self.button("Cancel").click()
+        expect(page.get_by_role("dialog")).to_be_visible()
+        latecomer = self.ask(flow, 28, "input_required")["id"]
         self.confirm("Cancel 24 runs")
         expect(page.get_by_text("Canceled 24 runs")).to_be_visible()
         self.runs(f"agent={flow}&status=canceled", 28)
-        self.assertEqual(self.get(f"/v1/runs/{bystander}")["status"], "input_required")
+        for spared in (bystander, latecomer):
+            self.assertEqual(self.get(f"/v1/runs/{spared}")["status"], "input_required")
 
     def test_a_selection_and_all_that_match_are_retried(self):
         agent = self.agent(self.model(["ok"], *[[Status(400, "no")]] * 28, ["ok"]))

@@ -3,7 +3,7 @@
 import json
 from urllib.parse import urlencode
 
-from agent_support import AgentCase, is_chunk, read_until
+from agent_support import API_KEY, AgentCase, is_chunk, read_until
 from scripted import Status
 
 
@@ -17,6 +17,7 @@ class Search(AgentCase):
             ("Invoice INV-2041 is late", ["inv-2041", "LATE invoice", "voic", "20"]),
             ('line one\nsecond "quoted" C:\\temp\\new a/b/c', ["second", '"quoted"', "c:\\temp\\new", "a/b/c"]),
             ("ÄRGER in München, ЩИЦ 注文番号 🚲", ["ärger", "MÜNCHEN", "щиц", "文番", "🚲"]),
+            ("Cre\u0300me \u1112\u1161\u11ab brûlée", ["CRÈME", "한", "bru\u0302le\u0301e"]),
             ({"Basket": [{"sku": 778899, "gift": True}]}, ["basket", "778899", "true"]),
             ("long " * 4000 + "zebra", ["zebra"]),
             ("blob " * 20_000 + "okapi", ["okapi"]),
@@ -33,6 +34,12 @@ class Search(AgentCase):
         body = r'{"input": "\u0057ombat and\/or\tnumbat"}'
         run = self.node.request("POST", f"/v1/agents/{agent}/run", body, {"Content-Type": "application/json"}).json
         self.assertEqual(self.found("wombat and/or numbat"), [run["id"]], json.dumps(run))
+
+    def test_a_secret_that_a_run_hides_is_not_found(self):
+        agent = self.agent(self.model(["fine"]))
+        run = self.ask(agent, f"quokka {API_KEY}")
+        self.assertEqual((run["input"], self.found("quokka")), ("quokka [redacted]", [run["id"]]))
+        self.assertEqual(self.found(f"quokka {API_KEY[:12]}"), [])
 
     def test_outputs_errors_and_open_runs_are_searched(self):
         replies = ["A ", "Pelican"], ["huge " * 20_000, "heron"], [Status(400, "Toucan")], ["Puffin", self.gate()]

@@ -1,6 +1,6 @@
 // Retry, fork and cancel: of one run, of a selection, and of all runs that match a filter. Each asks first.
 
-import { ApiError, api, parse, send, serverSentEvents, sleep, url, withQuery } from "./api.js";
+import { ApiError, api, listRuns, parse, send, serverSentEvents, sleep, url, withQuery } from "./api.js";
 import { h } from "./dom.js";
 import * as format from "./format.js";
 import { confirmed, isDraft } from "./widgets.js";
@@ -88,15 +88,22 @@ export async function fork(selected, progress, key) {
   return isConfirmed && postEach(choices.get(from.value).runs, "retry", { from: from.value, accept_changes: accepts.checked }, progress);
 }
 
+/** Leaves out the runs that start from now on. The browser's clock may be wrong, so the newest run gives the time. */
+async function untilNow(filter) {
+  const [newest] = filter.until ? [] : (await listRuns(filter, 1)).runs;
+  // A child may enter the index a moment after its time of creation.
+  return newest ? { ...filter, until: new Date(Date.parse(newest.created) + (newest.parent ? 1000 : 2)).toISOString() } : filter;
+}
+
 /** Counts the runs that `action`, "retry" or "cancel", would change, and lets the node change them. */
 export async function actOnMatching(action, filter, progress) {
-  const path = withQuery(`/v1/runs/${action}`, filter);
+  const path = withQuery(`/v1/runs/${action}`, await untilNow(filter));
   const { count } = await api(path, { body: { dry_run: true } });
   if (!count) {
     throw action === "cancel" ? refusal("No open run matches")
       : refusal("No run that matches can be retried", "Canceled and stalled runs are retried only if the status filter names them.");
   }
-  const note = " This applies to all runs that match when you confirm, on every page.";
+  const note = " This applies to the runs of every page, but not to those that start from now on.";
   const body = action === "cancel" ? await askToCancel(count, note) && {} : await askToRetry(count, { hasStalled: filter.stalled, note });
   if (!body) return null;
   progress({ done: 0, total: count });

@@ -154,6 +154,7 @@ export function chat(agent, pageSignal, draft) {
       else if (name !== "chunk" && name !== "reasoning") refreshSoon();
       renderSoon();
     }, report);
+    removeEventListener("answered", refreshSoon);
     if (current.aborted) return;
     setBusy(false);
     await reasoning.complete(trace.steps(run.id), current);

@@ -42,6 +42,16 @@ function trimmedAddress(text) {
   return text.slice(0, end);
 }
 
+/** Joins neighboring strings. The browser takes quadratic time to join as many text nodes. */
+function joined(parts) {
+  const all = [];
+  for (const part of parts) {
+    if (typeof part === "string" && typeof all.at(-1) === "string") all[all.length - 1] += part;
+    else all.push(part);
+  }
+  return all;
+}
+
 function inline(text) {
   // An open mark is text in `parts` until its closing mark comes.
   const [parts, open, unclosed] = [[], [], new Set()];
@@ -54,7 +64,7 @@ function inline(text) {
   }
 
   /** Takes the content since an open mark out of `parts`, with that mark. */
-  const take = (index) => parts.splice(open.splice(index)[0].at).slice(1);
+  const take = (index) => joined(parts.splice(open.splice(index)[0].at).slice(1));
 
   function code(ticks) {
     const closing = new RegExp(`(?<!\`)\`{${ticks.length}}(?!\`)`, "g");
@@ -114,7 +124,7 @@ function inline(text) {
     else if (token[0] === "<") parts.push(link(token.slice(1, -1), token.slice(1, -1)) ?? token);
     else parts.push(link(token, token) ?? token);
   }
-  return [...parts, text.slice(position)];
+  return joined([...parts, text.slice(position)]);
 }
 
 // Blocks. Each reader takes the lines and an index, and returns `[element, next index]` or nothing.
@@ -200,8 +210,9 @@ function table(lines, start) {
   if (!isTable(lines, start)) return null;
   const sides = cellsOf(lines[start + 1]).map((cell) => cell.endsWith(":") && (cell.startsWith(":") ? "center" : "right"));
   const end = until(lines, start + 2, (line) => !line.includes("|") || interrupts(line));
-  // A row with too many cells keeps them, so that no text is lost.
-  const row = (tag, line) => h("tr", cellsOf(line).map((cell, index) => h(tag, { class: sides[index] }, inline(cell))));
+  // The last cell takes those that a row has too many, so that no text is lost.
+  const row = (tag, line) => h("tr", cellsOf(line).slice(0, sides.length).map((cell, index) =>
+    h(tag, { class: sides[index] }, inline(index + 1 < sides.length ? cell : cellsOf(line).slice(index).join(" | ")))));
   return [h("div.scroll", { tabindex: 0 }, h("table",
     h("thead", row("th", lines[start])), h("tbody", lines.slice(start + 2, end).map((line) => row("td", line))))), end];
 }
@@ -232,7 +243,5 @@ function blocks(lines, depth) {
 export function markdown(text) {
   const lines = format.text(text).split(/\r\n?|[\n\u2028\u2029]/);
   // Tabs that indent a list count as spaces. Those in code are kept.
-  const elements = blocks(lines.map((line) => line.replace(/^\t+(?=([-+*]|\d+[.)]) )/, (tabs) => "    ".repeat(tabs.length))), 0);
-  for (const element of elements) element.normalize();
-  return elements;
+  return blocks(lines.map((line) => line.replace(/^\t+(?=([-+*]|\d+[.)]) )/, (tabs) => "    ".repeat(tabs.length))), 0);
 }
