@@ -6,8 +6,11 @@ import sys
 
 from access_support import AccessCase
 from agent_support import NUMBERS
-from sdk_support import SDK, sockets, spawn_python
+from sdk_support import sockets, spawn_python
 from support import PATIENCE, wait_until
+
+# isort: split
+from scripted import Status
 
 AGENTS = pathlib.Path(__file__).resolve().with_name("operating_agents.py")
 ESCAPES = "\x1b]0;title\x07<b>"
@@ -300,13 +303,28 @@ class Operating(AccessCase):
         self.open()
         self.wait_run(run)
 
+    def test_a_retry_sees_the_session_as_it_was_and_a_fork_adds_nothing_to_it(self):
+        model = self.model(["1"], ["2"], [Status(400)], ["4"], ["fork"], ["3"])
+        agent = self.agent(model)
+        self.ask(agent, "one", session="s")
+        second = self.ask(agent, "two", session="s")
+        failed = self.ask(agent, "three", session="s", status="failed")
+        self.ask(agent, "four", session="s")
+        fork = self.retry(second["id"], **{"from": second["steps"][0]["key"]})
+        self.assertEqual(self.wait_run(fork["id"])["output"], "fork")
+        self.wait_run(self.retry(failed["id"])["id"])
+        seen = [request.contents("user") for request in model.requests[4:]]
+        self.assertEqual(seen, [["one", "two"], ["one", "two", "three"]])
+        messages = [message["content"] for message in self.get(f"/v1/agents/{agent}/sessions/s")["messages"]]
+        self.assertEqual(messages, ["one", "1", "two", "2", "four", "4", "three", "3"])
+
     def test_a_check_of_the_code_reads_the_project_s_variables(self):
         folder = pathlib.Path(self.mesh.workdir)
         (folder / ".env").write_text("SHOP=north\nMESHNODE_NODE=http://127.0.0.1:1\n")
         self.addCleanup((folder / ".env").unlink)
         source = "import os, meshnode\nmesh = meshnode.AgentMesh()\nprint('shop', os.environ['SHOP'])\n"
         (folder / "shop.py").write_text(source + "@mesh.agent\nasync def shop(text: str) -> str: return text\n")
-        environment = {"MESHNODE_DATA": str(self.node.data), "MESHNODE_PYTHON": sys.executable, "PYTHONPATH": str(SDK)}
+        environment = {"MESHNODE_DATA": str(self.node.data), "MESHNODE_PYTHON": sys.executable}
         result = self.succeed(self.mesh.command("worker", "shop.py", "--check", environment=environment))
         self.assertRegex(result.stdout, "shop north\nchecked 0 open runs")
 

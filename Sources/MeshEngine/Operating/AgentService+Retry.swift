@@ -138,6 +138,10 @@ extension AgentService {
             }
             steps.append(step)
         }
+        let record = history.record
+        let isAnswered = record.open != nil || record.status == .completed || record.lineage?.next != nil
+        fork.history = record.open.flatMap { $0.admitted > 0 ? $0.history : nil } ?? record.history
+        fork.isAside = record.isAside ?? (isAnswered && !copy.takesOver ? true : nil)
         request.fork = fork
         let (admission, _): (RunActor.Admission, _) = try await self.actors.call(
             run: copy.id, .start(request), entries: signals)

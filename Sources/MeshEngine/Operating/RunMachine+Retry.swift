@@ -16,8 +16,11 @@ struct RunFork: Codable, Sendable {
 
     var code: WorkerVersion?
     var children: [Child] = []
+    /// See `RunRecord`.
+    var history: Int?
+    var isAside: Bool?
 
-    private enum CodingKeys: String, CodingKey { case code, children }
+    private enum CodingKeys: String, CodingKey { case code, children, history, isAside }
 }
 
 extension RunRecord {
@@ -33,7 +36,7 @@ extension RunMachine {
 
     /// The turn's entry has the signals that it must receive again.
     mutating func hold(for fork: RunFork) {
-        self.record.copiedCode = fork.code
+        (self.record.copiedCode, self.record.history, self.record.isAside) = (fork.code, fork.history, fork.isAside)
         self.record.open?.hold = fork
         self.record.open?.isParked = true
         for child in fork.children { self.record.open?.waits[child.step] = .child(child.new) }

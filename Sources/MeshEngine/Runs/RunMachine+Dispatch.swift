@@ -28,7 +28,7 @@ extension RunMachine {
             return
         }
         guard open.awaitedGate?.path == path else { return }
-        if open.admitted == 0 { self.record.open?.history = history }
+        if open.admitted == 0 { self.record.open?.history = min(history, self.record.history ?? history) }
         self.record.open?.admitted += 1
         self.enterNextGate()
     }

@@ -281,7 +281,7 @@ struct RunMachine {
         }
         for (index, gate) in open.gates.prefix(open.admitted + 1).enumerated()
         where gate.isSession || open.place != .released {
-            let keeps = index == 0 && self.record.session != nil && end.status != .failed
+            let keeps = index == 0 && self.record.session != nil && end.status != .failed && self.record.isAside != true
             self.turn.leave(
                 gate, exchange: keeps ? exchange : [], files: keeps ? files : nil,
                 usage: self.record.lineage?.next == nil || end.status != .completed ? open.usage : nil,
@@ -308,6 +308,7 @@ struct RunMachine {
         self.append(.finished(end))
         (self.record.status, self.record.budget) = (end.status, open.budget)
         if self.record.parent != nil, end.status != .completed { self.record.timeout = open.timeout }
+        if self.record.session != nil, open.admitted > 0 { self.record.history = open.history }
         self.record.open = nil
         if let slot = self.record.slot { self.turn.updateIndex(slot, self.record.oldIndexEntry(of: self.turn.runID)) }
     }

@@ -184,11 +184,15 @@ struct RunRecord: Codable, Sendable {
     var timeout: UInt64?
     /// When its status last changed. Nil for a run of the old index.
     var changed: UInt64?
+    /// The number of its session's exchanges that it sees, once it has ended or if it is a retry.
+    var history: Int?
+    /// A fork that adds nothing to its session, which has the earlier run's answer.
+    var isAside: Bool?
 
     private enum CodingKeys: String, CodingKey {
         case agent, session, parent, fingerprint, created, retention, status, attempts, journal, order, slot, trace
         case open, owner, tokensPerDay, keyMarker, attachments, digitsDigest, tags, isDetached, code, copiedCode
-        case lineage, budget, timeout, changed
+        case lineage, budget, timeout, changed, history, isAside
     }
 
     /// The code that a replay is compared with.
