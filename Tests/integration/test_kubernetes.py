@@ -286,7 +286,7 @@ class Running(ChartCase):
         self.assertEqual({pod["metadata"]["uid"] for pod in self.pods()}, before)
 
         # The volumes outlive the release. All pods come back at new addresses, and now serve HTTPS.
-        recorded = self.cli("runs", "list", "--agent", "shout", "-o", "json").stdout
+        recorded = json.loads(self.cli("run", "shout", "kept", "-o", "json").stdout)
         self.remove()
         key, certificate = released / "tls.key", released / "tls.crt"
         subject = ["-subj", "/CN=meshnode", "-addext", "subjectAltName=DNS:meshnode"]
@@ -306,9 +306,7 @@ class Running(ChartCase):
             fetch,
         ]
         self.wait("the Service answers over HTTPS", lambda: self.kubectl(*trusting, check=False).returncode == 0)
-        self.wait(
-            "the runs are back", lambda: self.cli("runs", "list", "--agent", "shout", "-o", "json").stdout == recorded
-        )
+        self.assertIn("KEPT", self.cli("runs", "show", recorded["id"]).stdout)
         self.passed = True
 
 

@@ -91,7 +91,7 @@ class Runs:
 
     def start(self, agent, kind):
         order = f"{kind}-{agent}-{self.label}-{next(self.numbers)}"
-        body = {"input": order, "labels": {"check": self.label}}
+        body = {"input": order}
         headers = {"Prefer": "respond-async", "Idempotency-Key": order}
         self.accepted[order] = json.loads(self.ask("POST", f"/v1/agents/{agent}/run", body, headers))["id"]
         return order
@@ -159,8 +159,8 @@ class Runs:
     def listed(self):
         runs, after = [], ""
         while True:
-            page = json.loads(self.ask("GET", f"/v1/runs?label=check={self.label}&limit=100{after}"))
-            runs += [(run["input"], run["id"]) for run in page["runs"]]
+            page = json.loads(self.ask("GET", f"/v1/runs?limit=100{after}"))
+            runs += [(run["input"], run["id"]) for run in page["runs"] if self.label in str(run["input"])]
             if not page["next"]:
                 return sorted(runs)
             after = f"&after={page['next']}"
