@@ -188,6 +188,10 @@ class Drafts(DraftCase):
             error = self.check(text, {"path": path, "remove": True}, status=400)["error"]
             self.assertEqual(error["hint"], "change it in the YAML")
 
+    def test_a_key_without_a_colon_is_left_to_the_yaml(self):
+        error = self.check("? a\n? b\nc: 1\n", {"path": ["a"], "value": "z"}, status=400)["error"]
+        self.assertEqual(error["hint"], "change it in the YAML")
+
     def test_json_and_windows_files_become_plain_yaml(self):
         edit = {"path": ["a"], "value": "c"}
         self.assertEqual(self.edited('{"a": "b", "n": [1.0, "no"]}', edit), 'a: c\n"n":\n  - 1.0\n  - "no"\n')

@@ -199,8 +199,65 @@ class Evaluation(EvalCase):
         self.assertEqual(len(hook.requests), 2)
         self.report(agent, [case], "--live-tool", "log")
         self.assertEqual([each.path for each in hook.requests[2:]], ["/log"])
+        typo = self.succeed(self.node.command("eval", agent, self.save([case]), "--live-tool", "lokup"))
+        self.assertIn("did you mean 'lookup'", typo.stderr)
         invalid = self.save("apiVersion: meshnode/v1\nkind: Agent\nmetadata: {name: x}\nspec: {modle: 1}\n", ".yaml")
         self.refuse(self.node.command("eval", invalid, self.save([case])), 2, "line 4", "modle")
+
+    def test_a_file_may_have_other_definitions_beside_its_agent(self):
+        pipeline = "apiVersion: meshnode/v1\nkind: RAGPipeline\nmetadata: {name: docs}\nspec: {}\n---\n"
+        flow = "apiVersion: meshnode/v1\nkind: Flow\nmetadata: {name: beside}\nspec: {flow: {map: input}}\n"
+        cases = self.save([{"input": 7, "expect": {"equals": 7}}])
+
+        def evaluate(text):
+            return self.node.command("eval", self.save(text, ".yaml"), cases)
+
+        self.assertIn("applied versions", self.succeed(evaluate(pipeline + flow)).stderr)
+        self.refuse(evaluate(pipeline + flow.replace("{flow:", "{folw:")), 2, "line 9", "folw")
+        self.refuse(evaluate(f"{flow}---\n{flow}"), 2, "a file of its own")
+
+    def test_a_live_child_may_be_named_as_its_tool(self):
+        hook = self.webhook(["shipped"])
+        child = self.agent(self.model(calling(Call("lookup", {"order": 7}))), tools=[webhook_tool(hook)])
+        parent = self.agent(self.model(calling(Call("delegate", {"query": "Go."}))), tools=[agent_tool(child)])
+        case = {"input": "x", "expect": {"contains": "shipped"}, "recorded": []}
+        self.report(parent, [case], "--live-tool", "delegate", "--allow-changed-calls")
+        self.assertEqual(len(hook.requests), 1)
+
+    def test_what_input_guardrails_remove_reaches_neither_the_model_nor_the_judge(self):
+        model = self.model(['{"reason": "Fine.", "pass": true}'])
+        agent = self.agent(model, guardrails={"input": [{"type": "pii_detection"}]})
+        history = [{"role": role, "content": f"{role} bob@example.com"} for role in ("user", "assistant")]
+        self.report(agent, [{"input": "I am ann@example.com", "history": history, "expect": {"judge": "Kind."}}])
+        asked, judged = model.requests
+        self.assertEqual(len(asked.contents("user") + asked.contents("assistant")), 3)
+        self.assertNotIn("example.com", json.dumps([asked.body, judged.body]))
+
+    def test_an_invoker_evaluates_within_its_rate_limit_and_without_the_nodes_provider_keys(self):
+        flow, key = self.flow({"map": "input"}), self.key(requests_per_minute=120)
+        self.fetch(key, "POST", f"/v1/agents/{flow}/evaluate", {"case": {"input": 1}, "judge": "ollama:any"}, 403)
+        cases = self.save([{"input": 1}])
+        while self.fetch(key, "GET", "/v1/whoami", status=None).status == 200:
+            pass
+        client = {"MESHNODE_NODE": self.url, "MESHNODE_API_KEY": key}
+        text = self.succeed(self.mesh.command("eval", flow, cases, environment=client)).stdout
+        self.assertIn("1 of 1 case passed", text)
+
+    def test_a_teams_case_runs_its_draft_inside_the_namespace(self):
+        model, team = self.model(echo), self.key("admin", namespace="shop")
+        outside = self.agent(model)
+
+        def verdict(body):
+            draft = {"apiVersion": "meshnode/v1", "kind": "Flow", "metadata": {"name": "own"}, "spec": {"flow": body}}
+            request = {"case": {"input": 1, "recorded": []}, "definition": json.dumps(draft)}
+            run = self.fetch(team, "POST", "/v1/agents/own/evaluate", request, 202).json["id"]
+            self.wait_run(run)
+            return self.fetch(team, "GET", f"/v1/runs/{run}").json["output"]
+
+        self.assertTrue(verdict({"map": "input"})["passed"])
+        self.assertIn("there is no agent", verdict(outside)["failures"][0])
+        self.fetch(team, "POST", f"/v1/agents/{outside}/evaluate", {"case": {"input": 1}}, 404)
+        self.assertEqual(model.requests, [])
 
     def test_a_case_has_its_conversation_and_files_and_leaves_no_trace_in_memory(self):
         model = self.model(echo)
@@ -355,6 +412,8 @@ class Evaluation(EvalCase):
             (".jsonl", f"```json\n{good}```", "line 1", "Markdown fence"),
             (".yaml", "- input: a\n  expect:\n    contains: a\n    schema: {type: text}\n", "line 4", "'schema'"),
             (".yaml", "- input: a\n  expect:\n    contains:\n", "line 3", "no value"),
+            (".yaml", "- input: a\n  recorded:\n", "line 2", "write []"),
+            (".yaml", "apiVersion: meshnode/v1\nkind: Agent\n", "this is a definition"),
             (".csv", "input;contains\n", "no cases"),
             (".csv", "input,contians\na,b\n", "line 1", "did you mean 'contains'"),
             (".csv", 'input,contains\n"a\nb",c\nd,e,f\n', "line 4", "cell 3"),
@@ -366,5 +425,7 @@ class Evaluation(EvalCase):
                 self.refuse(self.node.command("eval", agent, self.save(content, suffix)), 2, *parts)
         file = self.save(good)
         self.refuse(self.node.command("eval", agent, file, "--csv", file), 2, "twice")
+        self.refuse(self.node.command("eval", file, "support"), 2, "the agent comes first")
+        self.refuse(self.node.command("eval", agent, file, "--judge", "nobody"), 2, "--judge: there is no model")
         self.refuse(self.node.command("eval", "nobody", file), 4, "there is no agent")
         self.assertEqual(model.requests, [])

@@ -56,7 +56,9 @@ struct YAMLSplice {
             return self.outline.replacing(old.range, with: lead + YAMLFragment.inline(value))
         }
         guard let start = self.start(of: index, in: parent),
-            let sign = key.map({ self.outline.scalars[$0.range.upperBound...].firstIndex(of: ":") }) ?? start
+            let sign = key.map({ self.outline.scalars[$0.range.upperBound...].firstIndex(of: ":") }) ?? start,
+            // A key that is written as `? key` need not have a colon.
+            sign < old.range.lowerBound
         else { return nil }
         var lines =
             key == nil && anchor == nil ? self.fragment.lines(afterDash: value) : self.fragment.lines(afterColon: value)

@@ -39,6 +39,14 @@ extension AgentService {
                 .forbidden, "recorded results and the choice of a version need the role admin",
                 hint: "use an admin's key, or remove 'recorded' from the case")
         }
+        // No other route lets an invoker choose what the node's provider keys pay for.
+        if self.caller.role == .invoker, let judge = options.judge, judge.contains(":"),
+            try self.settings.models?.served(judge) == nil
+        {
+            throw AccessError(
+                .forbidden, "a judge of the form PROVIDER:MODEL needs the role admin or worker",
+                hint: "name an agent or a served model")
+        }
         start.labels[Trial.label] = "eval"
         (start.input, start.variables) = (test.input, test.context)
         let agent = try self.catalog.load(self.request(for: start, checksInput: false).definition)

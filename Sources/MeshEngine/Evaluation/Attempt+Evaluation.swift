@@ -37,8 +37,12 @@ extension Attempt {
     /// A child has no session, since cases must not see each other.
     func passEvaluation(to child: inout RunRequest, at start: StepStart) {
         guard var evaluation = self.evaluation else { return }
+        // The model may know the child under the name of a tool.
+        let alias = self.state.withLock { $0.history.call(of: start, below: [])?.alias }
+        if start.isClassifier || evaluation.liveTools.contains(where: { $0 == child.agent || $0 == alias }) {
+            evaluation.isLive = true
+        }
         evaluation.path.append(start.key)
-        if start.isClassifier || evaluation.liveTools.contains(child.agent) { evaluation.isLive = true }
         child.tags?.evaluation = evaluation
         child.session = nil
         child.gates.removeAll(where: \.isSession)
@@ -47,7 +51,9 @@ extension Attempt {
     /// The conversation before the input, if this run is the one that a case evaluates.
     func caseHistory(lastExchanges count: Int) async throws -> RawJSON? {
         guard self.isEvaluated else { return nil }
-        let messages = try await Task { try await self.evaluatedCase().history }.value
+        let filtered = self.state.withLock { $0.filteredHistory }
+        let given = filtered == nil ? try await Task { try await self.evaluatedCase().history }.value : []
+        let messages = filtered ?? given
         let starts = messages.indices.filter { messages[$0].role == .user }
         return RawJSON(encoding: Array(messages[(starts.suffix(count).first ?? messages.endIndex)...]))
     }

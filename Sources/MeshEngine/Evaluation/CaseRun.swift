@@ -61,8 +61,10 @@ struct CaseRun: Codable, Sendable {
         if end.error == nil {
             let output = verdict.output ?? .null
             verdict.failures += test.expectations.failures(of: output, calling: calls)
+            // What a guardrail has kept from the agent's model must not reach the judge's.
+            let input = child.hasRedactedInput ? "[withheld by a guardrail]" : test.input
             for (name, text) in test.expectations.criteria(for: output) {
-                let question: JSONValue = ["input": test.input, "answer": output, "criterion": .string(text)]
+                let question: JSONValue = ["input": input, "answer": output, "criterion": .string(text)]
                 if let reason = try await self.objection(to: question, in: run, attempt) {
                     verdict.failures.append("\(name): \(reason)")
                 }
@@ -119,6 +121,14 @@ struct CaseRun: Codable, Sendable {
             return "the judge gave no verdict, but \(Expectations.quoted(.string(text)))"
         }
         return judgement.pass ? nil : judgement.reason?.clipped(to: 500) ?? "it gave no reason"
+    }
+}
+
+extension RunHistory {
+    fileprivate var hasRedactedInput: Bool {
+        self.steps.contains { key, step in
+            key.hasPrefix("guardrail/input/") && step.end?.result?.value["action"] == "redact"
+        }
     }
 }
 

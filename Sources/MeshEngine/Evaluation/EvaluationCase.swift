@@ -16,6 +16,9 @@ package struct EvaluationCase: Sendable {
     var recorded: [RecordedCall]?
 
     package init(_ json: JSONValue) throws(CaseMistake) {
+        guard json["apiVersion"] == nil else {
+            throw CaseMistake("this is a definition, and not a case", at: [], hint: "a case has 'input' and 'expect'")
+        }
         if let stray = json.object?.keys.first(where: Expectations.fields.contains) {
             throw CaseMistake("'\(stray)' belongs inside 'expect'", at: [stray])
         }
@@ -37,6 +40,12 @@ package struct EvaluationCase: Sendable {
                 let content = try message.text("content")
             else { throw CaseMistake("a message has 'content', and the 'role' user or assistant", at: path) }
             self.history.append(ChatMessage(role, content))
+        }
+        // In YAML, this is what remains when the last entry is removed.
+        guard json["recorded"] != .null else {
+            throw CaseMistake(
+                "'recorded' has no value", at: ["recorded"],
+                hint: "write [] so that no tool executes, or remove it so that all do")
         }
         guard fields["recorded"] != nil else { return }
         self.recorded = []

@@ -79,7 +79,7 @@ struct Drafts {
         return ReadOnly(
             reason: "directory",
             message: "\(name) comes from a watched directory, whose file would overwrite a change made here",
-            hint: "download the draft, and save it over that file")
+            hint: "download the draft, and replace its definition in that file")
     }
 
     private func read(_ text: String, named wanted: String?) throws -> ActorDefinition {

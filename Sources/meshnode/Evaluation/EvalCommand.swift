@@ -89,12 +89,28 @@ struct EvalCommand: FolderCommand {
         if let path = self.csv { try Self.write(report.csv, to: path) }
         try self.output.show(report) { printLine(report.text(width: Terminal.width, color: Terminal.hasColor)) }
         if let stop { throw stop }
+        self.warnAboutUnusedLiveTools(in: cases, results)
         guard report.passed else { throw ExitCode(ExitStatus.failed.rawValue) }
     }
 
     private var fileName: String { self.file == "-" ? "standard input" : self.file }
 
+    /// A misspelled name would otherwise pass for a test of the real tool.
+    private func warnAboutUnusedLiveTools(in cases: [CaseFile.Case], _ results: [[EvalResult?]]) {
+        let recorded = cases.flatMap { $0.json["recorded"]?.array ?? [] }.compactMap { $0["tool"]?.string }
+        let known = Set(recorded + results.joined().flatMap { $0?.tools ?? [] })
+        for name in self.liveTool where !known.contains(name) {
+            let guess = nearest(to: name, among: known.sorted()).map { "; did you mean '\($0)'?" } ?? ""
+            warn(printable("--live-tool: no case has called a tool '\(name)'\(guess)"))
+        }
+    }
+
     private func cases() throws -> [CaseFile.Case] {
+        let exists = FileManager.default.fileExists(atPath:)
+        if self.file != "-", !self.file.contains("."), !exists(self.file), exists(self.agent) {
+            throw CommandFailure(
+                "there is no file \(self.file)", hint: "the agent comes first, and then the cases", status: .usage)
+        }
         let bytes = try readInput(self.file, limit: CaseFile.bytesMax, mend: "split the file")
         do { return try CaseFile(bytes, name: self.file).cases } catch {
             throw CommandFailure(error.all.map { "\(self.fileName): \($0)" }.joined(separator: "\n  "), status: .usage)

@@ -15,7 +15,9 @@ struct EvalRunner: Sendable {
     /// The node ends a case at its timeout. This allows for an election, and for the cancel of the agent's run.
     private static let grace = Duration.seconds(90)
     private static let mistakesMax = 20
-    private static let startTriesMax = 10
+    private static let lostTriesMax = 10
+    /// For one request of a key that is at its limit of requests per minute.
+    private static let limitWaitMax = Duration.seconds(120)
 
     let client: RunClient
     let subjects: [EvalSubject]
@@ -28,9 +30,14 @@ struct EvalRunner: Sendable {
         var mistakes: [(line: Int, text: String)] = []
         for test in self.cases where mistakes.count < Self.mistakesMax {
             for subject in self.subjects {
-                do { _ = try await self.post(test, to: subject, key: nil) } catch let failure as CommandFailure
+                do {
+                    _ = try await Self.patiently { try await self.post(test, to: subject, key: nil) }
+                } catch let failure as CommandFailure
                     where failure.code == .invalidArgument || failure.code == .tooLarge
                 {
+                    if self.options["judge"] != nil, failure.message.hasPrefix("there is no model") {
+                        throw CommandFailure("--judge: \(failure.message)", hint: failure.hint, status: .usage)
+                    }
                     let text = failure.message + (failure.hint.isEmpty ? "" : "; \(failure.hint)")
                     if mistakes.last?.text != text { mistakes.append((test.line, text)) }
                 }
@@ -91,22 +98,30 @@ struct EvalRunner: Sendable {
         } catch { return .failure(error as? CommandFailure ?? CommandFailure(plainText(of: error))) }
     }
 
-    /// Waits while the node asks for that. Nil if the command was interrupted meanwhile.
+    /// Nil if the command was interrupted meanwhile.
     private func start(_ test: CaseFile.Case, with subject: EvalSubject) async throws -> String? {
         let key = UUID().uuidString
-        var tries = 1
-        while !isInterrupted.load(ordering: .relaxed) {
-            do {
-                return try JSON.decode(RunView.self, from: try await self.post(test, to: subject, key: key)).id
-            } catch let
-                failure as CommandFailure
-            {
-                let pause = failure.retryAfter ?? (failure.isLost || failure.code == .unavailable ? .seconds(1) : nil)
-                guard let pause, pause <= .seconds(60), tries < Self.startTriesMax else { throw failure }
-                tries += 1
-                try await Self.sleep(until: .now + pause)
+        let body = try await Self.patiently { try await self.post(test, to: subject, key: key) }
+        return try body.map { try JSON.decode(RunView.self, from: $0).id }
+    }
+
+    /// Repeats a request while the node asks for that, or is away. Nil if the command was interrupted meanwhile.
+    static func patiently<Value>(_ request: () async throws -> Value) async throws -> Value? {
+        let deadline = ContinuousClock.now + Self.limitWaitMax
+        var lost = 0
+        repeat {
+            do { return try await request() } catch let failure as CommandFailure {
+                if let pause = failure.retryAfter {
+                    guard .now + pause <= deadline else { throw failure }
+                } else {
+                    lost += 1
+                    guard failure.isLost || failure.code == .unavailable, lost < Self.lostTriesMax else {
+                        throw failure
+                    }
+                }
+                try await Self.sleep(until: .now + (failure.retryAfter ?? .seconds(1)))
             }
-        }
+        } while !isInterrupted.load(ordering: .relaxed)
         return nil
     }
 
@@ -119,7 +134,9 @@ struct EvalRunner: Sendable {
         let overdue = CommandFailure(
             "run \(id) has not ended in time", hint: "see 'meshnode runs show \(id)'", status: .timedOut)
         return try await withTimeout(self.timeout + Self.grace * 2, throwing: overdue) {
-            try await self.client.follow(id) { _, _, _ in }
+            let ended = try await Self.patiently { try await self.client.follow(id) { _, _, _ in } }
+            guard let ended else { return try await self.client.cancel(id).value }
+            return ended
         }
     }
 

@@ -19,13 +19,15 @@ struct EvalSubject: Sendable {
             let parts = text.split(separator: "@", maxSplits: 1, omittingEmptySubsequences: false).map(String.init)
             self.agent = parts[0]
             if parts.count == 2 { self.fields["version"] = .string(parts[1]) }
-            let contract = try await client.contract(of: parts[0])
+            guard let contract = try await EvalRunner.patiently({ try await client.contract(of: parts[0]) }) else {
+                throw CancellationError()
+            }
             self.hasAppliedModel = contract.kind == AgentDefinitions.kind
             // The node may start one on demand.
             if contract.workers == 0 { warn("no worker serves \(contract.name) now; the cases wait for one") }
             return
         }
-        let body: JSONValue = ["definition": .string(try readText(text, limit: DocumentParser.bytesMax))]
+        let body: JSONValue = ["definition": .string(try Self.definition(inFile: text))]
         let report = try await client.ask {
             try await $0.decoded(
                 JSONValue.self, "/v1/drafts", method: "POST", headers: [("Content-Type", "application/json")],
@@ -41,5 +43,19 @@ struct EvalSubject: Sendable {
                 status: .usage)
         }
         (self.agent, self.fields["definition"]) = (name, body["definition"])
+    }
+
+    /// Of several definitions, the only agent or flow, on the lines that it has in the file.
+    private static func definition(inFile path: String) throws -> String {
+        let text = try readText(path, limit: DocumentParser.bytesMax)
+        guard let parts = try? DocumentParser.parse(Array(text.utf8)), parts.count > 1 else { return text }
+        let agents = parts.filter { AgentDefinitions.kinds.contains($0.document.written["kind"]?.string ?? "") }
+        guard agents.count == 1 else {
+            throw CommandFailure(
+                "\(path) defines \(agents.count) agents or flows", hint: "put the one to evaluate in a file of its own",
+                status: .usage)
+        }
+        warn("only the agent or flow of \(path) is evaluated; it uses the applied versions of the other definitions")
+        return String(repeating: "\n", count: agents[0].firstLine) + agents[0].text
     }
 }
