@@ -226,6 +226,10 @@ class Drafts(DraftCase):
         self.assertEqual([(each["line"], each["path"]) for each in report["warnings"]], [(8, "spec.flow[1]")])
         self.get("/v1/agents/f", status=404)
 
+    def test_a_parameter_that_is_no_number_gets_a_warning(self):
+        report = self.check(support(), {"path": ["spec", "model", "primary", "temperature"], "number": "0,7"})
+        self.assertIn("spec.model.primary.temperature", [each.get("path") for each in report["warnings"]])
+
     def test_bad_requests(self):
         actor = "apiVersion: meshnode/v1\nkind: Actor\nmetadata: {name: a}\n"
         actor += "spec: {path: /a, handler: {exec: {command: [cat]}}}"

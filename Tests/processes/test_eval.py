@@ -159,6 +159,29 @@ class Evaluation(EvalCase):
         self.assertEqual((result["output"], result["differences"]), (output, []))
         self.assertEqual([len(each.requests) for each in (hook, remote, side)] + [marker.exists()], [1, 1, 1, False])
 
+    def test_a_fork_gives_the_case_of_its_original_and_a_draft_gives_none(self):
+        hook = self.webhook(['{"state": "shipped"}'])
+        child = self.agent(self.model(calling(Call("lookup", {"order": 8}))), tools=[webhook_tool(hook)])
+        model = self.model(calling(Call("lookup", {"order": 7}), Call("delegate", {"query": "Go."})))
+        spec = {"tools": [webhook_tool(hook), agent_tool(child)], "memory": {"episodic": {"scope": "agent"}}}
+        agent = self.agent(model, **spec)
+        runs = [self.ask(agent)["id"]]
+        for _ in range(2):
+            runs.append(self.request("POST", f"/v1/runs/{runs[-1]}/retry", {"from": "model#1"}, status=202)["id"])
+            self.wait_run(runs[-1])
+        original, *forks = self.cases(*runs)
+        self.assertEqual([each["recorded"] for each in forks], [original["recorded"]] * 2)
+        self.report(agent, forks)
+        self.assertEqual(len(hook.requests), 2)
+        self.request("POST", f"/v1/drafts/{agent}/run", {"definition": self.definition(agent, model), "input": "x"})
+        self.runs(f"agent={agent}&label=meshnode/trial=draft&status=completed", 1)
+        self.assertEqual(len(self.cases("--agent", agent)), 3)
+
+    def test_a_failure_says_that_its_error_was_recorded(self):
+        case = {"input": {}, "recorded": [{"tool": "datetime_now", "error": "no clock"}]}
+        ((_, reason),) = self.failures(self.flow({"tool": "datetime_now"}), [case])
+        self.assertIn("--live-tool datetime_now", reason)
+
     def test_an_approval_is_granted_only_if_its_tool_does_not_execute(self):
         hook = self.webhook(["paid"])
         agent = self.agent(

@@ -115,6 +115,8 @@ extension AgentService {
 extension RunHistory {
     package var isEvaluation: Bool { self.record.tags?.evaluation != nil }
 
+    package var isTrial: Bool { self.record.isTrial }
+
     package var createdMilliseconds: UInt64 { self.record.created }
 
     /// Of a case's run: the run of the agent.

@@ -53,6 +53,14 @@ struct CaseRun: Codable, Sendable {
             verdict.failures = verdict.failures.filter { !$0.hasSuffix(error.message) }
             verdict.failures.append("\(error.message); add its answer to the case's 'recorded', and execute no tool")
         }
+        // A step that was fixed still gets its recorded error.
+        let replayed = test.recorded?.first { call in
+            call.kind == .tool && !isLive && !self.liveTools.contains(where: call.isNamed)
+                && call.error.map { !$0.message.isEmpty && end.error?.message.contains($0.message) == true } ?? false
+        }
+        if let name = replayed?.name {
+            verdict.failures.append("\(name) has returned its recorded error; --live-tool \(name) executes it")
+        }
         if !isLive {
             verdict.differences = Recording(test.recorded ?? []).differences(from: calls, except: self.liveTools)
         }

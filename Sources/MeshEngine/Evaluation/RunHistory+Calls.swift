@@ -136,7 +136,7 @@ extension AgentService {
             if call.kind == .tool { calls.note(call.name, as: call.alias ?? call.name) }
             // The outer step answers for all that is inside it. An approval comes before its tool.
             guard !outer.contains(where: start.isInside) || start.key.hasSuffix("/approval") else { continue }
-            if let id = start.child {
+            if let id = try await self.child(at: start, of: run) {
                 let child = try await self.actors.history(of: id)
                 if child == nil || child?.isWorkers == false {
                     try await self.collect(id, below: path + [start.key], into: &calls)
@@ -154,6 +154,16 @@ extension AgentService {
         }
         guard run.status == .completed, let next = run.record.lineage?.next else { return }
         try await self.collect(next, below: path, into: &calls)
+    }
+
+    /// The child of a step that a retry has copied stays with the run that has started it.
+    private func child(at start: StepStart, of run: RunHistory) async throws -> String? {
+        guard start.kind == "agent", start.child == nil, start.ranOn != nil, let id = run.record.lineage?.forkedFrom
+        else { return start.child }
+        guard let earlier = try await self.actors.history(of: id), let step = earlier.steps[start.key] else {
+            throw MeshError(.conflict, "run \(id), whose steps it has copied, has expired or was deleted")
+        }
+        return try await self.child(at: step.start, of: earlier)
     }
 }
 

@@ -211,7 +211,7 @@ extension AgentService {
         -> [JournalEntry]
     {
         var start = step.start
-        start.node = step.node
+        start.ranOn = step.node
         guard var end = step.end else { return [.began(start)] }
         // The child, the cost and, for a fork, the effect belong to the earlier run.
         (start.child, end.usage, end.model, end.firstItem) = (nil, nil, nil, nil)

@@ -54,6 +54,8 @@ struct StepStart: Codable, Sendable {
     var isWait: Bool?
     /// The node of the worker that executes it.
     var node: String?
+    /// Of a step that a retry has copied: the node that has executed it.
+    var ranOn: String?
     /// Its chunks are JSON values; see `ChunkText`.
     var values: Bool?
     /// The key of the step's first try.
@@ -72,7 +74,7 @@ struct StepStart: Codable, Sendable {
 
     private enum CodingKeys: String, CodingKey {
         case key, kind, name, digest, arguments, child, isHidden, isWait, node, values, of, undo, isBeside, copy, at
-        case isUnrecorded, guardrails
+        case isUnrecorded, guardrails, ranOn
     }
 }
 

@@ -11,7 +11,7 @@ public struct RunHistory: Sendable {
         var attempt: AttemptStart?
         var end: StepEnd?
 
-        var node: String { self.start.node ?? self.attempt?.node ?? "" }
+        var node: String { self.start.node ?? self.start.ranOn ?? self.attempt?.node ?? "" }
     }
 
     let id: String

@@ -40,7 +40,9 @@ struct DraftReport: Encodable {
         do {
             let checked = try await drafts.check(text)
             (self.valid, self.name, self.kind) = (true, checked.view.name, checked.view.kind)
-            self.warnings = (checked.view.warnings ?? []).map { DraftProblem($0, among: values) }
+            self.warnings = ((checked.view.warnings ?? []) + values.compactMap(Self.numberWarning)).map {
+                DraftProblem($0, among: values)
+            }
             self.contract = AgentDefinitions.contracts(of: [checked.adopted]).values.first
             self.graph = FlowSpec(checked.adopted).map { FlowGraph($0).json }
         } catch let error as MeshError where [.invalidArgument, .conflict, .tooLarge].contains(error.code) {
@@ -48,5 +50,14 @@ struct DraftReport: Encodable {
         } catch let error as AccessError {
             self.errors = [DraftProblem(error.message, hint: error.hint, among: values)]
         }
+    }
+
+    /// Applying passes a model's parameters on unchecked, so `0,7` would only fail at the provider.
+    private static func numberWarning(about value: Document.Descendant) -> String? {
+        guard value.name.hasPrefix("spec.model."),
+            [".temperature", ".max_tokens"].contains(where: value.name.hasSuffix),
+            case .scalar(let text) = value.value.content, Double(text) == nil
+        else { return nil }
+        return "\(value.name) is not a number, so the provider will refuse it; write digits with a decimal point"
     }
 }

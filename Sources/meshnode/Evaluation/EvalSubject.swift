@@ -47,6 +47,10 @@ struct EvalSubject: Sendable {
 
     /// Of several definitions, the only agent or flow, on the lines that it has in the file.
     private static func definition(inFile path: String) throws -> String {
+        guard !path.hasSuffix(".py") else {
+            throw CommandFailure(
+                "\(path) is a worker's code", hint: "start the worker, and give its agent's name", status: .usage)
+        }
         let text = try readText(path, limit: DocumentParser.bytesMax)
         guard let parts = try? DocumentParser.parse(Array(text.utf8)), parts.count > 1 else { return text }
         let agents = parts.filter { AgentDefinitions.kinds.contains($0.document.written["kind"]?.string ?? "") }
