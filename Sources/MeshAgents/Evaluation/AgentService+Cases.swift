@@ -32,13 +32,13 @@ extension AgentService {
         return saved
     }
 
-    /// The runs of evaluations are left out, unless the filter names a label.
+    /// The runs of evaluations and drafts are left out, unless the filter names a label.
     package func cases(matching filter: RunFilter, after cursor: String?, limit: Int) async throws -> SavedCases {
         let list = try await self.runs(filter, after: cursor, limit: limit)
         var saved = SavedCases()
         for view in list.runs {
             guard let run = try? await self.run(view.id), run.evaluatedRun == nil,
-                !run.isEvaluation || filter.labels != nil
+                !run.isTrial || filter.labels != nil
             else { continue }
             try await self.save(view.id, in: &saved)
         }

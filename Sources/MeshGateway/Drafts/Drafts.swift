@@ -72,13 +72,13 @@ struct Drafts {
         let name = ActorDefinition.name(inKey: definition.name)
         if definition.kind == WorkerRegistry.kind {
             return ReadOnly(
-                reason: "worker", message: "\(name) is code that a worker runs, and has no YAML to edit",
+                reason: "worker", message: "the agent \(name) is code that a worker runs, and has no YAML to edit",
                 hint: "change the worker's source, and start it again")
         }
         guard definition.isFromDirectory else { return nil }
         return ReadOnly(
             reason: "directory",
-            message: "\(name) comes from a watched directory, whose file would overwrite a change made here",
+            message: "the agent \(name) comes from a watched directory, whose file would overwrite a change made here",
             hint: "download the draft, and replace its definition in that file")
     }
 
