@@ -16,8 +16,14 @@ public struct RunFilter: Codable, Equatable, Sendable {
     public var until: UInt64?
     public var isStalled: Bool?
     public var isOpen: Bool?
+    /// Whether it belongs to an evaluation or a draft.
+    public var isTrial: Bool?
     /// All of them occur in its input, its output or its error, in any case.
     public var words: [String]?
+
+    private static let trialTerms = ["eval", Trial.draft].flatMap {
+        IndexEntry.terms(labels: [Trial.label: $0], user: nil, namespace: nil)
+    }
 
     public init(agent: String? = nil, session: String? = nil, status: RunStatus? = nil) {
         self.agent = agent
@@ -40,6 +46,9 @@ public struct RunFilter: Codable, Equatable, Sendable {
             entry.end ?? entry.status ?? .running, entry.end == nil, entry.isStalled == true
         )
         guard self.mayMatch(entry), status == self.status ?? status, isOpen == self.isOpen ?? isOpen else {
+            return false
+        }
+        if let isTrial = self.isTrial, isTrial != (entry.terms ?? []).contains(where: Self.trialTerms.contains) {
             return false
         }
         return entry.version == self.version ?? entry.version && isStalled == self.isStalled ?? isStalled

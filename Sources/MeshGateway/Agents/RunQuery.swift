@@ -5,7 +5,7 @@ internal import MeshCore
 /// The filters of a listing or a bulk command, from the query and from a JSON body.
 struct RunQuery {
     static let filters = [
-        "agent", "session", "status", "owner", "label", "version", "user", "since", "until", "stalled", "q",
+        "agent", "session", "status", "owner", "label", "version", "user", "since", "until", "stalled", "trial", "q",
     ]
 
     private var values: [String: [String]]
@@ -47,7 +47,7 @@ struct RunQuery {
         (filter.owner, filter.version, filter.user) = (self["owner"], self["version"], self["user"])
         filter.since = try self["since"].map { try UsageQuery.time($0, named: "since", now: wallClock()) }
         filter.until = try self["until"].map { try UsageQuery.time($0, named: "until", now: wallClock()) }
-        filter.isStalled = try self.flag("stalled")
+        (filter.isStalled, filter.isTrial) = (try self.flag("stalled"), try self.flag("trial"))
         if let words = self["q"]?.split(whereSeparator: \.isWhitespace) {
             guard 1...32 ~= words.count else { throw MeshError(.invalidArgument, "q has 1 to 32 words") }
             filter.words = words.map(String.init)

@@ -96,11 +96,7 @@ struct RunCommand: FolderCommand {
         let ended = try await runs.converse(in: started.id, streams: contract.printsChunks, prints: output.isText) {
             isTyped ? prompt.answer() : nil
         }
-        try output.show(ended) {
-            if let sources = ended.sources {
-                warn(raw: printable("[sources: \(sources.map(\.source).joined(separator: ", "))]"))
-            }
-        }
+        try output.show(ended) { ended.printSources() }
         if let failure = ended.failure { throw failure }
     }
 
@@ -171,7 +167,7 @@ struct ChatCommand: FolderCommand {
             let ended = try await runs.converse(in: id, streams: streams, prints: self.output.isText) {
                 prompt.answer()
             }
-            try self.output.showNext(JSON.encode(ended)) {}
+            try self.output.showNext(JSON.encode(ended)) { ended.printSources() }
             guard ended.status != .inputRequired else { break }
             if let failure = ended.failure { hasFailed = Meshnode.report(failure) != .success }
         }
@@ -213,6 +209,13 @@ struct AgentsCommand: FolderCommand {
                 printLine(table.text(width: Terminal.width, color: Terminal.hasColor))
             }
         }
+    }
+}
+
+extension RunView {
+    fileprivate func printSources() {
+        guard let sources = self.sources else { return }
+        warn(raw: printable("[sources: \(sources.map(\.source).joined(separator: ", "))]"))
     }
 }
 
