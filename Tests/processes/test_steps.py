@@ -5,6 +5,7 @@ import base64
 import json
 import logging
 import random
+import re
 import unittest
 from dataclasses import dataclass
 from typing import Any
@@ -33,15 +34,10 @@ def noise(size: int) -> str:
     return "".join(random.choices("abcdefghijklmnopqrstuvwxyz  \né\U0001f600", k=size))
 
 
-def ollama_line(**message: Any) -> list[Status]:
-    return [
-        Status(200, json.dumps({"message": message, "done": True}) + "\n", {"Content-Type": "application/x-ndjson"})
-    ]
-
-
 def ollama(text: str | None) -> list[Status]:
-    call = {"function": {"name": "lookup", "arguments": {"order": 7}}}
-    return ollama_line(thinking="Let me see.", content=text or "", tool_calls=[] if text else [call])
+    calls = [] if text else [{"function": {"name": "lookup", "arguments": {"order": 7}}}]
+    line = {"message": {"thinking": "Let me see.", "content": text or "", "tool_calls": calls}, "done": True}
+    return [Status(200, json.dumps(line) + "\n", {"Content-Type": "application/x-ndjson"})]
 
 
 # Each reply takes the answer, or None for a call of `lookup`.
@@ -168,11 +164,17 @@ class Declared(StepCase, MemoryCase):
                 self.assertRegex(self.show(run["id"], "--step", "model#0"), r"(?s)\[system].*\[user]\n    hello\n")
 
     def test_deeply_nested_arguments_do_not_break_the_journal(self) -> None:
-        nested = json.loads('{"a":' * 505 + "1" + "}" * 505)
-        call = {"function": {"name": "lookup", "arguments": json.dumps(nested)}}
-        model = self.model(ollama_line(tool_calls=[call]), ollama_line(content="ok"))
-        run = self.ask(self.agent(model, primary={"provider": "ollama"}, tools=[webhook_tool(self.webhook(["no"]))]))
-        self.assertEqual(self.step(run, "model#1")["input"]["messages"], "[too deep to record]")
+        function = {"name": "lookup", "arguments": '{"a":' * 505 + "1" + "}" * 505}
+        messages = [
+            {"role": "user", "content": "hi"},
+            {"role": "assistant", "tool_calls": [{"id": "c", "type": "function", "function": function}]},
+            {"role": "tool", "tool_call_id": "c", "content": "no"},
+            {"role": "user", "content": "again"},
+        ]
+        agent = self.agent(self.model(ollama("ok")), primary={"provider": "ollama"})
+        self.request("POST", "/v1/chat/completions", {"model": agent, "messages": messages})
+        run = {"id": self.runs(f"agent={agent}", 1)[0]}
+        self.assertEqual(self.step(run, "model#0")["input"]["messages"], "[too deep to record]")
 
     def test_a_long_tool_loop_stores_each_message_once(self) -> None:
         count, size = 40, 2000
@@ -470,6 +472,8 @@ class Python(StepCase):
             lines = [each["error"]["details"]["traceback"].splitlines() if each["error"] else [] for each in tries]
             self.assertEqual([each.count("    return 1 / left.pop(0)") for each in lines], failures, key)
         self.assertRegex(self.show(run["id"], "--step", "last#0"), r"line \d+, in flaky\n +return 1 / left")
+        frames = re.findall(r"line \d+, in (\S+)", run["error"]["details"]["traceback"])
+        self.assertEqual(frames, ["trying", "flaky"])
 
     @with_mesh
     async def test_chat_shows_its_requests_and_tools(self, mesh: Any) -> None:

@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
+import concurrent.futures
 import contextlib
 import importlib
 import json
+import os
 import traceback
 from collections.abc import Iterator, Mapping
-from types import TracebackType
 from typing import Any
 
 from pydantic import ValidationError
@@ -19,6 +20,7 @@ from ._typed import attributes_of
 
 _TEXT_MAX = 16_000
 _DEPTH_MAX = 3
+_PLUMBING = tuple(os.path.dirname(path) + os.sep for path in (os.path.dirname(__file__), concurrent.futures.__file__))
 
 
 def describe(error: BaseException) -> dict[str, Any]:
@@ -27,7 +29,7 @@ def describe(error: BaseException) -> dict[str, Any]:
     details: dict[str, Any] = {
         "type": _name(kind),
         "mro": [_name(base) for base in kind.__mro__[1:] if issubclass(base, BaseException)],
-        "traceback": _clean("".join(traceback.format_exception(kind, error, _user_frames(error)))[-_TEXT_MAX:]),
+        "traceback": _clean(_traceback(error)[-_TEXT_MAX:]),
     }
     if not isinstance(error, MeshError):
         return {"code": "handler_error", "message": f"{kind.__name__}: {_text(error)}", "details": details}
@@ -110,12 +112,17 @@ def _typed_parts(error: Exception, plain: Mapping[str, Any], depth: int) -> dict
     return typed
 
 
-def _user_frames(error: BaseException) -> TracebackType | None:
-    """The traceback without the SDK's frames that lead to the handler, or all of it if it has no other frames."""
-    entry = error.__traceback__
-    while entry is not None and entry.tb_frame.f_globals.get("__name__", "").partition(".")[0] == "meshnode":
-        entry = entry.tb_next
-    return entry or error.__traceback__
+def _traceback(error: BaseException) -> str:
+    """Without the frames of the SDK and its threads that lead to the user's code. Those after it stay."""
+    report = traceback.TracebackException.from_exception(error)
+    pending = [report]
+    while pending:
+        each = pending.pop()
+        own = [index for index, frame in enumerate(each.stack) if not frame.filename.startswith(_PLUMBING)]
+        if own:
+            each.stack[: own[-1] + 1] = [each.stack[index] for index in own]
+        pending += filter(None, [each.__cause__, each.__context__, *(getattr(each, "exceptions", None) or [])])
+    return "".join(report.format())
 
 
 def _instantiate(kind: type[Exception], arguments: list[Any]) -> Exception:
