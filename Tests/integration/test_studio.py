@@ -152,6 +152,26 @@ class Listing(StudioCase):
         page.get_by_role("link", name="Clear filters").click()
         expect(page.locator("tbody")).to_contain_text(wanted[:8])
 
+    def test_an_observer_hides_trials_and_is_offered_no_change(self):
+        agent = self.agent(self.model([Status(400, "no")]))
+        real = self.ask(agent, status="failed")["id"]
+        self.ask(agent, status="failed", labels={"meshnode/trial": "eval"})
+        self.sign_in(self.request("POST", "/v1/apikeys", {"name": "wall", "role": "observer"}, status=201)["key"])
+        page = self.visit(f"runs?agent={agent}")
+        expect(page.locator("tbody tr")).to_have_count(2)
+        page.get_by_label("Evaluations, drafts").select_option("Hide")
+        expect(page.locator("tbody tr")).to_contain_text([real[:8]])
+        expect(page.locator("tbody tr")).to_have_count(1)
+        self.assertIn("trial=false", page.url)
+        page.get_by_label("Select this page").check()
+        self.check_layout("runs-observer")
+        for path in (None, f"runs/{real}"):
+            if path:
+                self.visit(path)
+                self.expect_status("Failed")
+            for title in ("Retry", "Fork"):
+                expect(self.button(title)).to_be_disabled()
+
     def test_a_selection_over_two_pages_and_then_all_that_match_are_canceled(self):
         flow = self.flow({"approval": "Go?"})
         for number in range(28):

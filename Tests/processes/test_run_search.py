@@ -41,6 +41,15 @@ class Search(AgentCase):
         self.assertEqual((run["input"], self.found("quokka")), ("quokka [redacted]", [run["id"]]))
         self.assertEqual(self.found(f"quokka {API_KEY[:12]}"), [])
 
+    def test_trials_are_listed_alone_or_left_out(self):
+        agent = self.agent(self.model(["fine"]))
+        real, trial = self.ask(agent)["id"], self.ask(agent, labels={"meshnode/trial": "eval"})["id"]
+        for words in ("", "hello"):
+            found = [self.found(words, agent=agent, trial=each) for each in ("", "true", "false")]
+            self.assertEqual(found, [[trial, real], [trial], [real]])
+        self.assertEqual(self.request("POST", f"/v1/runs/delete?agent={agent}&trial=true")["count"], 1)
+        self.assertEqual(self.found("", agent=agent), [real])
+
     def test_outputs_errors_and_open_runs_are_searched(self):
         replies = ["A ", "Pelican"], ["huge " * 20_000, "heron"], [Status(400, "Toucan")], ["Puffin", self.gate()]
         agent = self.agent(self.model(*replies))

@@ -6,6 +6,7 @@ import * as format from "./format.js";
 import { confirmed, isDraft } from "./widgets.js";
 
 const CHOICES_MAX = 500;
+export const READ_ONLY = "The role observer can only read";
 
 const runsOf = (count) => (count === 1 ? "run" : format.counted(count, "run"));
 const these = (count) => (count === 1 ? "this run" : runsOf(count));

@@ -3,6 +3,7 @@
 import * as actions from "./actions.js";
 import { absent, api, follow, hasEnded, listRuns, poll, remember, send, url, withQuery } from "./api.js";
 import { comparePage } from "./compare.js";
+import { mayChange } from "./controls.js";
 import { h, patch, throttled } from "./dom.js";
 import { download } from "./download.js";
 import { saveAsCase } from "./evaluate.js";
@@ -58,8 +59,12 @@ function provenance(run, downloadFile) {
   return entries.some(([, fact]) => fact) && h("section.card.padded", facts(entries));
 }
 
-function summary(run, agent, act) {
-  const button = (title, action) => h(action === "cancel" ? "button.danger" : "button", { onclick: () => act[action](), "data-key": action }, title);
+function summary(run, agent, act, caller) {
+  function button(title, action) {
+    const isRefused = !mayChange(caller) && ["fork", "retry", "cancel"].includes(action);
+    return h(action === "cancel" ? "button.danger" : "button",
+      { onclick: () => act[action](), "data-key": action, disabled: isRefused, title: isRefused && actions.READ_ONLY }, title);
+  }
   return [
     h("p.small", link("#/runs", "Runs"), h("span.muted", " / "),
       run.parent && [link(url`#/runs/${run.parent}`, `Parent ${format.shortID(run.parent)}`), h("span.muted", " / ")],
@@ -68,7 +73,7 @@ function summary(run, agent, act) {
       ["Started ", time(run.created),
         run.session && [" in session ", link(withQuery(url`#/sessions/${run.agent}/${run.session}`, { owner: run.owner }), run.session)],
         !run.question && !run.stalled && run.waiting_for && ` · waiting for ${run.waiting_for}`],
-      isEditable(agent) && h("a.button", { href: url`#/builder/${run.agent}?run=${run.id}` }, "Edit agent"),
+      isEditable(agent) && mayChange(caller) && h("a.button", { href: url`#/builder/${run.agent}?run=${run.id}` }, "Edit agent"),
       run.ended && button("Save as case", "save"),
       button("Compare", "compare"),
       actions.canFork(run) && button("Fork", "fork"),
@@ -103,7 +108,7 @@ async function chooseAndCompare(run, signal) {
   if (isConfirmed && other) location.hash = other === run.forked_from ? url`#/runs/${other}/compare/${run.id}` : url`#/runs/${run.id}/compare/${other}`;
 }
 
-export function runPage({ name: id, rest, query, signal }) {
+export function runPage({ name: id, rest, query, caller, signal }) {
   if (rest[0] === "compare" && rest[1]) return comparePage([id, rest[1]], signal);
   const [top, questions, body] = [h("div.stack", loading()), h("div.stack"), h("div.stack")];
   const [problems, report] = problemArea(top);
@@ -139,7 +144,7 @@ export function runPage({ name: id, rest, query, signal }) {
       await (await send(url`/v1/runs/${id}/files/${index}`, { signal })).blob(), "application/octet-stream")),
   };
   const views = new StepViews({
-    trace, signal, redraw: render, fork: (step) => !isDraft(run) && actions.canForkFrom(step) && (() => act.fork(step)),
+    trace, signal, redraw: render, fork: (step) => mayChange(caller) && !isDraft(run) && actions.canForkFrom(step) && (() => act.fork(step)),
   });
   const waterfall = new Waterfall({
     trace, views, redraw: render, didToggle: (step) => remember({ step: step?.key, of: step?.run !== id && step?.run }),
@@ -149,7 +154,7 @@ export function runPage({ name: id, rest, query, signal }) {
   function render() {
     if (!run || signal.aborted) return;
     const output = run.ended ? run.output : trace.streamed(id) || null;
-    patch(top, summary(run, agent, act));
+    patch(top, summary(run, agent, act, caller));
     showQuestions(questions, run);
     patch(body,
       h("div.halves", card("Input", value(run.input)),

@@ -1,6 +1,7 @@
 // The list of runs. Its filters and its page are part of the address.
 
 import { api, listRuns, poll, remember, url, withQuery } from "./api.js";
+import { labeled, mayChange, select } from "./controls.js";
 import { h, patch } from "./dom.js";
 import * as format from "./format.js";
 import { Selection } from "./selection.js";
@@ -9,7 +10,8 @@ import { empty, heading, labelPairs, loading, notice, problemArea, runBadge, sta
 const PAGE_SIZES = [25, 50, 100];
 const STATUSES = ["pending", "running", "stalled", "input_required", "completed", "failed", "canceled"];
 const AGES = ["15m", "1h", "24h", "7d", "30d"];
-const FIELDS = ["q", "agent", "status", "since", "until", "session", "user", "owner", "version"];
+const FIELDS = ["q", "agent", "status", "since", "until", "session", "user", "owner", "version", "trial"];
+const TRIALS = [["", "Show"], ["false", "Hide"], ["true", "Show only these"]];
 
 const line = (data) => format.clip(format.text(data, 0), 200);
 
@@ -79,13 +81,14 @@ function filterForm(filter, change, signal) {
     field("Since", "since", "24h, 2026-03-01", times), field("Until", "until", "Now", times),
     field("Labels", "label", "name=value, …", { value: labels }),
     field("Session", "session", "Any"), field("User", "user", "Any"), field("Owner", "owner", "Any"), field("Version", "version", "Any"),
+    labeled("Evaluations, drafts", select("trial", TRIALS, filter.trial)),
     names, ages, h("button", { hidden: true }));
   // The names are only suggestions, and the list reports a node that does not answer.
   api("/v1/agents", { signal }).then(({ agents }) => patch(names, agents.map(({ name }) => h("option", name))), () => {});
   return form;
 }
 
-export function runsPage({ query, signal }) {
+export function runsPage({ query, caller, signal }) {
   let [filter, after] = [filterOf(query), query.get("after")];
   let size = PAGE_SIZES.find((each) => each === Number(query.get("limit"))) ?? PAGE_SIZES[0];
   let loader, reload, page;
@@ -93,7 +96,7 @@ export function runsPage({ query, signal }) {
   let trail = [];
   const [list, outcome, clearing] = [h("div.card.run-list"), h("div.stack"), h("div.row")];
   const [problems, report] = problemArea(list);
-  const selection = new Selection({ filter: () => parameters(filter), redraw: render, reload: () => reload(), signal });
+  const selection = new Selection({ filter: () => parameters(filter), redraw: render, reload: () => reload(), signal, mayChange: mayChange(caller) });
   const state = (cursor) => ({ ...filter, limit: size !== PAGE_SIZES[0] && size, after: cursor });
   const isFiltered = () => Object.values(filter).flat().some(Boolean);
 

@@ -1,6 +1,6 @@
 // The selected runs of a list, and the bar that acts on them.
 
-import { actOnMatching, canFork, canRetry, cancel, fork, retry } from "./actions.js";
+import { READ_ONLY, actOnMatching, canFork, canRetry, cancel, fork, retry } from "./actions.js";
 import { ApiError, listRuns, url } from "./api.js";
 import { h } from "./dom.js";
 import { downloadCSV } from "./download.js";
@@ -41,7 +41,7 @@ export class Selection {
   #report;
 
   /** `filter()` returns the API's parameters. `reload()` asks for the list again. */
-  constructor({ filter, redraw, reload, signal }) { Object.assign(this, { filter, redraw, reload, signal }); }
+  constructor({ filter, redraw, reload, signal, mayChange }) { Object.assign(this, { filter, redraw, reload, signal, mayChange }); }
 
   clear() {
     this.#runs.clear();
@@ -95,7 +95,10 @@ export class Selection {
       }
       this.#show(null);
     };
-    return h("button", { onclick, disabled: !isEnabled || Boolean(this.#activity), class: title === "Cancel" && "danger" }, title);
+    const isRefused = Boolean(done) && !this.mayChange;
+    return h("button", {
+      onclick, disabled: !isEnabled || isRefused || Boolean(this.#activity), title: isRefused && READ_ONLY, class: title === "Cancel" && "danger",
+    }, title);
   }
 
   #conclude(verb, { count, failed, errors }) {
