@@ -29,8 +29,8 @@ def require_sandbox(**packages):
 
 
 def conda_program(package, version, program):
-    """The program on the PATH, or else from conda-forge."""
-    found = shutil.which(program) or real_model.from_conda(package, version, program, build="*")
+    """The program from conda-forge, or else from the PATH, where it may be an old one, like Debian's Compose."""
+    found = real_model.from_conda(package, version, program, build="*") or shutil.which(program)
     if found is None:
         raise unittest.SkipTest(f"NOT TESTED HERE: install {program} or micromamba")
     return found

@@ -105,8 +105,7 @@ class Admission(ChartCase):
         for name in ("a", "b"):
             self.add_machine(name)
         own = {"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [APART]}}
-        # A spread of `ScheduleAnyway` leaves the anti-affinity as the only reason to refuse a machine.
-        values = {"separateMachines": True, "hostSpread": "ScheduleAnyway", "affinity": own, "gpu": {"replicas": 1}}
+        values = {"separateMachines": True, "affinity": own, "gpu": {"replicas": 1}}
         self.helm("install", values)
         self.wait("two of four pods have a machine", lambda: placed(2, waiting=2))
         for name in ("c", "d"):

@@ -23,8 +23,9 @@ storage:
 nodeSelector: {}
 tolerations: []
 affinity: {}
-# DoNotSchedule requires an even spread over machines, and ScheduleAnyway only prefers it.
-hostSpread: DoNotSchedule
+# ScheduleAnyway prefers an even spread over machines. DoNotSchedule requires it, which can leave a pod Pending if a
+# machine is full, or if its volume is bound to one.
+hostSpread: ScheduleAnyway
 # Never two pods on one machine, in either pool. A pod stays Pending until a machine is free for it.
 separateMachines: false
 
@@ -79,8 +80,8 @@ serviceMonitor:
 
 # The user and group id of the pods.
 userId: 7946
-# Leaves the user and group ids to the cluster. An installation on OpenShift detects this itself.
-openShift: false
+# Leaves the user and group ids to the cluster. By default, `helm install` detects OpenShift; `false` keeps `userId` there.
+openShift: null
 
 # For both pools.
 extraArgs: []

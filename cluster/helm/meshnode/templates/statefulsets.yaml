@@ -2,7 +2,8 @@
 {{- $image := printf "%s:%s" .Values.image.repository (.Values.image.tag | default .Chart.AppVersion) }}
 {{- $tls := .Values.tls.secretName }}
 {{- $main := pick .Values "replicas" "resources" "storage" "nodeSelector" "tolerations" "affinity" "hostSpread" }}
-{{- $openShift := or .Values.openShift (.Capabilities.APIVersions.Has "security.openshift.io/v1") }}
+{{- $openShift := .Capabilities.APIVersions.Has "security.openshift.io/v1" }}
+{{- if kindIs "bool" .Values.openShift }}{{ $openShift = .Values.openShift }}{{ end }}
 {{- $user := .Values.userId | default 7946 | int }}
 {{- $pools := dict "main" $main }}
 {{- if .Values.gpu.replicas }}{{ $_ := set $pools "gpu" .Values.gpu }}{{ end }}
