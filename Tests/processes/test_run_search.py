@@ -36,7 +36,7 @@ class Search(AgentCase):
         self.assertEqual(self.found("wombat and/or numbat"), [run["id"]], json.dumps(run))
 
     def test_a_secret_that_a_run_hides_is_not_found(self):
-        agent = self.agent(self.model(["fine"]))
+        agent = self.agent(self.model(["fine"]), primary={"api_key_env": "MODEL_KEY"})
         run = self.ask(agent, f"quokka {API_KEY}")
         self.assertEqual((run["input"], self.found("quokka")), ("quokka [redacted]", [run["id"]]))
         self.assertEqual(self.found(f"quokka {API_KEY[:12]}"), [])
