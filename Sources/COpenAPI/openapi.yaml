@@ -172,6 +172,7 @@ paths:
         - {$ref: '#/components/parameters/RunSession'}
         - {$ref: '#/components/parameters/RunStatus'}
         - {$ref: '#/components/parameters/RunStalled'}
+        - {$ref: '#/components/parameters/RunTrial'}
         - {$ref: '#/components/parameters/RunLabel'}
         - {$ref: '#/components/parameters/RunVersion'}
         - {$ref: '#/components/parameters/RunUser'}
@@ -233,6 +234,7 @@ paths:
         - {$ref: '#/components/parameters/RunSession'}
         - {$ref: '#/components/parameters/RunStatus'}
         - {$ref: '#/components/parameters/RunStalled'}
+        - {$ref: '#/components/parameters/RunTrial'}
         - {$ref: '#/components/parameters/RunLabel'}
         - {$ref: '#/components/parameters/RunVersion'}
         - {$ref: '#/components/parameters/RunUser'}
@@ -284,6 +286,7 @@ paths:
         - {$ref: '#/components/parameters/RunSession'}
         - {$ref: '#/components/parameters/RunStatus'}
         - {$ref: '#/components/parameters/RunStalled'}
+        - {$ref: '#/components/parameters/RunTrial'}
         - {$ref: '#/components/parameters/RunLabel'}
         - {$ref: '#/components/parameters/RunVersion'}
         - {$ref: '#/components/parameters/RunUser'}
@@ -307,6 +310,7 @@ paths:
         - {$ref: '#/components/parameters/RunSession'}
         - {$ref: '#/components/parameters/RunStatus'}
         - {$ref: '#/components/parameters/RunStalled'}
+        - {$ref: '#/components/parameters/RunTrial'}
         - {$ref: '#/components/parameters/RunLabel'}
         - {$ref: '#/components/parameters/RunVersion'}
         - {$ref: '#/components/parameters/RunUser'}
@@ -331,6 +335,7 @@ paths:
         - {$ref: '#/components/parameters/RunSession'}
         - {$ref: '#/components/parameters/RunStatus'}
         - {$ref: '#/components/parameters/RunStalled'}
+        - {$ref: '#/components/parameters/RunTrial'}
         - {$ref: '#/components/parameters/RunLabel'}
         - {$ref: '#/components/parameters/RunVersion'}
         - {$ref: '#/components/parameters/RunUser'}
@@ -2635,6 +2640,7 @@ components:
     RunSession: {name: session, in: query, schema: {type: string}}
     RunStatus: {name: status, in: query, schema: {$ref: '#/components/schemas/RunStatus'}}
     RunStalled: {name: stalled, in: query, schema: {type: boolean}}
+    RunTrial: {name: trial, in: query, schema: {type: boolean}, description: Whether it belongs to an evaluation or a draft.}
     RunLabel: {name: label, in: query, schema: {$ref: '#/components/schemas/Names'}, description: 'NAME=VALUE; a run must have all.'}
     RunVersion: {name: version, in: query, schema: {type: string}}
     RunUser: {name: user, in: query, schema: {type: string}}

@@ -110,7 +110,7 @@ class Chart(unittest.TestCase):
         return pool["spec"]["template"]["spec"]
 
     def test_pods_are_spread_over_machines(self):
-        for values, rule in [({}, "DoNotSchedule"), ({"hostSpread": "ScheduleAnyway"}, "ScheduleAnyway")]:
+        for values, rule in [({}, "ScheduleAnyway"), ({"hostSpread": "DoNotSchedule"}, "DoNotSchedule")]:
             rules = {each["topologyKey"]: each for each in self.pod(values)["topologySpreadConstraints"]}
             self.assertEqual(rules["kubernetes.io/hostname"]["whenUnsatisfiable"], rule)
         self.assertEqual(self.pod({"affinity": EVERYTHING["affinity"]})["affinity"], EVERYTHING["affinity"])
@@ -118,6 +118,8 @@ class Chart(unittest.TestCase):
     def test_openshift_chooses_the_user(self):
         ids = {"runAsUser", "runAsGroup", "fsGroup"}
         self.assertLessEqual(ids, set(self.pod({})["securityContext"]))
+        kept = self.pod({"openShift": False}, "--api-versions", "security.openshift.io/v1")
+        self.assertLessEqual(ids, set(kept["securityContext"]))
         for pod in self.pod({"openShift": True}), self.pod({}, "--api-versions", "security.openshift.io/v1"):
             self.assertEqual(ids & set(pod["securityContext"]), set())
             self.assertIn({"name": "USER", "value": "meshnode"}, pod["containers"][0]["env"])

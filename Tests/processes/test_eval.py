@@ -26,9 +26,9 @@ def effect(name: str) -> str:
         print(name, file=file)
     return name
 
-def lookup(order: int) -> str:
+async def lookup(order: int, ctx: Context) -> str:
     '''Looks up an order.'''
-    return effect(f"order {order} has shipped")
+    return await ctx.step("inner", effect, f"order {order} has shipped")
 
 @mesh.agent(version=VERSION)
 async def notify(text: str) -> str:

@@ -126,7 +126,10 @@ extension AgentService {
         guard let run = try await self.actors.history(of: id) else {
             throw MeshError(.conflict, "run \(id), which belongs to it, has expired or was deleted")
         }
-        var outer: [StepStart] = []
+        // A worker's step can enter the journal after the steps inside it.
+        var outer = run.orderedSteps.map(\.start).filter {
+            $0.node != nil && $0.child == nil && run.call(of: $0, below: path)?.kind == .tool
+        }
         for step in run.orderedSteps {
             let start = step.start
             guard var call = run.call(of: start, below: path) else {
