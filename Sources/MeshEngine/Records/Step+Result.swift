@@ -15,7 +15,7 @@ extension RunHistory.Step {
         return value["output"].map(Self.withoutTypes)
     }
 
-    /// A retry names a node in every step that it copies, so the node alone does not tell a worker's step.
+    /// Whether a worker has executed it. Some steps of the node itself also name a node.
     var isPython: Bool {
         let start = self.start
         guard start.node != nil, start.name != nil || ["now", "random", "uuid", "graph"].contains(start.kind) else {
