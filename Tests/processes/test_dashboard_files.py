@@ -42,7 +42,8 @@ class DashboardFiles(AgentCase):
 
     def test_the_files_name_no_other_host_and_parse_no_html(self):
         for file in FILES:
-            text = file.read_text().replace("http://www.w3.org/2000/svg", "")
+            # The namespace of SVG, and the endpoint in the text of a new agent.
+            text = file.read_text().replace("http://www.w3.org/2000/svg", "").replace("http://127.0.0.1:8080/v1", "")
             self.assertEqual(re.findall(r"https?://|(?:inner|outer|Adjacent)HTML", text), [], file.name)
 
     def test_nothing_else_is_served_without_credentials(self):
