@@ -41,6 +41,7 @@ class Healthy(Diagnosed, MeshCase):
         self.mesh.join("beta")
         self.mesh.join("gamma")
         self.mesh.wait_members(3)
+        self.mesh.wait_replicas()
         found = self.doctor(alpha)
         self.assertEqual([finding for finding in found if finding["severity"] == "problem"], [])
         self.pick(found, "udp", "passes both ways to 2 members", severity="fine")

@@ -44,7 +44,7 @@ public struct PlacementController: Sendable {
     /// Reports go out so often though nothing has changed.
     private static let reportInterval = Duration.seconds(10)
     /// An election is over sooner, and its outcome known.
-    private static let leaderlessAfter = Duration.seconds(10)
+    static let leaderlessAfter = Duration.seconds(10)
 
     private let local: NodeID
     private var random: RandomSource

@@ -42,8 +42,9 @@ extension PartitionNode {
                     "the meta group has no leader, so definitions and placement cannot change",
                     mend: "start the members that are down; if they are gone for good, run 'meshnode recover'"))
         }
+        let leaderless = self.surroundings.leaderless
         let health = self.surroundings.lanes.reduce(into: PartitionHealth()) { sum, lane in
-            sum.add(lane.driver.inspect { $0.health(wanted: wanted, at: now) })
+            sum.add(lane.driver.inspect { $0.health(wanted: wanted, leaderless: leaderless, at: now) })
         }
         if health.short > 0 {
             warnings.append(
@@ -182,7 +183,7 @@ extension Shard where Lead == PartitionLead {
         self.groups.compactMap { self.replicas[$0] }.filter(\.raft.isReady)
     }
 
-    fileprivate func health(wanted: Int, at now: Instant) -> PartitionHealth {
+    fileprivate func health(wanted: Int, leaderless: LeaderlessPartitions, at now: Instant) -> PartitionHealth {
         let led = self.led
         var health = PartitionHealth()
         health.led = led.count
@@ -197,7 +198,7 @@ extension Shard where Lead == PartitionLead {
         for raft in self.groups.compactMap({ self.replicas[$0]?.raft }) where raft.leader == nil {
             if raft.shortfall != nil, raft.replicas.voters == [raft.id] {
                 health.stranded += 1
-            } else {
+            } else if let partition = FirstGroups.partition(of: raft.group), leaderless.isOutage(partition, at: now) {
                 health.leaderless += 1
             }
         }

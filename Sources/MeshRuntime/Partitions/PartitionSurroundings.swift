@@ -38,6 +38,7 @@ final class PartitionSurroundings: Sendable {
         var lastOperation = PartitionSurroundings.operation
         /// Groups that nobody took when this node was to stop: how often, and since when.
         var untaken: [GroupID: (tries: Int, since: Instant)] = [:]
+        var leaderless: LeaderlessPartitions
     }
 
     /// For turns that are under way when leadership is to go to another. A longer turn postpones the handover, unless
@@ -54,7 +55,7 @@ final class PartitionSurroundings: Sendable {
 
     private let connections = SetOnce<Connections>()
     private let isRefusing = Atomic(false)
-    private let parts = Mutex(Parts())
+    private let parts: Mutex<Parts>
     private let network: any PeerNetwork
     private let clock: @Sendable () -> Moment
     /// To a door of this node.
@@ -76,6 +77,7 @@ final class PartitionSurroundings: Sendable {
         self.answer = answer
         self.notify = notify
         self.commandDone = done
+        self.parts = Mutex(Parts(leaderless: LeaderlessPartitions(startedAt: clock().now)))
     }
 
     func connect(_ lanes: [Lane], hosting: Hosting) {
@@ -229,8 +231,12 @@ final class PartitionSurroundings: Sendable {
         }
     }
 
+    var leaderless: LeaderlessPartitions { self.parts.withLock { $0.leaderless } }
+
     /// There are many elections: with --log-level debug they tell how long a partition stood still.
     func note(_ partition: Partition, leader: NodeID?, in term: Term) {
+        let now = self.clock().now
+        self.parts.withLock { $0.leaderless.note(partition, hasLeader: leader != nil, at: now) }
         self.logger.debug(
             leader == nil ? "a partition has no leader" : "a partition has a leader",
             metadata: [
