@@ -114,6 +114,15 @@ class SwiftExample(MeshCase):
         self.assertEqual([after["steps"][key]["node"] for key in ("draft#0", "review#0")], ["alpha", "beta"])
         self.assertEqual(self.output(self.spawn("client", **alpha)), "8 words\n")
 
+    def test_a_worker_leaves_a_node_that_is_cut_off(self):
+        alpha, beta = self.mesh.create("alpha"), self.mesh.join("beta")
+        self.mesh.wait_members(2)
+        other = self.mesh.create("other")
+        worker = self.worker(MESHNODE_NODE=",".join(f"unix:{node.data}/api.sock" for node in (alpha, other)))
+        beta.kill()
+        wait_until("the worker has moved", lambda: "through the node other" in worker.text(), 2 * PATIENCE)
+        self.assertIn("is cut off from its mesh", worker.text())
+
     def test_https_with_api_keys_across_a_restart_of_the_node(self):
         certificate, key = self.mesh.folder / "node.crt", self.mesh.folder / "node.key"
         subject = ["-subj", "/CN=node", "-addext", f"subjectAltName=IP:{self.mesh.address}"]

@@ -17,7 +17,7 @@ public final class NodeClient: Sendable {
     /// How long a mesh may be unavailable, such as during an election, before a request fails.
     private static let retryTime = Duration.seconds(30)
 
-    private let nodes: [NodeAPI]
+    let nodes: [NodeAPI]
     private let current = Atomic(0)
 
     /// Creates a client. It connects only when it is used, and reuses its connections.

@@ -72,6 +72,7 @@ final class WorkerConnection: Sendable {
         let unwelcome = self.connection.channel.eventLoop.scheduleTask(in: .seconds(30)) {
             if self.state.withLock({ $0.welcomed == nil }) { self.connection.close() }
         }
+        let watch = Task { try await self.leaveCutOffNode() }
         do {
             while true {
                 for line in try await self.connection.take().flatMap({ $0.readableBytesView.split(separator: 0x0A) }) {
@@ -80,6 +81,7 @@ final class WorkerConnection: Sendable {
             }
         } catch { self.end(AgentError(thrown: error)) }
         unwelcome.cancel()
+        watch.cancel()
         self.connection.close()
         // The work continues on other workers.
         let open = self.state.withLock { Array($0.work.values) }
@@ -88,6 +90,18 @@ final class WorkerConnection: Sendable {
             entry.task.cancel()
         }
         for entry in open { await entry.task.value }
+    }
+
+    private func leaveCutOffNode() async throws {
+        var others = self.setup.client.nodes
+        let name = self.connection.address.description
+        guard others.count > 1, let index = others.firstIndex(where: { $0.address.description == name }) else { return }
+        let node = others.remove(at: index)
+        try await waitUntilCutOff(node, among: others)
+        // A node that is shutting down answers 503 too, and the current steps may still finish.
+        guard !self.state.withLock({ $0.isDraining }) else { return }
+        self.end(AgentError(.connectionFailed, "the node at \(name) is cut off from its mesh"))
+        self.connection.close()
     }
 
     private func handle(_ line: [UInt8]) throws {
