@@ -64,7 +64,7 @@ class Replacing(MachineCase):
         self.assertEqual(self.add(alpha, 1), [1] * len(KEYS))
 
         clone = self.mesh.folder / "clone"
-        beta.process.send_signal(signal.SIGSTOP)
+        self.freeze(beta)
         self.copy(beta, clone)
         beta.process.send_signal(signal.SIGCONT)
         self.assertEqual(self.add(beta, 2), [2] * len(KEYS))
@@ -140,14 +140,16 @@ class Losing(MachineCase):
         addresses = {node: node.address for node in (alpha, beta, gamma)}
         self.assertEqual(self.add(alpha, 1), [1] * len(KEYS))
         snapshot = self.mesh.folder / "snapshot"
-        gamma.process.send_signal(signal.SIGSTOP)
+        self.freeze(gamma)
         self.copy(gamma, snapshot)
         gamma.process.send_signal(signal.SIGCONT)
         beta.kill()
         for round in 2, 3:
             self.assertEqual(self.add(alpha, round), [round] * len(KEYS))
-        alpha.kill()
         gamma.kill()
+        # The alarm needs alpha's commit marks, which reach its disk up to 100 ms after the commits.
+        self.wait_down(alpha, gamma)
+        alpha.kill()
 
         # No running node has seen the boot that the snapshot repeats, so nothing can refuse it.
         shutil.rmtree(gamma.data)

@@ -1,7 +1,9 @@
 """A test case for the procedures of docs/guides/operating.md."""
 
 import json
+import os
 import shutil
+import signal
 import sys
 import threading
 from concurrent.futures import ThreadPoolExecutor
@@ -95,6 +97,11 @@ class MachineCase(MeshCase):
         address = node.address
         shutil.rmtree(node.data)
         node.start("--bind", address, "--join", seed.address, "--token-file", self.mesh.token_file)
+
+    def freeze(self, node):
+        """Returns once every thread has stopped, which the signal alone does not wait for."""
+        node.process.send_signal(signal.SIGSTOP)
+        os.waitid(os.P_PID, node.process.pid, os.WSTOPPED)
 
     def copy(self, node, target):
         shutil.copytree(node.data, target, ignore=shutil.ignore_patterns("*.sock"))
