@@ -1,6 +1,8 @@
 """Runs the process tests, three files at a time, since most of what they do is wait.
 
-usage: MESHNODE=.build/debug/meshnode Tests/processes/run.py [FILE...]
+usage: MESHNODE=.build/debug/meshnode Tests/processes/run.py [--integration] [FILE...]
+
+With --integration the files are those of Tests/integration, and two run at a time.
 
 What the tests of a file say comes in one piece when they have ended, and at the end how long each file took, and the
 failures again.
@@ -14,18 +16,22 @@ import tempfile
 import threading
 import time
 
-FOLDER = pathlib.Path(__file__).resolve().parent
-LANES = 3
+IS_INTEGRATION = sys.argv[1:2] == ["--integration"]
+FOLDER = pathlib.Path(__file__).resolve().parents[1] / ("integration" if IS_INTEGRATION else "processes")
+LANES = 2 if IS_INTEGRATION else 3
 REPORT_END = 1500
 # These keep a mesh of debug builds busy. With less than two cores its leaders miss heartbeats, and so do those of a
 # mesh beside it, so they run when all other files have ended.
 ALONE = {"test_agents_mesh", "test_run_costs", "test_run_faults", "test_status", "test_tutorial"}
+# Short files whose tests take minutes, with the slowest last.
+SLOW = ["test_large_state", "test_swift_library", "test_tutorial_real_model"]
 
 
 class Lanes:
     def __init__(self, files):
         # Long files have long tests; the longest begin first, so that all lanes end at about the same time.
-        self.waiting = sorted(files, key=lambda file: file.stat().st_size)
+        self.waiting = sorted(
+            files, key=lambda file: (SLOW.index(file.stem) if file.stem in SLOW else -1, file.stat().st_size))
         self.lock = threading.Lock()
         self.took, self.failed, self.count = [], {}, 0
 
@@ -49,7 +55,8 @@ class Lanes:
 
 
 def main():
-    files = [FOLDER / pathlib.Path(name).name for name in sys.argv[1:]] or list(FOLDER.glob("test_*.py"))
+    names = sys.argv[2 if IS_INTEGRATION else 1:]
+    files = [FOLDER / pathlib.Path(name).name for name in names] or list(FOLDER.glob("test_*.py"))
     lock = tempfile.NamedTemporaryFile(prefix="meshnode-tests-")
     os.environ["MESHNODE_TEST_LOCK"] = lock.name
     lanes = Lanes(file for file in files if file.stem not in ALONE)
