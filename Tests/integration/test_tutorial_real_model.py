@@ -8,10 +8,10 @@ from test_tutorial import TutorialCase
 
 class RealModel(TutorialCase):
     def test_it_works_as_typed(self):
-        with real_model.serve(real_model.WITH_TOOLS) as server:
-            provider = "ollama" if server.provider == "ollama" else "openai"
-            endpoint = {f"{provider.upper()}_BASE_URL": server.endpoint}
-            self.follow(f"{provider}:{server.model}", **endpoint)
+        # Ollama's threads would occupy every core, and starve beside another test.
+        program = real_model.find_llama_server() or self.skipTest("there is neither llama-server nor a conda client")
+        with real_model.serve_llama([program], real_model.WITH_TOOLS) as server:
+            self.follow(f"openai:{server.model}", OPENAI_BASE_URL=server.endpoint)
         print(self.transcript)
 
 
