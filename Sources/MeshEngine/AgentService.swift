@@ -318,7 +318,7 @@ public struct RunStart: Sendable {
     /// Takes the place of the applied definition, and makes the run a `Trial`.
     package var draft: Draft?
     /// Already checked. It replaces what the other fields would give, except the files.
-    var prepared: RunRequest?
+    @Boxed var prepared: RunRequest?
     /// For the models of this run, but not of its children. Only this node's memory has it.
     public var providerKey: ProviderKey?
     public var budget: Budget?

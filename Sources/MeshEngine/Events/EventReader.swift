@@ -27,7 +27,7 @@ struct EventReader {
     }
 
     enum Fetched: Sendable {
-        case journal(run: String, (record: RunRecord, entries: [JournalEntry])?)
+        indirect case journal(run: String, (record: RunRecord, entries: [JournalEntry])?)
         /// Nil if the node did not answer.
         case live(run: String, step: RunHistory.Step, from: Int, LiveStep.Page?)
     }

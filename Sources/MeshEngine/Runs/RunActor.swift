@@ -7,7 +7,7 @@ struct RunActor: CommandActor {
     enum Command: Codable, Sendable {
         // From clients.
         /// Answers an `Admission`, and the snapshot if it has recorded the request's claim.
-        case start(RunRequest)
+        indirect case start(RunRequest)
         /// Answers the `RunRecord`, or null, and the journal from an index.
         case read(from: Int?)
         case watch(node: String)
@@ -42,14 +42,14 @@ struct RunActor: CommandActor {
         case begin(attempt: Int, ordinal: Int, step: StepStart, wait: Wait?)
         case end(attempt: Int, step: StepEnd)
         /// Ends a step, and begins it first unless `begin` has arrived. It has lasted for `milliseconds`.
-        case record(attempt: Int, ordinal: Int, start: StepStart, end: StepEnd, milliseconds: UInt64)
+        indirect case record(attempt: Int, ordinal: Int, start: StepStart, end: StepEnd, milliseconds: UInt64)
         case cancelWait(attempt: Int, key: String)
         /// Records a step that has received the signal as canceled, and puts the signal first in the queue.
         case returnSignal(attempt: Int, key: String, RunSignal)
         /// `entries` is the length of the journal that the attempt has seen.
         case park(attempt: Int, entries: Int, stall: String?, step: String? = nil)
         /// The exchange for the session follows as an entry.
-        case finish(attempt: Int, end: RunEnd, next: RunRequest? = nil)
+        indirect case finish(attempt: Int, end: RunEnd, next: RunRequest? = nil)
 
         // From other actors, and from timers.
         /// `user` is the session's end user.
@@ -74,7 +74,7 @@ struct RunActor: CommandActor {
     }
 
     enum Wait: Codable, Sendable {
-        case child(RunRequest)
+        indirect case child(RunRequest)
         case sleep(milliseconds: UInt64)
         case question(prompt: String, schema: JSONValue, timeout: UInt64?, approvers: Approvers? = nil)
         case signal(name: String, timeout: UInt64?)

@@ -15,7 +15,7 @@ public struct RunHistory: Sendable {
     }
 
     let id: String
-    var record: RunRecord
+    @Boxed var record: RunRecord
     /// How many entries were applied.
     private(set) var count = 0
     private(set) var input = JSONValue.null
@@ -27,7 +27,7 @@ public struct RunHistory: Sendable {
     /// Those that are open, and all that were ever asked.
     private(set) var questions: [Question] = []
     private(set) var asked: [String: Question] = [:]
-    private(set) var end: RunEnd?
+    @Boxed private(set) var end: RunEnd?
 
     init(id: String, record: RunRecord) {
         self.id = id

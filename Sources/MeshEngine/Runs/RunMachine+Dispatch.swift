@@ -28,7 +28,8 @@ extension RunMachine {
             return
         }
         guard open.awaitedGate?.path == path else { return }
-        if open.admitted == 0 { self.record.open?.history = min(history, self.record.history ?? history) }
+        let visible = min(history, self.record.history ?? history)
+        if open.admitted == 0 { self.record.open?.history = visible }
         self.record.open?.admitted += 1
         self.enterNextGate()
     }

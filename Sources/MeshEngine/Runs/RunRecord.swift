@@ -165,7 +165,7 @@ struct RunRecord: Codable, Sendable {
     var order: String?
     var slot: Int?
     var trace: RunTrace?
-    var open: Open?
+    @Boxed var open: Open?
     /// See `RunRequest`.
     var owner: String?
     var tokensPerDay: Int?
