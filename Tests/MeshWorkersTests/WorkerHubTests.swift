@@ -132,6 +132,23 @@ struct WorkerHubTests {
         }
     }
 
+    @Test("a slot is freed although its execution closes it while the worker's last frame ends it")
+    func finishRace() async throws {
+        try await Nodes.with { hub, _ async throws in
+            let worker = try await FakeWorker.attached(to: hub, slots: 10_000)
+            for _ in 0..<5_000 {
+                let answer = Self.exchange(through: hub, "")
+                let run = try #require(try await worker.next())
+                try await worker.say(#"{"type":"finish","id":\#(run["id"]?.json ?? "")}"#)
+                _ = try await answer.value
+            }
+            // Frames are handled in order.
+            try await worker.say(#"{"type":"drain"}"#)
+            try await Self.eventually { hub.workers.allSatisfy(\.draining) }
+            #expect(hub.workers.map(\.busy) == [0])
+        }
+    }
+
     @Test("every node hears when the last worker of an agent has gone", arguments: [false, true])
     func death(drains: Bool) async throws {
         try await Nodes.with { first, second async throws in

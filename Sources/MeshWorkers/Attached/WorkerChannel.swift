@@ -99,8 +99,11 @@ final class WorkerSlot: Sendable {
     /// The worker has ended the work, or has gone.
     func end() {
         self.incoming.finish()
-        self.setCounted(false)
-        self.state.withLock { $0.hasEnded = true }
+        // Both at once, or a `close` between them would take the slot again, for good.
+        self.state.withLock { state in
+            self.setCounted(false, in: &state)
+            state.hasEnded = true
+        }
         self.connection.forget(self)
     }
 
@@ -117,12 +120,12 @@ final class WorkerSlot: Sendable {
         }
     }
 
-    private func setCounted(_ isCounted: Bool) {
-        // Under this lock, so that changes reach the table in their order.
-        self.state.withLock { state in
-            guard !state.hasEnded, state.isCounted != isCounted else { return }
-            state.isCounted = isCounted
-            self.connection.change { $0.count(self.target, isCounted ? 1 : -1) }
-        }
+    private func setCounted(_ isCounted: Bool) { self.state.withLock { self.setCounted(isCounted, in: &$0) } }
+
+    /// Under the lock of `state`, so that changes reach the table in their order.
+    private func setCounted(_ isCounted: Bool, in state: inout State) {
+        guard !state.hasEnded, state.isCounted != isCounted else { return }
+        state.isCounted = isCounted
+        self.connection.change { $0.count(self.target, isCounted ? 1 : -1) }
     }
 }
