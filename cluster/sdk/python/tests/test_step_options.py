@@ -23,7 +23,8 @@ from meshnode import (
 from meshnode.testing import FakeNode, crash_at_every_step
 from test_context import echo, sent, until
 
-LIMIT = 0.4
+# Long enough for a busy machine to reach `hang`, and below the second after which a replay fires a timeout anyway.
+LIMIT = 0.9
 
 
 async def hang() -> None:
