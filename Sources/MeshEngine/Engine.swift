@@ -24,8 +24,8 @@ public final class Engine: Sendable {
     let room: Permits
     /// For starts, claims and steps on their way to the log. They pile up when the CPU or the disk is the limit.
     let commands: Permits
-    /// Of this node's places.
-    let tokens = Mutex<Set<String>>([])
+    /// The tokens of this node's claims, each with the token of the offer that it answers.
+    let tokens = Mutex<[String: String]>([:])
 
     public convenience init(
         mesh: any PartitionedMesh, catalog: AgentCatalog, workers: WorkerHub? = nil,

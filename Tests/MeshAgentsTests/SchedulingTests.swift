@@ -49,6 +49,31 @@ struct SchedulingTests {
         }
     }
 
+    @Test("an offer that arrives again, here or at another node, starts no second execution of the attempt")
+    func repeatedOffer() async throws {
+        let (executions, open) = (Recorder<String>(), Recorder<Bool>())
+        let agent = Agent("a") { run in
+            executions.add(run.id)
+            return try await run.step("pay", once: true) { _ in
+                try await eventually { !open.all.isEmpty }
+                return run.input
+            }.value
+        }
+        try await TestMesh.with([agent]) { service, mesh async throws in
+            let id = try await service.start("a")
+            try await eventually { try await service.run(id).view.steps.count == 1 }
+            let token = try #require(try await service.record(of: id)?.open?.claim?.token)
+            let offer = Executor.Offer(run: id, agent: "a", dispatch: 1, needsWorker: false, token: token)
+            #expect(await service.engine.executor.answer(JSON.encode(["offer": ["_0": offer]])) == JSON.encode(true))
+            let elsewhere = RunActor.Command.claim(dispatch: 1, token: token, host: "other", node: "beta")
+            #expect(try await service.actors.call(SystemPath.run(id), elsewhere).answer == RunActor.Verdict.stale)
+            try await eventually { service.engine.tokens.withLock { $0.count } == 1 }
+            open.add(true)
+            #expect(try await service.end(of: id).view.output == "hi")
+            #expect(executions.all == [id])
+        }
+    }
+
     @Test("a run that has its answer waits for a place again, ahead of new runs")
     func returnsToPlace() async throws {
         let open = Recorder<Bool>()

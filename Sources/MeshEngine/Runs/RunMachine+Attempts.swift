@@ -97,7 +97,8 @@ extension RunMachine {
 
     mutating func claim(dispatch: Int, _ claim: RunRecord.Claim) -> RunActor.Verdict {
         guard let open = self.record.open, open.dispatch == dispatch, !open.isParked else { return .stale }
-        guard open.claim?.token != claim.token else { return self.accepted }
+        // Nodes of 0.2.0 claim with the token of an offer, which two of them may have received.
+        guard open.claim?.token != claim.token || open.claim?.host != claim.host else { return self.accepted }
         if let previous = open.claim {
             // Only a repeated turn of the attempt actor replaces an attempt, which may be alive on a node that was cut off.
             guard open.isScheduled != true else { return .stale }

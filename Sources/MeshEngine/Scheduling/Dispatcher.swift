@@ -91,9 +91,7 @@ struct Dispatcher: MeshService {
                 need: queue.need, priority: entry.work.priority)
             let isWanted: @Sendable () -> Bool = { self.isUnchanged(run, entry) && !self.isOvertaken(offer) }
             let host = await self.host(of: offer, isWanted: isWanted)
-            self.change(nil) {
-                $0.move(run, from: entry, to: host.map { .hosted(by: $0, token: offer.token) } ?? .queued)
-            }
+            self.change(nil) { $0.move(run, from: entry, to: host ?? .queued) }
             if host == nil, isWanted() { try? await Task.sleep(for: Self.pause) }
         }
     }
@@ -108,33 +106,36 @@ struct Dispatcher: MeshService {
         self.shared.state.withLock { $0.backlog.entries[run]?.work == entry.work }
     }
 
-    /// The node that has taken the offer.
-    private func host(of offer: Executor.Offer, isWanted: @escaping @Sendable () -> Bool) async -> NodeID? {
+    /// Nil if no node has taken the offer.
+    private func host(of offer: Executor.Offer, isWanted: @escaping @Sendable () -> Bool) async -> Backlog.Phase? {
         let (executor, local) = (self.engine.executor, self.engine.mesh.localNode)
         let route = offer.needsWorker ? self.engine.route(of: offer.agent, offer.need) : nil
         let hosts = executor.hosts(for: offer.run, of: offer.agent, route: route)
-        for host in hosts.prefix(Self.hostsMax) where await executor.send(offer, to: host) { return host }
+        for host in hosts.prefix(Self.hostsMax) {
+            if let hosted = await executor.send(offer, to: host) { return hosted }
+        }
         var offer = offer
         offer.waits = true
         guard let route else {
             guard let best = hosts.first else { return nil }
-            return await executor.send(offer, to: best) ? best : nil
+            return await executor.send(offer, to: best)
         }
         // All leaders wait at the worker's own node, where they take turns.
         let serving = self.engine.settings.isEphemeral ? [] : self.engine.workers?.nodes(serving: route) ?? []
         guard let host = serving.first, host != local else {
-            return await executor.acceptWithNextWorker(offer, keepsWaiting: isWanted) ? local : nil
+            let isTaken = await executor.acceptWithNextWorker(offer, keepsWaiting: isWanted)
+            return isTaken ? .hosted(by: local, token: offer.token) : nil
         }
-        return await withTaskGroup(of: Bool.self) { [offer] group in
+        return await withTaskGroup(of: Backlog.Phase?.self) { [offer] group in
             group.addTask { await executor.send(offer, to: host) }
             group.addTask {
                 while isWanted(), self.engine.mesh.members.contains(host),
                     (try? await Task.sleep(for: .seconds(1))) != nil
                 {}
-                return false
+                return nil
             }
             defer { group.cancelAll() }
-            return await group.next() == true ? host : nil
+            return await group.next() ?? nil
         }
     }
 

@@ -16,6 +16,7 @@ struct Executor: MeshService {
         var needsWorker: Bool
         var need: RunWork.Need?
         var priority: Int?
+        /// Names the offer in `missing` until a claim has replaced it. A node of 0.2.0 also claims with it.
         var token = randomID()
         /// For room, or for a worker.
         var waits = false
@@ -46,16 +47,21 @@ struct Executor: MeshService {
         switch try? JSON.decode(Request.self, from: request) {
         case .offer(let offer) where SystemPath.isSegment(offer.run): JSON.encode(await self.accept(offer))
         case .missing(let tokens):
-            JSON.encode(self.engine.tokens.withLock { held in tokens.filter { !held.contains($0) } })
+            JSON.encode(self.engine.tokens.withLock { Set(tokens).subtracting($0.keys).subtracting($0.values) })
         default: []
         }
     }
 
-    func send(_ offer: Offer, to node: NodeID) async -> Bool {
-        guard node != self.mesh.localNode else { return await self.accept(offer) }
+    /// Nil unless the node has taken the offer. It may do so after the timeout, so each try gets a token of its own.
+    func send(_ offer: Offer, to node: NodeID) async -> Backlog.Phase? {
+        var offer = offer
+        offer.token = randomID()
         let timeout =
             offer.waits && offer.needsWorker ? Self.workerWait * 1.25 : Self.offerWait * (offer.waits ? 2.5 : 1.5)
-        return (try? await self.ask(.offer(offer), on: node, timeout: timeout)) ?? false
+        let isTaken =
+            node == self.mesh.localNode
+            ? await self.accept(offer) : (try? await self.ask(.offer(offer), on: node, timeout: timeout)) ?? false
+        return isTaken ? .hosted(by: node, token: offer.token) : nil
     }
 
     func missing(among tokens: [String], on node: NodeID) async throws -> [String] {
@@ -107,7 +113,7 @@ struct Executor: MeshService {
     func reserve(_ run: String, for request: RunRequest) -> Place? {
         if let call = self.engine.directCall(of: run) {
             return Place(
-                for: run, token: randomID(), room: self.engine.room.force(), lease: call.lease,
+                for: run, room: self.engine.room.force(), lease: call.lease,
                 code: call.lease.channel.versions[request.agent], in: self.engine)
         }
         let (agent, needsWorker) = (request.agent, request.needsWorker && self.engine.workers != nil)
@@ -122,7 +128,7 @@ struct Executor: MeshService {
         let lease = route.flatMap { self.engine.workers?.takeSlot(for: $0, yieldsToOthers: true) }
         guard lease != nil || !needsWorker else { return nil }
         return Place(
-            for: run, token: randomID(), room: room, lease: lease, code: lease?.channel.versions[agent], in: self.engine
+            for: run, room: room, lease: lease, code: lease?.channel.versions[agent], in: self.engine
         )
     }
 
@@ -181,7 +187,7 @@ struct Executor: MeshService {
         else { return nil }
         let code = channel?.versions[offer.agent]
         return (
-            Place(for: offer.run, token: offer.token, room: room, lease: lease, code: code, in: self.engine), permit
+            Place(for: offer.run, offer: offer.token, room: room, lease: lease, code: code, in: self.engine), permit
         )
     }
 

@@ -16,17 +16,20 @@ final class Place: Sendable {
     private let subscription: RunService.Subscription
     private let engine: Engine
 
+    /// The claim's token is made here and nowhere else. A run actor takes a repeated token for a repeated claim, so two
+    /// executions that shared one, such as those of an offer that has arrived twice, would share an attempt.
     init(
-        for run: String, token: String, room: Permits.Permit, lease: WorkerLease?, code: WorkerVersion?,
+        for run: String, offer: String? = nil, room: Permits.Permit, lease: WorkerLease?, code: WorkerVersion?,
         in engine: Engine
     ) {
         let (node, inbox) = (engine.mesh.localNode, Attempt.Inbox(period: min(.seconds(1), engine.settings.parkAfter)))
+        let token = randomID()
         self.run = run
         self.claim = RunRecord.Claim(token: token, host: node.description, node: engine.mesh.name(of: node), code: code)
         (self.room, self.lease, self.inbox, self.engine) = (room, lease, inbox, engine)
         self.subscription = engine.live.subscribe(to: .attempt(run)) { inbox.receive($0) }
-        _ = engine.tokens.withLock { $0.insert(token) }
+        engine.tokens.withLock { $0[token] = offer ?? token }
     }
 
-    deinit { _ = self.engine.tokens.withLock { $0.remove(self.claim.token) } }
+    deinit { _ = self.engine.tokens.withLock { $0.removeValue(forKey: self.claim.token) } }
 }
