@@ -119,7 +119,7 @@ let programs: [Target] = [
         "MeshGateway",
         ["MeshGateway", "MeshEngine", "MeshAgents", "MeshModels", "MeshAPI", "MeshCore", logging, metrics, httpClient]
             + http + nio),
-    tests("MeshModels", ["MeshModels", "MeshAPI", "MeshCore", "MeshDocuments", http1] + nio),
+    tests("MeshModels", ["MeshModels", "MeshRuns", "MeshAPI", "MeshCore", "MeshDocuments", http1] + nio),
     tests(
         "MeshAgents",
         [
@@ -203,7 +203,9 @@ let package = Package(
         module("MeshDocuments", ["MeshAPI", "MeshCore", "CYAML", "CPCRE2"]),
         module("MeshRuntime", ["MeshAPI", "MeshCore", logging, metrics] + collections),
         module("MeshWorkers", ["MeshAPI", "MeshCore", logging, subprocess, systemPackage] + collections),
-        module("MeshModels", ["MeshAPI", "MeshCore", "MeshDocuments", "MeshSupport", httpClient, http1, tls] + nio),
+        module(
+            "MeshModels",
+            ["MeshRuns", "MeshAPI", "MeshCore", "MeshDocuments", "MeshSupport", httpClient, http1, tls] + nio),
         module("MeshRuns", ["MeshAPI", "MeshCore", "MeshDocuments"]),
         module("MeshStore", ["MeshRuns", "MeshAPI", "MeshCore"]),
         module(
@@ -229,7 +231,7 @@ let package = Package(
             "MeshServing",
             [
                 "MeshCore", "MeshAPI", "MeshDocuments", "MeshModels", "MeshWorkers", "CSodium", httpClient, http1,
-                logging, metrics, systemPackage,
+                "MeshRuns", logging, metrics, systemPackage,
             ] + nio, resources: [.embedInCode("Replicas/onnx_server.py")]),
         module("MeshActors", ["MeshSupport", logging, lifecycle] + collections),
         module(

@@ -2,7 +2,6 @@ internal import Logging
 public import MeshAPI
 internal import MeshCore
 internal import MeshDocuments
-public import MeshModels
 internal import MeshWorkers
 
 /// Agents, runs and sessions, as one node offers them to one caller. Protocols translate to these calls.

@@ -1,5 +1,6 @@
 public import MeshAPI
 internal import MeshCore
+internal import MeshRuns
 internal import MeshSupport
 
 /// The outcome of one small call to a model.

@@ -1,3 +1,5 @@
+public import MeshRuns
+
 /// A node's connections to model servers.
 public final class ModelClient: Sendable {
     /// For other requests, such as webhooks. It follows no redirects, since a request may carry a key.

@@ -1,5 +1,6 @@
 internal import MeshAPI
 internal import MeshDocuments
+package import MeshRuns
 internal import Synchronization
 
 /// The models that need no `spec.model`: those that the mesh serves, and `PROVIDER:MODEL`.

@@ -1,5 +1,6 @@
 import MeshAPI
 import MeshModels
+import MeshRuns
 import Testing
 
 /// The refusals are worded as the providers' users have reported them.

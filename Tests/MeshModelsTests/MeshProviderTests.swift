@@ -1,6 +1,7 @@
 import MeshAPI
 import MeshCore
 import MeshModels
+import MeshRuns
 import Synchronization
 import Testing
 

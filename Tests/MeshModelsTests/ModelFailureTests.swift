@@ -1,5 +1,6 @@
 import MeshAPI
 import MeshModels
+import MeshRuns
 import NIOHTTP1
 import Testing
 

@@ -2,6 +2,7 @@ import Foundation
 import MeshAPI
 import MeshDocuments
 import MeshModels
+import MeshRuns
 import Synchronization
 import Testing
 

@@ -1,5 +1,6 @@
 import MeshAPI
 import MeshModels
+import MeshRuns
 import Testing
 
 @Suite(.timeLimit(.minutes(1))) struct ReplyTests {

@@ -1,6 +1,7 @@
 import MeshAPI
 import MeshDocuments
 import MeshModels
+import MeshRuns
 import NIOHTTP1
 import Testing
 

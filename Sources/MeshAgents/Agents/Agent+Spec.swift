@@ -1,6 +1,6 @@
 internal import MeshAPI
 internal import MeshDocuments
-public import MeshModels
+public import MeshRuns
 
 extension Agent {
     /// The agent that a `kind: Agent` definition describes.

@@ -1,5 +1,5 @@
 public import MeshAPI
-public import MeshModels
+public import MeshRuns
 
 /// The messages of a conversation that the caller keeps, as clients of the OpenAI API do, apart from the run's input.
 /// They travel in a run's context.

@@ -1,7 +1,7 @@
 internal import FoundationEssentials
 internal import MeshAPI
 public import MeshCore
-public import MeshModels
+public import MeshRuns
 
 /// Finds the media type of a file.
 enum MediaType {

@@ -1,6 +1,6 @@
 package import MeshAPI
 internal import MeshCore
-package import MeshModels
+package import MeshRuns
 
 extension ChatFile {
     /// The files of a case's input.

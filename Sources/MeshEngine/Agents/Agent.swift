@@ -1,6 +1,5 @@
 public import MeshAPI
 public import MeshDocuments
-package import MeshModels
 
 /// A named function with a contract.
 public struct Agent: Sendable {

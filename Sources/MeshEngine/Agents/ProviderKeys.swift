@@ -1,6 +1,5 @@
 internal import MeshAPI
 internal import MeshCore
-internal import MeshModels
 internal import Synchronization
 
 /// What a run stores instead of its caller's provider key: which node has the key, and under what name.
@@ -28,7 +27,7 @@ final class ProviderKeys: MeshService {
 
     func answer(_ request: [UInt8]) async -> [UInt8] {
         let key = self.keys.withLock { $0[String(decoding: request, as: UTF8.self)] }
-        return key.map { JSON.encode(Answer(provider: $0.provider, secret: $0.revealSecret())) } ?? []
+        return key.map { JSON.encode(Answer(provider: $0.provider, secret: $0.secret)) } ?? []
     }
 
     func receive(notice: [UInt8]) {}
@@ -79,7 +78,7 @@ final class ProviderKeys: MeshService {
             guard let answer = try? JSON.decode(Answer.self, from: body) else {
                 throw lost("\(mesh.name(of: node)), which has restarted or has held it for a day")
             }
-            return try ProviderKey(provider: answer.provider, secret: answer.secret)
+            return ProviderKey(checked: answer.provider, secret: answer.secret)
         } while try await backoff.wait()
         throw lost("\(mesh.name(of: node)), which does not answer")
     }

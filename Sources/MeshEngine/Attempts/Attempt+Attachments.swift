@@ -1,6 +1,5 @@
 internal import MeshAPI
 internal import MeshCore
-package import MeshModels
 internal import Synchronization
 
 extension Attempt {

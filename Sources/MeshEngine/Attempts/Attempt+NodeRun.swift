@@ -1,6 +1,5 @@
 internal import MeshAPI
 internal import MeshCore
-public import MeshModels
 internal import Synchronization
 
 extension Attempt: NodeRun {
@@ -44,7 +43,7 @@ extension Attempt: NodeRun {
     func providerSecret() async throws -> (provider: String, secret: String)? {
         guard let marker = self.record.keyMarker else { return nil }
         let key = try await ProviderKeys.fetch(marker, in: self.actors.mesh)
-        return (key.provider, key.revealSecret())
+        return (key.provider, key.secret)
     }
 
     func signature(of agent: String) throws -> (description: String, input: JSONValue) {
@@ -70,7 +69,7 @@ extension RunContext {
 
     /// The caller's key for a model provider, if it has sent one. Use it inside a step, and never record it.
     package func providerKey() async throws -> ProviderKey? {
-        try await self.host.node?.providerSecret().map { try ProviderKey(provider: $0, secret: $1) }
+        try await self.host.node?.providerSecret().map { ProviderKey(checked: $0, secret: $1) }
     }
 
     /// The messages of the session's last exchanges before this run. Empty without a session.

@@ -1,5 +1,4 @@
 internal import MeshAPI
-internal import MeshModels
 internal import Synchronization
 
 // How an attempt takes a step: it returns the recorded end, or executes the step and records it.

@@ -1,7 +1,6 @@
 internal import Logging
 internal import MeshAPI
 internal import MeshCore
-internal import MeshModels
 internal import Synchronization
 
 /// One execution of a run's function, from the top, on this node.

@@ -1,7 +1,6 @@
 internal import MeshAPI
 internal import MeshCore
 internal import MeshDocuments
-internal import MeshModels
 internal import Synchronization
 
 // How an attempt takes the steps of an evaluation: the case's recording answers for whatever may have an effect.

@@ -1,6 +1,5 @@
 internal import MeshAPI
 internal import MeshCore
-internal import MeshModels
 internal import MeshWorkers
 internal import Synchronization
 

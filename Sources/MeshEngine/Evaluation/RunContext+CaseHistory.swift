@@ -1,4 +1,3 @@
-package import MeshModels
 internal import Synchronization
 
 extension RunContext {

@@ -1,6 +1,5 @@
 package import MeshAPI
 internal import MeshCore
-internal import MeshModels
 
 /// Puts together what the steps of one run show. It does not apply guardrails, which `MeshAgents` knows.
 package struct StepReader: Sendable {

@@ -1,5 +1,4 @@
 internal import MeshAPI
-internal import MeshModels
 
 /// What a step was given, and what it has tried. No replay reads it. A stored format, like `JournalEntry`.
 struct StepRecord: Codable, Sendable {

@@ -1,6 +1,5 @@
 package import MeshAPI
 internal import MeshCore
-internal import MeshModels
 internal import Synchronization
 
 /// Makes the records of one attempt's steps.

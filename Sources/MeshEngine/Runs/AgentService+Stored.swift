@@ -1,6 +1,5 @@
 package import MeshAPI
 internal import MeshCore
-package import MeshModels
 
 // What a protocol needs of a stored run to continue its conversation.
 extension AgentService {

@@ -1,6 +1,5 @@
 internal import MeshAPI
 internal import MeshCore
-package import MeshModels
 
 /// The files of a run's input, of a tool's result or of a session's exchange. A stored format, like `JournalEntry`.
 ///

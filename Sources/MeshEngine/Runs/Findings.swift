@@ -1,5 +1,3 @@
-internal import MeshModels
-
 /// What a step has found besides its result. A stored format, like `JournalEntry`.
 struct Findings: Codable, Sendable {
     var attachments: Attachments?

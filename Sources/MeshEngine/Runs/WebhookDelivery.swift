@@ -2,7 +2,6 @@ internal import AsyncHTTPClient
 internal import Logging
 public import MeshAPI
 internal import MeshCore
-internal import MeshModels
 internal import MeshSupport
 internal import NIOCore
 internal import NIOHTTP1

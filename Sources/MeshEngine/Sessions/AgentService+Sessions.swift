@@ -1,6 +1,5 @@
 internal import MeshAPI
 package import MeshCore
-public import MeshModels
 
 /// A session, as the API shows it.
 public struct SessionView: Codable, Sendable {

@@ -1,6 +1,5 @@
 internal import MeshAPI
 internal import MeshCore
-internal import MeshModels
 
 /// The messages that one run adds to its session's conversation.
 struct Exchange: Sendable {

@@ -1,6 +1,5 @@
 internal import MeshAPI
 internal import MeshCore
-internal import MeshModels
 
 // What a run actor reports: its usage to the ledger, and its end and its waits to the node's `Telemetry`.
 extension RunMachine {

@@ -1,5 +1,4 @@
 internal import MeshAPI
-internal import MeshModels
 
 /// A span that has ended. Its names follow the OpenTelemetry conventions for generative AI.
 struct Span: Codable, Sendable {

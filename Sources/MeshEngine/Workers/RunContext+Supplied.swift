@@ -1,5 +1,4 @@
 internal import MeshAPI
-internal import MeshModels
 
 // What a function gets of the messages that a client of the OpenAI API or AG-UI has sent with its run.
 extension RunContext {

@@ -1,5 +1,4 @@
 internal import MeshAPI
-internal import MeshModels
 
 // The frame `chat`: a model step that the node executes for a worker.
 extension WorkerExecution {

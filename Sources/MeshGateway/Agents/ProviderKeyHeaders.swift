@@ -1,4 +1,5 @@
 internal import HTTPTypes
+internal import MeshAgents
 internal import MeshCore
 internal import MeshModels
 

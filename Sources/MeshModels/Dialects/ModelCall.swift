@@ -1,5 +1,6 @@
 internal import MeshAPI
 internal import MeshCore
+internal import MeshRuns
 
 /// One call of one model. It turns the conversation into a request, and changes that when the server refuses it.
 struct ModelCall: Sendable {

@@ -1,6 +1,7 @@
 public import AsyncHTTPClient
 internal import FoundationEssentials
 public import MeshAPI
+internal import MeshRuns
 internal import NIOCore
 package import NIOHTTP1
 

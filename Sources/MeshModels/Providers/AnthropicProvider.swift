@@ -1,4 +1,5 @@
 internal import MeshAPI
+internal import MeshRuns
 
 /// Anthropic's Messages API, `POST /v1/messages`.
 struct AnthropicProvider: Provider {

@@ -1,4 +1,5 @@
 internal import MeshAPI
+internal import MeshRuns
 
 // What the providers' forms of a file have in common.
 extension ChatFile {

@@ -1,4 +1,5 @@
 internal import MeshAPI
+internal import MeshRuns
 
 /// Ollama's own API, `POST /api/chat`.
 struct OllamaProvider: Provider {

@@ -1,5 +1,6 @@
 internal import MeshAPI
 internal import MeshCore
+internal import MeshRuns
 
 /// OpenAI's chat completions API, and the dialects of the servers that imitate it.
 struct OpenAIProvider: Provider {

@@ -1,4 +1,5 @@
 internal import MeshAPI
+internal import MeshRuns
 
 /// The wire format of one kind of model server.
 protocol Provider: Sendable {

@@ -1,6 +1,7 @@
 internal import AsyncHTTPClient
 internal import MeshAPI
 internal import MeshCore
+internal import MeshRuns
 internal import MeshSupport
 internal import NIOCore
 internal import NIOHTTP1
@@ -28,7 +29,9 @@ struct RemoteModel: ChatModel {
         while true {
             try Task.checkCancellation()
             if try await self.ignoresImages(of: sent) { sent = try call.request(with: .textOnly) }
-            StepActivity.current?.beginTry(of: candidate, sending: StepActivity.Request(body: sent.body, files: files))
+            StepActivity.current?.beginTry(
+                of: candidate.model, at: candidate.providerName,
+                sending: StepActivity.Request(body: sent.body, files: files))
             let failure: ModelFailure
             switch try await self.send(sent, emit: emit) {
             case .success(let reply):

@@ -1,4 +1,5 @@
 internal import MeshAPI
+internal import MeshRuns
 
 /// Assembles a reply from its deltas, within the size that a step can record.
 struct ReplyBuilder {

@@ -1,4 +1,5 @@
 internal import MeshAPI
+internal import MeshRuns
 
 /// OpenAI's Responses API, `POST /v1/responses`. The server stores nothing, so each request has the whole conversation.
 struct ResponsesProvider: Provider {

@@ -1,3 +1,5 @@
+internal import MeshRuns
+
 /// Separates the reasoning from the answer in a text that begins with `<think>`, as it streams.
 struct ThinkTags {
     private enum State: Equatable {

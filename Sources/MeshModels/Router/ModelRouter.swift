@@ -1,4 +1,5 @@
 internal import MeshAPI
+internal import MeshRuns
 internal import Synchronization
 
 /// Chooses among the models of one agent on one node, and falls back until one answers.
@@ -31,12 +32,14 @@ final class ModelRouter: ChatModel {
         var errors: [AgentError] = []
         for index in try self.order(in: group, for: request) {
             if let last = errors.last { emit(.retry(reason: last.message, after: .zero)) }
-            StepActivity.current?.note(request, to: group.spec.candidates[index])
+            let candidate = group.spec.candidates[index]
+            StepActivity.current?.note(
+                request, to: candidate.model, at: candidate.providerName, host: candidate.endpoint?.host)
             do {
                 var reply = try await self.ask(index, of: group, request, emit: emit)
                 StepActivity.current?.note(reply)
-                if !group.spec.candidates[index].price.isGiven { StepActivity.current?.noteUnpriced() }
-                reply.usage.cost = group.spec.candidates[index].price.cost(of: reply.usage)
+                if !candidate.price.isGiven { StepActivity.current?.noteUnpriced() }
+                reply.usage.cost = candidate.price.cost(of: reply.usage)
                 return reply
             } catch let error as AgentError {
                 StepActivity.current?.endTry(with: error)
@@ -86,7 +89,7 @@ final class ModelRouter: ChatModel {
         }
         // One caller's exhausted quota must not open the circuit for the others.
         if let key = request.providerKey {
-            candidate.keySource = .request(key.key)
+            candidate.keySource = .request(APIKey(value: key.secret))
             return try await self.connect(candidate).chat(request, emit: emit)
         }
         let start = ContinuousClock.now

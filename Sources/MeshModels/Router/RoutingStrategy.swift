@@ -1,5 +1,6 @@
 internal import MeshAPI
 internal import MeshDocuments
+internal import MeshRuns
 
 /// The order in which a group's models are tried. Ties keep the order of the definition.
 enum RoutingStrategy: String, Sendable, CaseIterable {

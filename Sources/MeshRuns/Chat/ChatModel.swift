@@ -102,9 +102,11 @@ public struct ChatMessage: Hashable, Sendable, Codable {
 /// This is a stored format.
 public struct Reasoning: Hashable, Sendable, Codable {
     /// A hash of the model's name and URL.
-    var origin: String
+    package var origin: String
     /// In the provider's own form. A part with a `place` stands for the message's text or its next call.
-    var parts: [JSONValue]
+    package var parts: [JSONValue]
+
+    package init(origin: String, parts: [JSONValue]) { (self.origin, self.parts) = (origin, parts) }
 
     private enum CodingKeys: String, CodingKey { case origin, parts }
 }
@@ -166,4 +168,14 @@ public struct ToolDescription: Hashable, Sendable {
         self.description = description
         self.parameters = parameters
     }
+}
+
+/// A caller's own key for one provider. It is deliberately not `Codable`, so that it cannot end up in a journal.
+public struct ProviderKey: Hashable, Sendable, CustomStringConvertible {
+    public let provider: String
+    package let secret: String
+
+    package init(checked provider: String, secret: String) { (self.provider, self.secret) = (provider, secret) }
+
+    public var description: String { Redactor.placeholder }
 }

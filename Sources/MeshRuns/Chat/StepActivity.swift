@@ -21,6 +21,8 @@ public final class StepActivity: Sendable {
         package var body: [String: JSONValue]
         /// Those of the conversation, with their bytes.
         package var files: [ChatFile]
+
+        package init(body: [String: JSONValue], files: [ChatFile]) { (self.body, self.files) = (body, files) }
     }
 
     public struct Notes: Sendable {
@@ -77,8 +79,8 @@ public final class StepActivity: Sendable {
     package func note(input: JSONValue) { self.state.withLock { $0.input = $0.input ?? input } }
 
     /// A try begins. It has no request if the model cannot even be asked.
-    func beginTry(of candidate: ModelCandidate, sending request: Request? = nil) {
-        let begun = Try(model: candidate.model, provider: candidate.providerName, started: systemWallClock())
+    package func beginTry(of model: String, at provider: String, sending request: Request? = nil) {
+        let begun = Try(model: model, provider: provider, started: systemWallClock())
         self.state.withLock { notes in
             notes.request = request ?? notes.request
             // The router has begun this try already.
@@ -98,25 +100,24 @@ public final class StepActivity: Sendable {
     package func noteLastTry(started: UInt64) { self.state.withLock { $0.tries.append(Try(started: started)) } }
 
     /// Does nothing if the last try has ended.
-    func endTry(with error: AgentError?) {
+    package func endTry(with error: AgentError?) {
         self.state.withLock { notes in
             guard let last = notes.tries.indices.last, notes.tries[last].ended == nil else { return }
             (notes.tries[last].ended, notes.tries[last].error) = (systemWallClock(), error)
         }
     }
 
-    func note(_ request: ChatRequest, to candidate: ModelCandidate) {
-        self.beginTry(of: candidate)
+    package func note(_ request: ChatRequest, to model: String, at provider: String, host: String?) {
+        self.beginTry(of: model, at: provider)
         self.state.withLock { notes in
-            (notes.model, notes.provider) = (candidate.model, candidate.providerName)
-            notes.host = candidate.endpoint?.host
+            (notes.model, notes.provider, notes.host) = (model, provider, host)
             if self.keepsContent { notes.messages = request.messages }
         }
     }
 
-    func noteUnpriced() { self.state.withLock { $0.isUnpriced = true } }
+    package func noteUnpriced() { self.state.withLock { $0.isUnpriced = true } }
 
-    func note(_ reply: ChatReply) {
+    package func note(_ reply: ChatReply) {
         self.endTry(with: nil)
         reply.warnings.forEach(self.warn)
         self.state.withLock { notes in
