@@ -8,6 +8,10 @@ public struct AgentError: Error, Hashable, Sendable, Codable, CustomStringConver
     public var hint: String
     /// For an exception in a worker: its `type`, `traceback` and `node`.
     package var details: JSONValue?
+    /// The key of the step that has thrown it to a run's function. It is neither stored nor compared.
+    package var step: String?
+
+    private enum CodingKeys: String, CodingKey { case code, message, hint, details }
 
     /// Creates an error.
     public init(_ code: String, _ message: String, hint: String = "") {
@@ -23,6 +27,18 @@ public struct AgentError: Error, Hashable, Sendable, Codable, CustomStringConver
     }
 
     public var description: String { self.hint.isEmpty ? self.message : "\(self.message); \(self.hint)" }
+
+    public static func == (left: AgentError, right: AgentError) -> Bool {
+        (left.code, left.message, left.hint, left.details) == (right.code, right.message, right.hint, right.details)
+    }
+
+    public func hash(into hasher: inout Hasher) { hasher.combine(self.message) }
+
+    package func thrown(by step: String?) -> AgentError {
+        var error = self
+        error.step = step
+        return error
+    }
 }
 
 /// Tokens and cost of a step, or of a run with its children.

@@ -35,7 +35,10 @@ public final class NamedModels: Sendable {
         let (address, key) = (parts[0].uppercased() + "_BASE_URL", parts[0].uppercased() + "_API_KEY")
         if let url = self.environment[address], !url.isEmpty { fields["endpoint"] = .string(url) }
         if self.environment[key]?.isEmpty == false { fields["api_key_env"] = .string(key) }
-        do { return try self.model(name, fields) } catch {
+        do {
+            let model = try self.model(name, fields)
+            return fields["api_key_env"] == nil ? KeylessModel(model: model, variable: key) : model
+        } catch {
             throw AgentError(.invalidURL, "the node cannot use its variable \(address): \(error)")
         }
     }
@@ -49,5 +52,20 @@ public final class NamedModels: Sendable {
             cache[name] = model
         }
         return model
+    }
+}
+
+/// A named model has no definition that could name a key, so its refusal names the node's variable instead.
+private struct KeylessModel: ChatModel {
+    let model: any ChatModel
+    let variable: String
+
+    func chat(_ request: ChatRequest, emit: @escaping @Sendable (ChatEvent) -> Void) async throws -> ChatReply {
+        do { return try await self.model.chat(request, emit: emit) } catch var error as AgentError
+            where error.has(.modelAuthenticationFailed) && request.providerKey == nil
+        {
+            error.hint = "set \(self.variable) for the node; `meshnode dev` reads it from .env"
+            throw error
+        }
     }
 }

@@ -55,7 +55,8 @@ final class WorkerRun: AgentHost, StepOutput, Work {
                 last = try await self.outcome()
             }
         } catch {
-            last.error = FrameFailure(AgentError(thrown: error))
+            let failure = AgentError(thrown: error)
+            (last.error, last.step) = (FrameFailure(failure), failure.step)
             if !self.isOver, self.setup.checks == nil {
                 self.setup.logger.warning("run \(self.id) of \(self.agent) failed: \(error)")
             }
@@ -290,7 +291,7 @@ final class WorkerRun: AgentHost, StepOutput, Work {
         do { return try await read(&reader) } catch {
             // The node ignores this for a step that has ended.
             try? self.send(.cancel(key: key))
-            throw error
+            throw (error as? AgentError)?.thrown(by: key) ?? error
         }
     }
 

@@ -43,7 +43,8 @@ package struct Redactor: Sendable {
     package func redact(_ error: AgentError) -> AgentError {
         AgentError(
             self.redact(error.code), self.redact(error.message), hint: self.redact(error.hint),
-            details: error.details.map { self.redact($0) })
+            details: error.details.map { self.redact($0) }
+        ).thrown(by: error.step)
     }
 
     /// In order. Matches that overlap become one.

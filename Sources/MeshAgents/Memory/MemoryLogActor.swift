@@ -48,6 +48,8 @@ struct MemoryLogActor: CommandActor {
     private static let key = "log"
     private static let clockSkewMax: UInt64 = 3_600_000
 
+    func isRead(_ command: Command) -> Bool { if case .read = command { true } else { false } }
+
     func handle(_ command: Command, in turn: inout ActorTurn) throws(MeshError) {
         var record = try turn.load(Self.key) ?? Record()
         turn.reply(true)

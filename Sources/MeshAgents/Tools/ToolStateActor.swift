@@ -16,6 +16,8 @@ struct ToolStateActor: CommandActor {
 
     private static let (valueKey, endKey, userKey) = ("value", "end", "user")
 
+    func isRead(_ command: Command) -> Bool { if case .read = command { true } else { false } }
+
     func handle(_ command: Command, in turn: inout ActorTurn) throws(MeshError) {
         turn.reply(true)
         switch command {

@@ -28,6 +28,8 @@ struct RateActor: CommandActor {
     /// When the caller has its whole allowance again.
     private static let key = "restored"
 
+    func isRead(_ command: Command) -> Bool { false }
+
     func handle(_ command: Command, in turn: inout ActorTurn) throws(MeshError) {
         guard case .admit(let limit) = command else { return turn.removeState() }
         let now = Double(turn.now)

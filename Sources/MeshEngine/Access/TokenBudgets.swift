@@ -86,6 +86,8 @@ struct BudgetActor: CommandActor {
     private static let key = "count"
     private static let recentMax = 128
 
+    func isRead(_ command: Command) -> Bool { if case .read = command { true } else { false } }
+
     func handle(_ command: Command, in turn: inout ActorTurn) throws(MeshError) {
         let today = turn.now / TokenBudgets.day
         let stored = try turn.load(Self.key, as: Count.self).flatMap { $0.day >= today ? $0 : nil }

@@ -159,7 +159,7 @@ extension Attempt: RunHost {
 
     /// The value always passes through JSON, so that the first execution sees what a replay will see.
     private static func recorded<Value: Decodable & Sendable>(_ end: StepEnd) throws -> RunContext.Recorded<Value> {
-        if let error = end.error { throw error == .canceled ? CancellationError() : error }
+        if let error = end.error { throw error == .canceled ? CancellationError() : error.thrown(by: end.key) }
         let value = try JSON.decode(Value.self, from: (end.result ?? RawJSON.null).bytes)
         return RunContext.Recorded(key: end.key, value: value, text: end.text ?? "")
     }

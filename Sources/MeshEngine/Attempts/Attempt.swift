@@ -326,7 +326,7 @@ final class Attempt: Sendable {
         case .failure(let error):
             let partial = stop?.status == .canceled ? state.partialText : nil
             return .finish(
-                RunEnd(status: .failed, outputStep: partial?.key, error: error),
+                RunEnd(status: .failed, outputStep: partial?.key, error: error, failedStep: error.step),
                 exchange: hasSession ? state.exchange.encoded(isCanceled: true, partialText: partial?.text) : nil)
         }
     }

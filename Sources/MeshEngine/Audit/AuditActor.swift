@@ -20,6 +20,8 @@ struct AuditActor: CommandActor {
     private static let settledMax = 512
     private static let announcementLife: UInt64 = 120_000
 
+    func isRead(_ command: Command) -> Bool { if case .read = command { true } else { false } }
+
     func handle(_ command: Command, in turn: inout ActorTurn) throws(MeshError) {
         let settled: [String] = try turn.load("settled") ?? []
         turn.reply(true)

@@ -18,6 +18,8 @@ struct IndexActor: CommandActor {
     /// One listing looks at no more pages than this.
     static let pagesPerRead = 64
 
+    func isRead(_ command: Command) -> Bool { if case .read = command { true } else { false } }
+
     func handle(_ command: Command, in turn: inout ActorTurn) throws(MeshError) {
         switch command {
         case .add(let run):
@@ -50,6 +52,8 @@ struct IndexPageActor: CommandActor {
         var slot: Int
         var run: String
     }
+
+    func isRead(_ command: Command) -> Bool { if case .read = command { true } else { false } }
 
     func handle(_ command: Command, in turn: inout ActorTurn) throws(MeshError) {
         switch command {

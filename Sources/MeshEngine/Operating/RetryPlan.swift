@@ -36,7 +36,7 @@ struct RetryPlan {
             if let cut { Self.redo(cut..<cut + 1, of: steps, in: &marks) }
         } else if history.end?.error?.has(.invalidInput) == true, steps.last?.start.kind == "signal" {
             (marks[steps.count - 1], discarded) = (nil, steps.count - 1)
-        } else if let failures = Self.failures(in: steps, before: history.end?.error) {
+        } else if let failures = Self.failures(in: steps, before: history.end) {
             Self.redo(failures, of: steps, in: &marks)
             redone = failures
         }
@@ -83,12 +83,14 @@ struct RetryPlan {
     }
 
     /// From the first to the last of the failures that have ended the run. Nil if it failed outside its steps.
-    private static func failures(in steps: [RunHistory.Step], before error: AgentError?) -> Range<Int>? {
+    private static func failures(in steps: [RunHistory.Step], before end: RunEnd?) -> Range<Int>? {
         func isSettled(_ step: RunHistory.Step) -> Bool {
             step.hasSucceeded && step.start.isBeside != true && !["sleep", "timeout"].contains(step.start.kind)
                 && !ReplayCheck.decisionKinds.contains(step.start.kind)
         }
-        let cause = steps.lastIndex { error != nil && $0.end?.error?.message == error?.message }
+        let cause =
+            steps.lastIndex { $0.start.key == end?.failedStep && !$0.hasSucceeded }
+            ?? end?.guessFailedStep(among: steps)
         guard let last = cause ?? steps.lastIndex(where: { !$0.hasSucceeded }),
             cause != nil || !steps[last...].contains(where: isSettled)
         else { return nil }

@@ -118,6 +118,8 @@ struct RunEnd: Codable, Sendable {
     /// The output is the text of this step, and is not stored twice.
     var outputStep: String?
     var error: AgentError?
+    /// The key of the step whose error the function has passed on.
+    var failedStep: String?
     /// Holds a large output.
     var blob: Blob?
     /// For the run actor to hand on, and not stored: the parent's copy of a large output, and the changes to `/state`.
@@ -130,6 +132,6 @@ struct RunEnd: Codable, Sendable {
     var at: UInt64 = 0
 
     private enum CodingKeys: String, CodingKey {
-        case status, output, outputStep, error, blob, parentBlob, files, sessionBlob, findings, at
+        case status, output, outputStep, error, failedStep, blob, parentBlob, files, sessionBlob, findings, at
     }
 }

@@ -117,6 +117,11 @@ struct RunActor: CommandActor {
 
     let engine: Engine
 
+    /// Its one read is short, and the commands of steps should not be decoded twice.
+    var readBytesMax: Int { 64 }
+
+    func isRead(_ command: Command) -> Bool { if case .read = command { true } else { false } }
+
     func handle(_ command: Command, in turn: inout ActorTurn) throws(MeshError) {
         if case .read(let index) = command {
             let record = turn.state[Self.recordKey] ?? Array("null".utf8)

@@ -83,7 +83,12 @@ struct GateActor: CommandActor {
         GateActor(waitingMax: 125_000, pageSize: 128, mayUsePages: mayUsePages)
     }
 
-    func onlyReads(_ body: [UInt8]) -> Bool { body.starts(with: #"{"read"#.utf8) || body.starts(with: #"{"list"#.utf8) }
+    func isRead(_ command: Command) -> Bool {
+        switch command {
+        case .read, .readQueue, .listFiles, .readFile: true
+        case .enter, .leave, .clear, .writeFiles, .openVolume, .keep, .expire: false
+        }
+    }
 
     func handle(_ command: Command, in turn: inout ActorTurn) throws(MeshError) {
         var gate = try turn.load(Self.key) ?? Record()

@@ -66,6 +66,8 @@ struct UsageActor: CommandActor {
     static let groupsMax = 128
     static let retentionDays: UInt64 = 365
 
+    func isRead(_ command: Command) -> Bool { if case .read = command { true } else { false } }
+
     func handle(_ command: Command, in turn: inout ActorTurn) throws(MeshError) {
         switch command {
         case .add(let rows, let hour, let batch):

@@ -64,7 +64,9 @@ final class WorkerExecution: Sendable {
             try Task.checkCancellation()
             throw AgentError(.agentDied, "the worker \(self.channel.instance) disconnected during the call")
         }
-        if let failure = finish.error { throw self.error(failure) }
+        if let failure = finish.error {
+            throw self.error(failure).thrown(by: finish.step?.clipped(to: WorkerFrame.keyBytesMax))
+        }
         let body = self.state.withLock { $0.body }
         if let error = body?.error { throw error }
         guard self.state.withLock({ $0.undo == nil }) else { throw CancellationError() }

@@ -44,6 +44,8 @@ package enum WorkerFrame: Sendable {
         package var files: [String: FileWrite]?
         /// Only of the function: it continues as a new run.
         package var next: Continuation?
+        /// Only of the function: the key of the step whose error it passes on.
+        package var step: String?
         /// Only of a step: its arguments, which are shown and never replayed.
         package var input: JSONValue?
         /// Only of a step: the earlier calls of its function, which have failed.
@@ -54,7 +56,7 @@ package enum WorkerFrame: Sendable {
         }
 
         private enum CodingKeys: String, CodingKey {
-            case value, output, error, usage, files, input, tries
+            case value, output, error, usage, files, step, input, tries
             case next = "continue"
         }
     }

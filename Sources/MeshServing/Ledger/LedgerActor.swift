@@ -13,7 +13,9 @@ struct LedgerActor: InlineActor {
 
     static let kind = "deployments"
 
-    func onlyReads(_ body: [UInt8]) -> Bool { body.starts(with: #"{"read":"#.utf8) }
+    func onlyReads(_ body: [UInt8]) -> Bool {
+        if case .read? = try? JSON.decode(Command.self, from: body) { true } else { false }
+    }
 
     func turn(
         _ envelope: Envelope, path: ActorPath, at wall: UInt64, state: inout ActorState

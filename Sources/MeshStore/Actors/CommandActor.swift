@@ -9,6 +9,11 @@ package import Synchronization
 package protocol CommandActor: InlineActor {
     associatedtype Command: Codable
 
+    /// A longer message is not examined by `isRead`, and goes through the log like any other.
+    var readBytesMax: Int { get }
+
+    /// Whether the command changes nothing, so that it needs no entry in the log.
+    func isRead(_ command: Command) -> Bool
     func handle(_ command: Command, in turn: inout ActorTurn) throws(MeshError)
     /// A message that this actor sent was answered, or was given up.
     func answered(_ reference: String, in turn: inout ActorTurn) throws(MeshError)
@@ -17,8 +22,11 @@ package protocol CommandActor: InlineActor {
 extension CommandActor {
     package func answered(_ reference: String, in turn: inout ActorTurn) throws(MeshError) {}
 
-    /// By convention, the command `read` changes nothing.
-    package func onlyReads(_ body: [UInt8]) -> Bool { body.starts(with: #"{"read":"#.utf8) }
+    package var readBytesMax: Int { 64 << 10 }
+
+    package func onlyReads(_ body: [UInt8]) -> Bool {
+        body.count <= self.readBytesMax && (try? JSON.decode(Command.self, from: body)).map(self.isRead) == true
+    }
 
     package func turn(
         _ envelope: Envelope, path: ActorPath, at wall: UInt64, state: inout ActorState

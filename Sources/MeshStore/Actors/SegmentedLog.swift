@@ -94,6 +94,8 @@ package struct SegmentActor: CommandActor {
 
     package init() {}
 
+    package func isRead(_ command: Command) -> Bool { if case .read = command { true } else { false } }
+
     package func handle(_ command: Command, in turn: inout ActorTurn) {
         switch command {
         case .put(let index, let blob, let attached):

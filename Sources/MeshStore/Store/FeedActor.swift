@@ -23,6 +23,8 @@ struct FeedActor: CommandActor {
     private static let changesMax = 1_000
     private static let key = "feed"
 
+    func isRead(_ command: Command) -> Bool { if case .read = command { true } else { false } }
+
     func handle(_ command: Command, in turn: inout ActorTurn) throws(MeshError) {
         let stored: Record? = try turn.load(Self.key)
         switch command {

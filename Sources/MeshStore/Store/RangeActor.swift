@@ -80,6 +80,8 @@ struct RangeActor: CommandActor {
         SystemPath.range(space, first.isEmpty ? "first" : digest(first))
     }
 
+    func isRead(_ command: Command) -> Bool { if case .read = command { true } else { false } }
+
     func handle(_ command: Command, in turn: inout ActorTurn) throws(MeshError) {
         let record = try turn.load(Self.recordKey) ?? (turn.path.segments.last == "first" ? Record() : nil)
         switch command {

@@ -61,6 +61,8 @@ final class WorkerSlot: Sendable {
         var isClosed = false
     }
 
+    private struct Head: Decodable { var type: String }
+
     let id: Int
     let incoming = MessageQueue(bytesMax: 4 << 20)
     let target: WorkerTarget
@@ -115,7 +117,8 @@ final class WorkerSlot: Sendable {
         case .reject: self.connection.reject(because: String(decoding: message.dropFirst(), as: UTF8.self))
         case nil:
             try await self.connection.outgoing.send(Array("{\"id\":\(self.id),".utf8) + message.dropFirst())
-            let isStop = message.reversed().starts(with: #""type":"stop"}"#.utf8.reversed())
+            // The frame may have come through a pipe, so only the frame itself can say what it is.
+            let isStop = (try? JSON.decode(Head.self, from: message))?.type == "stop"
             self.state.withLock { ($0.hasStarted, $0.wasStopped) = (true, $0.wasStopped || isStop) }
         }
     }

@@ -34,10 +34,10 @@ enum MissingProgram {
         switch self {
         case .absent(let program):
             HandlerStartError(
-                "the program '\(program)' was not found on the node where the actor runs",
+                "the program '\(program)' was not found",
                 hint:
-                    "install it there ('meshnode explain PATH' names the node), or name it by its absolute path in "
-                    + "spec.handler.exec.command")
+                    "install it on the node where the actor runs ('meshnode explain PATH' names that), or name it by "
+                    + "its absolute path in spec.handler.exec.command")
         case .folder(let path):
             HandlerStartError(
                 "'\(path)' is a directory, not a program", hint: "name the program in spec.handler.exec.command")

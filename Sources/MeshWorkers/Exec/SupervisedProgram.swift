@@ -32,7 +32,7 @@ public final class SupervisedProgram: Sendable {
         } catch let error as SubprocessError {
             let failure = ExecHandlers.startError(error, exec)
             if failure.isShortage { throw failure }
-            throw HandlerStartError(failure.message.replacing(" on the node where the actor runs", with: ""))
+            throw HandlerStartError(failure.message)
         } catch {
             throw HandlerStartError("cannot run '\(exec.command.first ?? "")': \(error)")
         }

@@ -22,7 +22,7 @@ struct EvalRunner: Sendable {
     let client: RunClient
     let subjects: [EvalSubject]
     let cases: [CaseFile.Case]
-    let options: [String: JSONValue]
+    var options: [String: JSONValue]
     let timeout: Duration
 
     /// Throws what the node would refuse, before any case runs.
@@ -35,7 +35,7 @@ struct EvalRunner: Sendable {
                 } catch let failure as CommandFailure
                     where failure.code == .invalidArgument || failure.code == .tooLarge
                 {
-                    if self.options["judge"] != nil, failure.message.hasPrefix("there is no model") {
+                    if await self.isAboutJudge(failure, of: test, with: subject) {
                         throw CommandFailure("--judge: \(failure.message)", hint: failure.hint, status: .usage)
                     }
                     let text = failure.message + (failure.hint.isEmpty ? "" : "; \(failure.hint)")
@@ -46,6 +46,18 @@ struct EvalRunner: Sendable {
         guard !mistakes.isEmpty else { return }
         let lines = mistakes.map { "\(file): line \($0.line): \($0.text)" }
         throw CommandFailure(lines.joined(separator: "\n  "), status: .usage)
+    }
+
+    /// The node checks the judge last, so a mistake of the case is the same without it.
+    private func isAboutJudge(_ failure: CommandFailure, of test: CaseFile.Case, with subject: EvalSubject) async
+        -> Bool
+    {
+        var other = self
+        guard other.options.removeValue(forKey: "judge") != nil else { return false }
+        do { _ = try await Self.patiently { try await other.post(test, to: subject, key: nil) } } catch {
+            return (error as? CommandFailure).map { $0.message != failure.message } ?? false
+        }
+        return true
     }
 
     /// The results by case and subject, of which some are nil if the evaluation had to stop, and the reason for that.

@@ -194,7 +194,7 @@ async def test_errors_name_the_fix(mesh: AgentMesh) -> None:
         verdict: Any = ctx.chat("openai:mini", "Well?", returns=Verdict)
         return bool((await verdict if awaits else verdict).urgent)
 
-    refusal = MeshError("model_authentication_failed", "401", hint="name a key with api_key_env or api_key_file")
+    refusal = MeshError("model_authentication_failed", "401", hint="set OPENAI_API_KEY for the node")
     async with FakeNode(mesh, replies=[refusal, *['{"urgent": tru'] * 3]):
         for awaits, fix in ((True, "set OPENAI_API_KEY"), (True, '{"urgent": tru'), (False, "put `await`")):
             with pytest.raises(MeshError, match=fix):

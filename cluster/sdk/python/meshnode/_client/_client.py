@@ -316,7 +316,7 @@ def _attribute(error: MeshError, agent: str, headers: dict[str, str], *, goes_on
         repeat = f"repeat the request with idempotency_key='{key}'"
         if error.details.get("accepted") == "no":
             error.hint = "no run was started; try again later, or with a longer timeout"
-        elif goes_on and "last error" not in error.message:
+        elif goes_on and not error._had_errors:
             error.hint = f"the run goes on, and waits if no worker serves '{agent}'; {repeat} to attach to it"
         else:
             error.hint = f"the run may have started; {repeat} to start it or attach to it"

@@ -53,6 +53,8 @@ class ServerEvent(NamedTuple):
 class GaveUp(MeshTimeout):
     """The client stopped waiting, as opposed to a run that exceeded its own timeout."""
 
+    _had_errors = False
+
 
 class Deadline:
     def __init__(self, seconds: float | None, what: str) -> None:
@@ -74,6 +76,7 @@ class Deadline:
             return left
         cause = f"; last error: {self.cause}" if self.cause else ""
         error = GaveUp(f"{self._what} did not finish within {self._seconds:g} s{cause}")
+        error._had_errors = bool(self.cause)
         if self.was_refused:
             error.details["accepted"] = "no"
         raise error from None

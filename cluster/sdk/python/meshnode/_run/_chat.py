@@ -129,11 +129,7 @@ class Chat:
         messages = _json.encode_lossy(self._messages, "the conversation", InvalidInput)
         answer = await self._context._execution.request("chat", key, self._fields, "messages", messages)
         if answer.get("error"):
-            error = from_wire(answer["error"])
-            provider, colon, _ = str(self._fields["model"]).partition(":")
-            if colon and "api_key_env" in (error.hint or ""):
-                error.hint = f"set {provider.upper()}_API_KEY for the node; `meshnode dev` reads it from .env"
-            raise error
+            raise self._context._execution.failed(key, from_wire(answer["error"]))
         reply: Frame = answer["value"]
         return reply
 

@@ -7,6 +7,7 @@ import asyncio
 import copy
 import threading
 import weakref
+from collections import deque
 from collections.abc import Callable
 from typing import Any, NamedTuple, NoReturn, Protocol
 
@@ -86,6 +87,7 @@ class Execution(abc.ABC):
         self.requests: dict[str, Request] = {}
         self.repeatable: tuple[str, ...] = ()
         """The prefixes of keys that the handler may ask for again, which the node allows only in another execution."""
+        self._failures: deque[tuple[BaseException, str]] = deque(maxlen=64)
         self._results: dict[str, Frame] = {}
         self._suspended: list[asyncio.Future[NoReturn]] = []
         self._is_stalled = False
@@ -147,6 +149,15 @@ class Execution(abc.ABC):
             kept: Frame = {name: outcome[name] for name in ("value", "error") if name in outcome}
             self._results[key] = {"type": "result", **copy.deepcopy(kept)}
         return frame
+
+    def failed(self, key: str, error: BaseException) -> BaseException:
+        """Notes the exception that a step raises to the handler, and returns it."""
+        self._failures.append((error, key))
+        return error
+
+    def failure_fields(self, error: BaseException) -> Frame:
+        """For the `finish` frame: the outermost step that has raised this very exception."""
+        return next(({"step": key} for raised, key in reversed(self._failures) if raised is error), {})
 
     async def stall(self, key: str, reason: str) -> NoReturn:
         """Reports that the journal does not fit this code. The node then stops the execution."""

@@ -434,7 +434,7 @@ class Methods(Steps):
     async def _wait(self, kind: str, key: str, fields: dict[str, Any], convert: Callable[[Any], T]) -> T:
         answer = await self._execution.request(kind, key, fields)
         if answer.get("error"):
-            raise from_wire(answer["error"], fields.get("agent", ""))
+            raise self._execution.failed(key, from_wire(answer["error"], fields.get("agent", "")))
         try:
             return convert(answer.get("value"))
         except (InvalidInput, InvalidOutput) as error:

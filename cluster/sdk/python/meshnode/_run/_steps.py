@@ -89,7 +89,7 @@ async def run_step(
         if "files" in answer:
             execution.files.replay(answer["files"], current_view.get(None) or View(execution.files))
         if answer.get("error"):
-            raise _exceptions.rebuild(answer["error"])
+            raise execution.failed(key, _exceptions.rebuild(answer["error"]))
         try:
             return _results.restore(answer["value"], adapter, what, has_changed=execution.has_changed)
         except InvalidOutput as error:
@@ -110,6 +110,7 @@ async def run_step(
         if step.has_chunks and is_retried is not None and is_retried(error):
             execution.send("reset", key, {})
         await _record(execution, step, {"error": _exceptions.record(error)})
+        execution.failed(key, error)
         raise
     await _record(execution, step, {"value": recorded})
     return value
@@ -180,7 +181,7 @@ async def _record(execution: Execution, step: ActiveStep, outcome: dict[str, Any
     files = execution.files.step_fields(step.changed_files)
     answer = await execution.request("end", step.key, {**outcome, **step.shown, **step.usage.fields(), **files})
     if answer.get("error"):
-        raise _exceptions.rebuild(answer["error"])
+        raise execution.failed(step.key, _exceptions.rebuild(answer["error"]))
 
 
 def result_adapter(function: Callable[..., Any]) -> TypeAdapter[Any] | None:

@@ -94,7 +94,7 @@ class Runner(Execution):
         described = _exceptions.describe(error)
         if self.has_plain_results and (hint := _results.hint_for(error)):
             described["hint"] = hint
-        self._finish({"error": described})
+        self._finish({"error": described, **self.failure_fields(error)})
         run, is_expected = self.frame.get("run", ""), isinstance(error, MeshError)
         log.warning(
             "run %s of %s failed: %s",
@@ -114,6 +114,7 @@ class Runner(Execution):
     def _abandon_steps(self) -> None:
         """Cancels what the handler started and did not wait for."""
         self.is_stopped = True
+        self._failures.clear()
         for request in self.requests.values():
             request.answer.cancel()
         for future in self._suspended:
