@@ -4,10 +4,11 @@ internal import Synchronization
 package enum Alarm {
     /// The alarms that one timer rings.
     private final class Batch: Sendable {
-        let closes: ContinuousClock.Instant
+        /// While alarms may join it.
+        let window: Range<ContinuousClock.Instant>
         let actions = Mutex<[@Sendable () -> Void]>([])
 
-        init(closes: ContinuousClock.Instant) { self.closes = closes }
+        init(window: Range<ContinuousClock.Instant>) { self.window = window }
     }
 
     private static let open = Mutex<[Duration: Batch]>([:])
@@ -16,8 +17,8 @@ package enum Alarm {
     package static func set(within period: Duration, _ action: @escaping @Sendable () -> Void) {
         let now = ContinuousClock.now
         let begun = self.open.withLock { open -> Batch? in
-            let joined = open[period].flatMap { now < $0.closes ? $0 : nil }
-            let batch = joined ?? Batch(closes: now + period / 4)
+            let joined = open[period].flatMap { $0.window.contains(now) ? $0 : nil }
+            let batch = joined ?? Batch(window: now..<now + max(.zero, period / 4))
             batch.actions.withLock { $0.append(action) }
             guard joined == nil else { return nil }
             open[period] = batch

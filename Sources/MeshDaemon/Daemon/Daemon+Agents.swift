@@ -49,8 +49,7 @@ extension Daemon {
         self.runtime.install(WebhookDelivery(engine, loading: A2ARoutes.notification(from:of:format:)).meshExtension)
         self.runtime.install(hub.meshExtension)
         self.runtime.install(TimeZones.system)
-        let starter = ScheduleStarter(service: engine.service(for: .admin), logger: Logger(label: "schedule"))
-        self.runtime.install(starter.meshExtension)
+        self.runtime.install(ScheduleService.starters(of: engine))
         do { try await body(engine, workers, tools) } catch {
             await tools.shutdown()
             await models.shutdown()

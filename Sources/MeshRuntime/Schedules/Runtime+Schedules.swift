@@ -1,7 +1,11 @@
+package import MeshAPI
 package import MeshCore
 internal import Synchronization
 
 extension Runtime {
+    /// The actor of a schedule in an upgraded mesh, for the simulation of runs.
+    package static var scheduleActor: any InlineActor { ScheduleActor(isMeshUpgraded: true) }
+
     /// Gives schedules their time zones. Call it before `recover`.
     package func install(_ zones: TimeZones) { self.installed.zones.withLock { $0 = zones } }
 

@@ -31,5 +31,10 @@ package struct ScheduleStart: Codable, Sendable {
     /// The end of the catch-up window.
     package var deadline: UInt64?
 
+    package init(plan: String, created: UInt64, due: UInt64, overlap: Overlap, previous: String?, deadline: UInt64?) {
+        (self.plan, self.created, self.due) = (plan, created, due)
+        (self.overlap, self.previous, self.deadline) = (overlap, previous, deadline)
+    }
+
     private enum CodingKeys: String, CodingKey { case plan, created, due, overlap, previous, deadline }
 }

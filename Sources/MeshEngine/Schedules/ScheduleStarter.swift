@@ -1,8 +1,6 @@
 internal import Logging
-internal import MeshAPI
-internal import MeshAgents
+package import MeshAPI
 internal import MeshCore
-internal import MeshRuntime
 
 /// The actor that starts the runs of one schedule. It has no state, and a repeated request finds the run that it started.
 struct ScheduleStarter: ActorHandlers, ActorHandler {
@@ -13,13 +11,6 @@ struct ScheduleStarter: ActorHandlers, ActorHandler {
 
     let service: AgentService
     let logger: Logger
-
-    var meshExtension: MeshExtension {
-        let execution = HandlerKind.Execution.hosted(self, activationsMax: 1_024) { _ in ActorPlacement() }
-        return MeshExtension(handlers: [
-            HandlerKind(name: ScheduleStart.kind, execution: execution, idleTimeout: .seconds(2))
-        ])
-    }
 
     func withHandler(
         for path: ActorPath, definition: ActorDefinition, _ turns: (any ActorHandler) async -> Void
@@ -72,5 +63,16 @@ struct ScheduleStarter: ActorHandlers, ActorHandler {
             guard try await self.service.cancel(open, within: Self.cancelTimeout) else { return .blocked(open: open) }
         }
         return .started(run: try await self.service.forSchedule(name).start(run, of: name, created: created, due: due))
+    }
+}
+
+extension ScheduleService {
+    /// The actors that start the runs of schedules.
+    package static func starters(of engine: Engine) -> MeshExtension {
+        let starter = ScheduleStarter(service: engine.service(for: .admin), logger: Logger(label: "schedule"))
+        let execution = HandlerKind.Execution.hosted(starter, activationsMax: 1_024) { _ in ActorPlacement() }
+        return MeshExtension(handlers: [
+            HandlerKind(name: ScheduleStart.kind, execution: execution, idleTimeout: .seconds(2))
+        ])
     }
 }
