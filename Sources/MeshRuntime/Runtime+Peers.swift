@@ -14,7 +14,7 @@ extension Runtime: PeerHandler {
             case .query: self.answer(try QueryFrame(decoding: frame.body), number: frame.correlation, of: node)
             case .answer: self.requests.answered(frame.correlation, by: node, .listing(frame.body))
             case .membership, .keyring, .diagnosis, .heartbeat, .consensus, .snapshot, .partition, .placement,
-                .hosting:
+                .hosting, .relay:
                 break
             }
         } catch {

@@ -150,6 +150,9 @@ private func body(_ kind: PeerFrame.Kind, _ bytes: [UInt8]) {
         guard let (partition, frame) = try? HostFrame.decode(bytes) else { return }
         let again = try? HostFrame.decode(frame.encoded(of: partition))
         require(again?.1 == frame, "\(frame) came back as \(String(describing: again))")
+    case .relay:
+        guard let frame = try? RelayFrame(decoding: PeerFrame(kind: kind, body: bytes)) else { return }
+        require((try? RelayFrame(decoding: frame.encoded)) == frame, "\(frame) came back as another")
     case .membership: break
     }
 }

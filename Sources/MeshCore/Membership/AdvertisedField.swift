@@ -7,5 +7,7 @@ public enum AdvertisedField {
     public static let leaving = "mesh.leaving"
     /// 1 while its disk or its memory is nearly full, so that what it leads takes no messages.
     public static let full = "mesh.full"
+    /// The short ids of live members to which it has no working stream, separated by commas.
+    public static let unreachable = "mesh.unreachable"
     public static let prefix = "mesh."
 }

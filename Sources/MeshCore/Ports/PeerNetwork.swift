@@ -25,6 +25,8 @@ public struct PeerFrame: Hashable, Sendable {
         case placement = 13
         /// Between leaders of partitions and the nodes that run their activations.
         case hosting = 14
+        /// A frame on its way through a third member, around a broken link. The transport unwraps it.
+        case relay = 15
     }
 
     /// Header and body together; a message of 1 MiB and its envelope fit.

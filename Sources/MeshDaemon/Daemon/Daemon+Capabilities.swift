@@ -30,12 +30,14 @@ extension Daemon {
     private var ownFields: [Label] {
         let load = self.runtime.load
         let digest = self.runtime.definitionsDigest
+        let unreachable = LinkReport.field(of: self.network.brokenLinks)
         return [
             load.actors == 0 ? nil : Label(AdvertisedField.actors, "\(load.actors)"),
             load.depth == 0 ? nil : Label(AdvertisedField.mailboxDepth, "\(load.depth)"),
             digest == 0 ? nil : Label(AdvertisedField.definitions, String(digest, radix: 16)),
             self.state.isGoing ? Label(AdvertisedField.leaving, "1") : nil,
             self.room.short.isEmpty ? nil : Label(AdvertisedField.full, "1"),
+            unreachable,
             Label(KeySummary.field, KeySummary(self.network.keyring).text),
         ].compactMap { $0 }
     }

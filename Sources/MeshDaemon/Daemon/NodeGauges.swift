@@ -50,6 +50,7 @@ final class NodeGauges: Sendable {
         }
         let live = members.filter { $0.state == .alive || $0.state == .suspect }
         gauge("meshnode_members_stream_only", Double(live.count { $0.isStreamOnly }))
+        gauge("meshnode_links_broken", Double(node.network.brokenLinks.count))
         gauge("meshnode_local_health", Double(health))
         gauge("meshnode_boot_epoch", Double(node.facts.boot.epoch))
         let trips = live.compactMap { $0.roundTrip?.inSeconds }.sorted()

@@ -47,7 +47,7 @@ struct NodeService: NodeControl {
         for member in members { counts.add(member.state) }
         let isDegraded =
             !Self.absent(among: members).isEmpty || self.runtime.isWithoutQuorum || self.runtime.awaitsMembers
-            || self.runtime.hasStoppedReplicas || self.shutOut != nil
+            || self.runtime.hasStoppedReplicas || self.shutOut != nil || !self.linkWarnings(of: members).isEmpty
         let views = self.views(of: members, at: now)
         return StatusView(
             mesh: MeshView(
@@ -117,9 +117,13 @@ struct NodeService: NodeControl {
             + blocked.map {
                 "UDP to \($0.name) at \($0.endpoint) is blocked while its stream works; open UDP port "
                     + "\($0.endpoint.port) there and \(self.facts.address.port) here"
-            } + self.refusalWarnings(of: members).map(\.description) + Self.nameWarnings(of: members)
+            } + (self.linkWarnings(of: members) + self.refusalWarnings(of: members)).map(\.description) + Self.nameWarnings(of: members)
         // Last: of a mesh that is still small there is always something to be said.
         return others + self.partitionWarnings.map(\.description)
+    }
+
+    private func linkWarnings(of members: [Member]) -> [Warning] {
+        LinkReport.warnings(among: members, local: self.facts.id, own: self.network.brokenLinks)
     }
 
     /// Names are for people, and two of one name are taken for one.

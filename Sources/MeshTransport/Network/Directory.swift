@@ -2,6 +2,7 @@ internal import MeshCore
 internal import Synchronization
 
 /// The members as every thread may ask for them: written by the gossip loop on each change, read under a lock.
+/// The streams' loop adds how they are reached.
 final class Directory: Sendable {
     private struct Entry {
         var endpoint: Endpoint
@@ -12,6 +13,8 @@ final class Directory: Sendable {
     private struct State {
         var entries: [NodeID: Entry] = [:]
         var placeable: [NodeID] = []
+        var relays: [NodeID: NodeID] = [:]
+        var brokenLinks: [BrokenLink] = []
     }
 
     private let state = Mutex(State())
@@ -37,6 +40,21 @@ final class Directory: Sendable {
             guard let entry = state.entries[node], Self.isPlaceable(entry.state) else { return nil }
             return entry.endpoint
         }
+    }
+
+    /// The member itself, or its relay. Nil for a member that is not known, dead or gone.
+    func nextHop(to node: NodeID) -> NodeID? {
+        self.state.withLock { state in
+            guard let entry = state.entries[node], Self.isPlaceable(entry.state) else { return nil }
+            return state.relays[node] ?? node
+        }
+    }
+
+    func route(_ node: NodeID, through relay: NodeID?) { self.state.withLock { $0.relays[node] = relay } }
+
+    var brokenLinks: [BrokenLink] {
+        get { self.state.withLock { $0.brokenLinks } }
+        set { self.state.withLock { $0.brokenLinks = newValue } }
     }
 
     /// Whether a member that is not dead or gone, this node included, is to be found there.

@@ -203,7 +203,12 @@ public final class MeshNetwork: PeerNetwork, MemberDirectory {
     // MARK: frames
 
     public func send(_ frames: [PeerFrame], to node: NodeID) -> PeerSend {
-        guard node != self.localID, self.directory.reachable(node) != nil else { return .unknown }
+        guard node != self.localID, let hop = self.directory.nextHop(to: node) else { return .unknown }
+        guard hop != node, frames.allSatisfy({ RelayFrame.carries($0.kind) }) else { return self.queue(frames, for: node) }
+        return self.queue(frames.map { RelayFrame(peer: node, content: .frame($0)).encoded }, for: hop)
+    }
+
+    private func queue(_ frames: [PeerFrame], for node: NodeID) -> PeerSend {
         switch self.outboxes.offer(frames, to: node) {
         case .full: return .full
         case .tooLarge: return .tooLarge

@@ -9,7 +9,7 @@ public struct Hello: Hashable, Sendable {
         case bulk = 2
     }
 
-    static let bytes = 8 + 8 + 1 + 1 + 18 + 1
+    static let bytes = 8 + 8 + 1 + 1 + 18 + 1 + 1
 
     public var boot: Boot
     /// Lowest and highest version spoken.
@@ -17,6 +17,8 @@ public struct Hello: Hashable, Sendable {
     /// Where the node listens, not where this connection comes from.
     public var endpoint: Endpoint
     var traffic = Traffic.all
+    /// The node answers pings and understands `relay` frames. Releases up to 0.2.0 do neither.
+    var relays = true
 
     var encoded: [UInt8] {
         var writer = WireWriter()
@@ -26,6 +28,7 @@ public struct Hello: Hashable, Sendable {
         writer.write(self.protocols.upperBound)
         writer.write(self.endpoint)
         writer.write(self.traffic.rawValue)
+        writer.write(self.relays ? 1 : 0 as UInt8)
         return writer.bytes
     }
 
@@ -47,5 +50,6 @@ public struct Hello: Hashable, Sendable {
         }
         guard let traffic = Traffic(rawValue: try reader.read()) else { throw WireError(.unknownKind, at: 36) }
         self.traffic = traffic
+        self.relays = reader.remaining == 0 ? false : try reader.read(UInt8.self) & 1 == 1
     }
 }

@@ -15,9 +15,9 @@ public final class Outboxes: Sendable {
     private enum Place {
         case life, control, bulk, snapshot
 
-        init(_ kind: PeerFrame.Kind) {
-            switch kind {
-            case .membership, .heartbeat, .diagnosis: self = .life
+        init(_ frame: PeerFrame) {
+            switch frame.kind == .relay ? RelayFrame.carriedKind(of: frame) ?? .relay : frame.kind {
+            case .membership, .heartbeat, .diagnosis, .relay: self = .life
             case .keyring, .consensus, .placement: self = .control
             case .definitions, .query, .answer, .partition, .hosting: self = .bulk
             case .snapshot: self = .snapshot
@@ -106,7 +106,7 @@ public final class Outboxes: Sendable {
             return .tooLarge
         }
         let size = { (place: Place) in
-            frames.reduce(0) { Place($1.kind) == place ? $0 + $1.body.count + Self.frameOverhead : $0 }
+            frames.reduce(0) { Place($1) == place ? $0 + $1.body.count + Self.frameOverhead : $0 }
         }
         let (life, control, bulk, snapshot) = (size(.life), size(.control), size(.bulk), size(.snapshot))
         return self.outboxes.withLock { outboxes in
@@ -116,7 +116,7 @@ public final class Outboxes: Sendable {
             guard outbox.life.hasRoom(for: life), outbox.control.hasRoom(for: control),
                 outbox.bulk.hasRoom(for: bulk), outbox.snapshot.hasRoom(for: snapshot)
             else { return .full }
-            for frame in frames { outbox[Place(frame.kind)].frames.append(frame) }
+            for frame in frames { outbox[Place(frame)].frames.append(frame) }
             outbox.life.bytes += life
             outbox.control.bytes += control
             outbox.bulk.bytes += bulk

@@ -71,6 +71,8 @@ public struct RecordOpener: Sendable {
         case frames([PeerFrame])
         case verdict(UInt8)
         case keepalive(isWanted: Bool)
+        /// A keepalive that asks for one in return.
+        case ping(isWanted: Bool)
         case goodbye
         case nothing
     }
@@ -96,7 +98,8 @@ public struct RecordOpener: Sendable {
             return unsafe .verdict(content[0])
         case .keepalive:
             guard content.count == 1 else { throw .malformed }
-            return unsafe .keepalive(isWanted: content[0] & 1 == 1)
+            let flags = unsafe content[0]
+            return flags & 2 == 0 ? .keepalive(isWanted: flags & 1 == 1) : .ping(isWanted: flags & 1 == 1)
         case .goodbye: return .goodbye
         case .rekey:
             self.cipher.rekey()

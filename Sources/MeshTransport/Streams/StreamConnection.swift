@@ -49,6 +49,9 @@ final class StreamConnection: ChannelInboundHandler {
     /// Membership frames of one peer that wait to be taken in; past it nothing more is read from the peer.
     private static let waitingBytesMax = 1 << 20
 
+    /// A ping gets no answer if something was sent so shortly before: that is on its way, and serves as well.
+    private static let pongPause = Duration.milliseconds(100)
+
     private enum Phase {
         case initiating(InitiatorHandshake)
         case responding(ResponderHandshake)
@@ -65,6 +68,8 @@ final class StreamConnection: ChannelInboundHandler {
     /// When frames, not mere keepalives, came.
     private var lastTaken: Instant
     private(set) var isWantedByPeer = false
+    /// What this side's last keepalive said.
+    private var isWantedHere = false
 
     private let owner: any StreamOwner
     private let counters: StreamCounters
@@ -103,6 +108,7 @@ final class StreamConnection: ChannelInboundHandler {
     /// The network has taken us to the other end.
     var isConnected: Bool { self.context?.channel.isActive ?? false }
     var isOpen: Bool { if case .open = self.phase { true } else { false } }
+    var relays: Bool { self.peer?.hello.relays ?? false }
     var remoteAddress: String { self.context?.remoteAddress.flatMap { Endpoint($0) }?.description ?? "?" }
 
     var lastSent: Instant { self.writer?.lastSent ?? self.began }
@@ -211,6 +217,12 @@ final class StreamConnection: ChannelInboundHandler {
             self.lastTaken = self.lastReceived
             self.owner.received(frames, on: self)
         case .keepalive(let isWanted): self.isWantedByPeer = isWanted
+        case .ping(let isWanted):
+            self.isWantedByPeer = isWanted
+            // A peer that does not read must not pile up answers here.
+            if self.context?.channel.isWritable == true, self.lastReceived - self.lastSent >= Self.pongPause {
+                self.keepAlive(isWanted: self.isWantedHere)
+            }
         case .goodbye: self.close(.goodbye)
         case .nothing: break
         case .verdict: throw .unexpected
@@ -303,7 +315,13 @@ final class StreamConnection: ChannelInboundHandler {
         }
     }
 
-    func keepAlive(isWanted: Bool) { self.send(.keepalive) { $0.writeInteger(isWanted ? 1 : 0 as UInt8) } }
+    func keepAlive(isWanted: Bool) {
+        self.isWantedHere = isWanted
+        self.send(.keepalive) { $0.writeInteger(isWanted ? 1 : 0 as UInt8) }
+    }
+
+    /// Asks for a keepalive. Unlike a frame, neither keeps an idle stream open.
+    func ping() { self.send(.keepalive) { $0.writeInteger(self.isWantedHere ? 3 : 2 as UInt8) } }
 
     private func send(_ kind: RecordKind, content: (inout ByteBuffer) -> Void = { _ in }) {
         self.writer?.write(kind, content: content)

@@ -69,7 +69,10 @@ final class Streams: StreamOwner {
     private let refusals: Refusals
     private let logger: Logger
 
-    private var open: [NodeID: StreamConnection] = [:]
+    private lazy var relay = Relay(
+        self, directory: self.directory, handler: self.handler, admission: self.admission, logger: self.logger)
+
+    private(set) var open: [NodeID: StreamConnection] = [:]
     /// Accepted or dialled, key not yet proven.
     private var pending: [ObjectIdentifier: StreamConnection] = [:]
     private var dialling: [NodeID: StreamConnection] = [:]
@@ -145,7 +148,7 @@ final class Streams: StreamOwner {
 
     var neighbours: [(node: NodeID, isOpen: Bool)] { self.kept.sorted().map { ($0, self.open[$0] != nil) } }
 
-    private func dialKept(_ node: NodeID, at now: Instant) {
+    private func dialIfDue(_ node: NodeID, at now: Instant) {
         guard self.open[node] == nil, now >= self.redials[node]?.notBefore ?? now,
             let endpoint = self.directory.reachable(node)
         else { return }
@@ -153,8 +156,10 @@ final class Streams: StreamOwner {
     }
 
     private func dial(_ node: NodeID, at endpoint: Endpoint) {
-        guard !self.isClosing, node != self.context.identity.id, self.open[node] == nil, self.dialling[node] == nil
+        guard !self.isClosing, node != self.context.identity.id, self.open[node] == nil, self.dialling[node] == nil,
+            self.relay.links.mayDial(node)
         else { return }
+        self.relay.dialing(node)
         self.connect(to: endpoint, of: node, under: self.context.keys.ring.byUse[...]) { result in
             self.dialling[node] = nil
             self.dialled(node, result)
@@ -168,6 +173,12 @@ final class Streams: StreamOwner {
             return
         }
         self.backOff(node)
+        // A refusal has crossed the link in both directions.
+        if case .failure(.refused(let reason)) = result, reason.code != nil || reason == .unwelcome,
+            self.relay.links.relay(to: node) == nil
+        {
+            self.relay.heard(node)
+        }
         switch result {
         case .failure(.refused(.unknownKey)):
             self.lockedOut(by: node)
@@ -255,6 +266,34 @@ final class Streams: StreamOwner {
         self.completions.removeValue(forKey: key)?(result)
     }
 
+    // MARK: for the relay
+
+    /// Asks a member for a sign of life over its stream, or dials it unless the last dial has just failed.
+    func ping(_ node: NodeID) {
+        if let connection = self.open[node] { connection.ping() } else { self.dialIfDue(node, at: .now()) }
+    }
+
+    func dialNow(_ node: NodeID) {
+        if let endpoint = self.directory.reachable(node) { self.dial(node, at: endpoint) }
+    }
+
+    /// Returns whether the frame was queued.
+    func send(_ frame: PeerFrame, to node: NodeID) -> Bool {
+        switch self.outboxes.offer([frame], to: node) {
+        case .full, .tooLarge: return false
+        case .alreadyScheduled: return true
+        case .schedule:
+            self.loop.assumeIsolated().execute { self.flush(node, at: nil) }
+            return true
+        }
+    }
+
+    /// Gives up the silent stream to a member, and the frames that wait for it.
+    func abandon(_ node: NodeID) {
+        self.open[node]?.close(.closedHere)
+        self.outboxes.discard(for: node)
+    }
+
     // MARK: connections
 
     func judge(_ peer: SecuredPeer, on connection: StreamConnection) -> StreamRefusal? {
@@ -297,6 +336,7 @@ final class Streams: StreamOwner {
         self.lost[id] = nil
         self.events.lockedOut(id, nil)
         previous?.closeOnPurpose()
+        self.relay.heard(id)
         self.counters.opened.increment()
         self.events.opened(id, hello.boot, hello.endpoint)
         self.complete(ObjectIdentifier(connection), .success(id))
@@ -305,8 +345,18 @@ final class Streams: StreamOwner {
 
     func received(_ frames: [PeerFrame], on connection: StreamConnection) {
         guard !self.isClosing, let id = connection.peer?.id else { return }
-        for frame in frames {
+        for frame in frames { self.received(frame, from: id, on: connection) }
+    }
+
+    private func received(_ frame: PeerFrame, from id: NodeID, on connection: StreamConnection) {
             switch frame.kind {
+            case .relay:
+                guard let relayed = try? RelayFrame(decoding: frame), let boot = connection.peer?.hello.boot else {
+                    return self.refusals.count(.stream(.malformed), at: connection.lastReceived, "\(id)")
+                }
+                if let (frame, origin) = self.relay.received(relayed, from: id, boot: boot) {
+                    self.received(frame, from: origin, on: connection)
+                }
             case .membership, .diagnosis: self.handOn(frame, from: id, on: connection)
             case .keyring where self.directory.endpoint(of: id) != nil: self.events.keyringFrame(id, frame)
             case .keyring: self.refusals.count(.stream(.unexpected), at: connection.lastReceived, "\(id)")
@@ -314,7 +364,6 @@ final class Streams: StreamOwner {
                 .partition, .placement, .hosting:
                 self.handler.received(frame, from: id)
             }
-        }
     }
 
     /// The membership reads on another loop: what it has not taken in yet is counted, so that no peer can pile it up.
@@ -334,6 +383,7 @@ final class Streams: StreamOwner {
         }
         self.complete(key, .failure(Self.failure(end)))
         guard let (id, hello) = connection.peer, connection.isOpen else { return }
+        self.relay.ended(id)
         // A stream that another took the place of is not the end of the peer.
         guard self.open[id] === connection else { return self.handler.disconnected(id) }
         self.open[id] = nil
@@ -365,7 +415,10 @@ final class Streams: StreamOwner {
     }
 
     private func discard(_ node: NodeID) {
-        if self.outboxes.discard(for: node) { self.handler.disconnected(node) }
+        // While a member is relayed, only frames of the membership wait here.
+        guard self.outboxes.discard(for: node), self.relay.links.relay(to: node) == nil else { return }
+        self.handler.disconnected(node)
+        self.relay.ended(node)
     }
 
     private static func failure(_ end: StreamEnd) -> DialFailure {
@@ -401,7 +454,8 @@ final class Streams: StreamOwner {
                 connection.keepAlive(isWanted: true)
             }
         }
-        for node in self.kept.sorted() { self.dialKept(node, at: now) }
+        self.relay.tick(at: now)
+        for node in self.kept.sorted() { self.dialIfDue(node, at: now) }
         // After a refused duplicate the frames wait here for the other side's stream; do not wait for ever.
         for node in self.outboxes.peersWaiting
         where self.open[node] == nil && now >= self.redials[node]?.notBefore ?? now {
