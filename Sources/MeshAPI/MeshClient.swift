@@ -7,7 +7,8 @@ public protocol MeshClient: Sendable {
     var members: [NodeID] { get }
     /// A member's name, or the start of its id.
     func name(of node: NodeID) -> String
-    /// The node is being drained or is stopping, so long turns should end at their next safe point.
+    /// The node is being drained, is stopping or has not caught up yet. It takes no new work, and long turns should end
+    /// at their next safe point.
     var isDraining: Bool { get }
     /// Throws `unavailable`, naming the cause, until every member runs a version that supports extensions.
     func requireExtensions() async throws(MeshError)

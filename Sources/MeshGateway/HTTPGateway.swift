@@ -88,6 +88,8 @@ public struct HTTPGateway: Sendable {
         group: (any EventLoopGroup)? = nil, logger: Logger
     ) {
         self.listeners = listeners
+        var access = access
+        access.isJoining = { control.phase() == .joining }
         self.access = access
         self.limits = limits
         self.group = group ?? MultiThreadedEventLoopGroup.singleton

@@ -116,6 +116,17 @@ final class GossipedDefinitions: DefinitionRegistry {
         _ = self.send(PeerFrame(kind: .definitions, body: frame.encoded()), peer)
     }
 
+    /// Merges what a member has, and returns whether all of that has arrived. The member acknowledges an empty list of
+    /// entries after it has answered the offer, since frames to one peer keep their order.
+    func fetch(from peer: NodeID, within timeout: Duration) async -> Bool {
+        let answer = await self.requests.perform(to: peer, deadline: MonotonicClock.now + timeout) { number in
+            self.offer(to: peer)
+            let frame = PeerFrame(kind: .definitions, correlation: number, body: DefinitionsFrame.entries([]).encoded())
+            if self.send(frame, peer) != .queued { self.requests.answered(number, by: peer, .disconnected) }
+        }
+        return if case .acknowledged = answer { true } else { false }
+    }
+
     /// Before a frame that needs the definition of a path: frames to one peer keep their order.
     func push(matching path: ActorPath, to peer: NodeID) -> Bool {
         guard let entry = self.resolve(path) else { return false }

@@ -18,6 +18,7 @@ public final class Runtime: Sendable {
     let installed: InstalledExtensions
     let services: Services
     let gate: VersionGate
+    let catchUpService = CatchUpService()
     let metrics = RuntimeMetrics()
     let isRecovering = Atomic(false)
     let readinessChecks = Atomic(0)
@@ -60,7 +61,7 @@ public final class Runtime: Sendable {
             notify: services.notify
         ) { number, answer in requests.answered(number, by: nil, answer) }
         self.partitions = node
-        self.installed.install(MeshExtension(services: [ReplicaService(node: node), ActorService(node: node)]))
+        self.installed.install(MeshExtension(services: [ReplicaService(node: node), ActorService(node: node), self.catchUpService]))
         self.definitionTable.observe { [weak node] changes in
             node?.definitionsChanged()
             for (name, change) in changes { journal.publish(.definition(name: name, change: change.rawValue)) }

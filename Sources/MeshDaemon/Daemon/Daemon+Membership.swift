@@ -4,6 +4,7 @@ internal import MeshAgents
 internal import MeshCore
 internal import MeshRuntime
 internal import MeshTransport
+internal import MeshWorkers
 internal import Metrics
 
 // Entering the mesh, remembering who is in it, and telling it what changes here.
@@ -16,7 +17,7 @@ extension Daemon {
 
     /// Without an answer a joining node tries for ever and a resuming one serves alone. `onReady` is called once, when
     /// messages are taken; then the seeds are kept in touch with as long as the node runs.
-    func enterMesh(onReady: () -> Void) async throws {
+    func enterMesh(_ workers: WorkerHub, onReady: () -> Void) async throws {
         let seeds = self.configuration.join.map(HostAndPort.init)
         let remembered = try self.memory.load()
         self.state.remember(remembered)
@@ -25,10 +26,12 @@ extension Daemon {
             try await self.network.join(seeds: seeds)
             let id = JSONValue.string(self.mesh.identity.id.description)
             self.audit.note(AuditEntry(.memberJoined, self.configuration.name, details: ["id": id]))
-        } else if !remembered.isEmpty {
-            await self.untilJoined(within: Self.rejoinGrace)
+            try await self.catchUp(workers, remembered: 0)
+        } else if !remembered.isEmpty, await self.untilJoined(within: Self.rejoinGrace) {
+            try await self.catchUp(workers, remembered: remembered.count)
         }
         await self.memory.save()
+        self.runtime.isCatchingUp = false
         self.state.enter(.ready)
         onReady()
         self.logger.info(
@@ -40,15 +43,23 @@ extension Daemon {
         }
     }
 
-    private func untilJoined(within grace: Duration) async {
+    /// Fetches what this node answers from its own memory: definitions, API keys, the mesh's version and its workers.
+    private func catchUp(_ workers: WorkerHub, remembered: Int) async throws {
+        let sources = try await self.runtime.catchUp(remembered: remembered, grace: Self.rejoinGrace)
+        // Without the version, a request to another member would wait for a mesh that may not be bootstrapped yet.
+        if self.runtime.usesPartitionKeys { await workers.fetchReports(of: sources) }
+    }
+
+    private func untilJoined(within grace: Duration) async -> Bool {
         let deadline = Instant.now() + grace
         while Instant.now() < deadline, !Task.isCancelled {
-            if await self.network.isJoined() { return }
+            if await self.network.isJoined() { return true }
             try? await Task.sleep(for: .milliseconds(20))
         }
         self.logger.warning(
             "no previously known member answered; serving alone",
             metadata: ["waited_s": "\(grace.inSeconds)", "mend": "start another member, or name one with --join"])
+        return false
     }
 
     /// Hands changes to the runtime and the doors, and keeps the file of remembered members.

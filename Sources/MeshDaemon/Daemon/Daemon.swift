@@ -146,6 +146,7 @@ package struct Daemon: Sendable {
                 on: machine),
             configuration: settings,
             partitions: partitions, journal: journal, logger: Logger(label: "runtime"))
+        self.runtime.isCatchingUp = mesh.plan != .create
         self.serving = ServingService(mesh: self.runtime, host: machine, logger: Logger(label: "serving"))
         self.audit = AuditLog(mesh: self.runtime, logger: Logger(label: "audit"))
     }
@@ -180,7 +181,7 @@ package struct Daemon: Sendable {
             self.part("the data format") { try await self.raiseFormat() },
             self.part("the gateway", isEssential: true) { try await gateway.run { whenBound.yield($0) } },
             self.part("serving") { await self.keepServing(workers) },
-            self.part("joining") { for await listening in bound { return try await self.open(addresses, listening) } },
+            self.part("joining") { for await listening in bound { return try await self.open(addresses, listening, workers.hub) } },
             self.part("member events") { await self.followMembers() },
             self.part("member list") { await self.tellOfMembers() },
             self.part("bootstrap") { await self.beginPartitions() },
@@ -307,7 +308,7 @@ package struct Daemon: Sendable {
 
     /// Everything is bound: says so, and enters the mesh.
     private func open(
-        _ addresses: MeshNetwork.Addresses, _ listening: [HTTPGateway.Address]
+        _ addresses: MeshNetwork.Addresses, _ listening: [HTTPGateway.Address], _ workers: WorkerHub
     ) async throws {
         let http = listening.dropFirst().first.map { (self.tls == nil ? "http://" : "https://") + "\($0)" }
         self.state.served(http: http)
@@ -318,7 +319,7 @@ package struct Daemon: Sendable {
             try await self.runtime.begin()
             try self.folder.forgetFounding()
         }
-        try await self.enterMesh {
+        try await self.enterMesh(workers) {
             say(
                 "ready name=\(self.configuration.name) id=\(self.mesh.identity.id) mesh=\(addresses.advertised) "
                     + "http=\(http ?? "none") socket=\(self.folder.apiSocket)")

@@ -10,6 +10,9 @@ public struct AccessPolicy: Sendable {
     /// The scheme, host and port under which clients reach the node.
     public var publicURL: String?
 
+    /// Until the node has joined, it may lack definitions and API keys, or hold outdated ones.
+    var isJoining: @Sendable () -> Bool = { false }
+
     /// Shared by the listeners.
     private let rates = RateLimiter()
     private let fallbackRates = RateLimiter()
@@ -18,6 +21,14 @@ public struct AccessPolicy: Sendable {
     var namespaces: Namespaces? { self.keys?.namespaces }
 
     public init() {}
+
+    /// Clients retry a 503, whereas the 404 or 401 that they might get instead is final.
+    func requireJoined() throws(MeshError) {
+        guard self.isJoining() else { return }
+        throw MeshError(
+            .unavailable, "this node has not joined its mesh yet", hint: "try again, or ask another member",
+            retryAfter: .seconds(1))
+    }
 
     /// Counts a request against the caller's limits. While the mesh's count cannot be reached, this node keeps its own.
     func count(_ credential: Credential) async throws(MeshError) {

@@ -23,6 +23,7 @@ struct Authenticator: Sendable {
     }
 
     func admit(_ credential: Credential, to route: Route) async throws {
+        if !route.options.contains(.whileJoining) { try self.policy.requireJoined() }
         guard route.access != .anyone else { return }
         try await self.policy.count(credential)
         try NamespacedRoutes.admit(credential.caller, to: route)
@@ -53,6 +54,7 @@ struct Authenticator: Sendable {
         if let offered = BearerToken.offered(in: header) {
             if token.matches(offered) { return .admin }
             if let keys = self.policy.keys, offered.hasPrefix(APIKeys.prefix) {
+                try self.policy.requireJoined()
                 return try keys.credential(for: offered)
             }
             if let jwt = self.policy.jwt, offered.contains(".") {

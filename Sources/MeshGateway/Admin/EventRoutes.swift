@@ -10,6 +10,8 @@ internal import MeshCore
 struct EventRoutes: RouteGroup {
     let control: any NodeControl
 
+    var servesWhileJoining: Bool { true }
+
     func register(in routes: inout Routes) {
         routes.add(.get, "/v1/events", label: "events", access: .observe, query: ["type", "after", "limit"]) {
             try self.events($0)

@@ -8,6 +8,8 @@ struct HealthRoutes: RouteGroup {
     let control: any NodeControl
     let metrics: PrometheusRegistry
 
+    var servesWhileJoining: Bool { true }
+
     func register(in routes: inout Routes) {
         routes.add(.get, "/healthz", label: "healthz", access: .anyone) { _ in .text("ok\n") }
         routes.add(.get, "/readyz", label: "readyz", access: .anyone, query: ["replicated", "connected"]) {
@@ -25,7 +27,7 @@ struct HealthRoutes: RouteGroup {
             return HTTPFailure(
                 MeshError(
                     .unavailable, "the node is \(phase.rawValue)",
-                    hint: phase == .joining ? "it waits for a seed to answer" : "")
+                    hint: phase == .joining ? "it waits for a member to answer, and for the mesh's definitions" : "")
             ).response
         }
         try await self.control.checkReadiness(replicated: replicated)

@@ -6,6 +6,8 @@ internal import MeshAPI
 struct KeyRoutes: RouteGroup {
     let control: any NodeControl
 
+    var servesWhileJoining: Bool { true }
+
     func register(in routes: inout Routes) {
         routes.add(.get, "/v1/keys", label: "keys") { _ in .json(await self.control.keys()) }
         routes.add(.post, "/v1/keys", label: "keys", options: .uninterrupted) { _ in

@@ -7,6 +7,8 @@ internal import MeshCore
 struct MemberRoutes: RouteGroup {
     let control: any NodeControl
 
+    var servesWhileJoining: Bool { true }
+
     func register(in routes: inout Routes) {
         routes.add(.get, "/v1/status", label: "status", access: .observe) { _ in .json(await self.control.status()) }
         routes.add(.get, "/v1/doctor", label: "doctor") { _ in .json(await self.control.doctor()) }

@@ -26,6 +26,8 @@ final class OpenAPIRoutes: RouteGroup {
 
     private let state = Mutex(State())
 
+    var servesWhileJoining: Bool { true }
+
     func register(in routes: inout Routes) {
         routes.add(.get, "/openapi.json", label: "openapi", access: .read) { [self] _ in
             let json = try self.state.withLock { state in

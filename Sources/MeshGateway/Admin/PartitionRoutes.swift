@@ -7,6 +7,8 @@ internal import MeshCore
 struct PartitionRoutes: RouteGroup {
     let control: any NodeControl
 
+    var servesWhileJoining: Bool { true }
+
     func register(in routes: inout Routes) {
         routes.add(.get, "/v1/actors", label: "actors", query: ["prefix"]) {
             .json(try await self.control.actors(prefix: $0.prefix()))

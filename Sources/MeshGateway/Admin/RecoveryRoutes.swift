@@ -10,6 +10,8 @@ public struct RecoveryRoutes: RouteGroup {
 
     public init(_ control: any RecoveryControl) { self.control = control }
 
+    public var servesWhileJoining: Bool { true }
+
     public func register(in routes: inout Routes) {
         routes.add(.post, "/v1/members/{node}/evict", label: "evict", options: .uninterrupted) {
             .json(try await self.control.evict($0["node"]))

@@ -15,9 +15,9 @@ struct GatewayRouter: Sendable {
     ) {
         var routes = Routes()
         let openAPI = OpenAPIRoutes()
-        openAPI.register(in: &routes)
+        routes.add(openAPI)
         ResourceMetadataRoutes(issuer: authenticator.policy.jwt?.issuer).register(in: &routes)
-        for group in groups { group.register(in: &routes) }
+        for group in groups { routes.add(group) }
         routes.addList()
         let origins = Origins(authenticator: authenticator)
         let router = Router(context: GatewayContext.self)

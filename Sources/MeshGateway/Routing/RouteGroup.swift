@@ -13,12 +13,26 @@ internal import HummingbirdCore
 /// }
 /// ```
 public protocol RouteGroup: Sendable {
+    /// Whether the routes are about this node, and need nothing of its mesh. Others answer 503 until it has joined.
+    var servesWhileJoining: Bool { get }
+
     func register(in routes: inout Routes)
+}
+
+extension RouteGroup {
+    public var servesWhileJoining: Bool { false }
 }
 
 /// The routes of a gateway, in the order in which they were added.
 public struct Routes {
     private(set) var all: [Route] = []
+
+    mutating func add(_ group: any RouteGroup) {
+        let first = self.all.count
+        group.register(in: &self)
+        guard group.servesWhileJoining else { return }
+        for index in first..<self.all.count { self.all[index].options.insert(.whileJoining) }
+    }
 
     /// Adds a route. A `GET` route also answers `HEAD`. The handler gets only authorized requests, and may throw a
     /// `MeshError` or an `HTTPFailure`. For server-sent events it returns `Response.eventStream`.
@@ -52,6 +66,8 @@ struct Route: Sendable {
         static let upload = Options(rawValue: 128)
         /// Like `body`, up to `Limits.largeBodyBytesMax`.
         static let largeBody = Options(rawValue: 64)
+        /// See `RouteGroup.servesWhileJoining`.
+        static let whileJoining = Options(rawValue: 32)
 
         let rawValue: UInt8
     }

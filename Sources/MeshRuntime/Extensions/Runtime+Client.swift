@@ -17,7 +17,7 @@ extension Runtime: MeshClient {
 
     public var members: [NodeID] { self.directory.placeable }
 
-    public var isDraining: Bool { self.partitions.hosted.isDraining }
+    public var isDraining: Bool { self.partitions.hosted.isDraining || self.isCatchingUp }
 
     public func request(
         _ body: [UInt8], of service: String, on node: NodeID, timeout: Duration

@@ -1,6 +1,6 @@
 internal import DequeModule
 public import MeshAPI
-internal import MeshCore
+public import MeshCore
 internal import Synchronization
 
 // How nodes tell each other of their workers.
@@ -15,10 +15,27 @@ extension WorkerHub: MeshService {
 
     public func receive(notice: [UInt8]) {}
 
+    /// An empty request asks for this node's report. Any other is the report of the sender.
     public func answer(_ request: [UInt8]) async -> [UInt8] {
-        guard let report = try? JSON.decode(WorkerReport.self, from: request), let node = NodeID(report.node) else {
-            return []
+        guard !request.isEmpty else { return self.report() }
+        self.take(report: request)
+        return []
+    }
+
+    /// Learns the workers of these members now, and not with their next reports. Older members answer with nothing.
+    public func fetchReports(of nodes: [NodeID]) async {
+        await withDiscardingTaskGroup { group in
+            for node in nodes {
+                group.addTask {
+                    let report = try? await self.mesh.request([], of: self.name, on: node, timeout: .seconds(1))
+                    self.take(report: report ?? [])
+                }
+            }
         }
+    }
+
+    private func take(report bytes: [UInt8]) {
+        guard let report = try? JSON.decode(WorkerReport.self, from: bytes), let node = NodeID(report.node) else { return }
         self.change { table in
             if let known = table.remote[node]?.report, known.boot == report.boot, known.sequence > report.sequence {
                 return
@@ -26,7 +43,6 @@ extension WorkerHub: MeshService {
             table.remote[node] = WorkerTable.Remote(report: report, received: .now)
         }
         self.noteDeaths()
-        return []
     }
 
     /// Sends reports, forgets those of lost nodes, and sends workers away from a node that is draining.
@@ -54,10 +70,9 @@ extension WorkerHub: MeshService {
         }
     }
 
-    /// Returns when every member has the report, or after a second.
-    func broadcast() async {
+    private func report() -> [UInt8] {
         let waiting = self.waitingHere
-        let report = JSON.encode(
+        return JSON.encode(
             self.state.withLock { state in
                 state.sequence += 1
                 return WorkerReport(
@@ -65,6 +80,11 @@ extension WorkerHub: MeshService {
                     workers: Array(state.table.local.values), departed: state.table.departed,
                     waiting: waiting)
             })
+    }
+
+    /// Returns when every member has the report, or after a second.
+    func broadcast() async {
+        let report = self.report()
         await withDiscardingTaskGroup { group in
             for node in self.mesh.members where node != self.mesh.localNode {
                 group.addTask {
