@@ -50,6 +50,12 @@ public protocol InlineActor: Sendable {
     ) throws(MeshError) -> TurnAnswer
     /// Whether a call with this body changes nothing in any state, so that it needs no log entry.
     func onlyReads(_ body: [UInt8]) -> Bool
+    /// Asked only while the node is low on disk or memory.
+    func demand(of body: [UInt8]) -> MessageDemand
+}
+
+extension InlineActor {
+    public func demand(of body: [UInt8]) -> MessageDemand { self.onlyReads(body) ? .nothing : .newWork }
 }
 
 /// A part of a node that other nodes reach by name. Nothing that it receives is logged or stored.

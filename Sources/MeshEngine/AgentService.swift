@@ -122,10 +122,12 @@ public struct AgentService: Sendable {
         // A node that is behind only stores the run.
         let place = free == nil ? nil : self.engine.executor.reserve(id, for: request)
         request.claim = place?.claim
+        var isStored = false
         do {
             let (admission, snapshot): (RunActor.Admission, _) = try await self.actors.call(
                 run: id, .start(request), holding: session == nil ? permit : self.engine.commands.force())
             guard admission != .backlogIsFull else { throw BacklogIsFull() }
+            isStored = true
             if let place, !snapshot.isEmpty {
                 let launch = Launch(definition: request.definition, snapshot: snapshot)
                 self.engine.executor.execute(in: place) { launch }
@@ -138,7 +140,7 @@ public struct AgentService: Sendable {
             return (id, admission == .started)
         } catch is BacklogIsFull {
             throw MeshError.backlogIsFull(start.agent, self.settings)
-        } catch var error as MeshError where error.code != .conflict {
+        } catch var error as MeshError where error.code != .conflict && (isStored || error.accepted != .no) {
             error.message += "; the run may have started, as \(id)"
             error.accepted = .unknown
             throw error

@@ -81,8 +81,9 @@ extension Runtime {
     private func fetch(from peer: NodeID) async -> Progress {
         let isCurrent: Bool
         do {
-            isCurrent = try await self.services.request(
-                [], of: CatchUpService.serviceName, on: peer, timeout: Self.catchUpTimeout) == [0]
+            isCurrent =
+                try await self.services.request(
+                    [], of: CatchUpService.serviceName, on: peer, timeout: Self.catchUpTimeout) == [0]
         } catch {
             // An older member has no such service, and serves from the moment it joins.
             isCurrent = (error as? MeshError)?.code == .notFound

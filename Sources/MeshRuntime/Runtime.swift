@@ -61,7 +61,8 @@ public final class Runtime: Sendable {
             notify: services.notify
         ) { number, answer in requests.answered(number, by: nil, answer) }
         self.partitions = node
-        self.installed.install(MeshExtension(services: [ReplicaService(node: node), ActorService(node: node), self.catchUpService]))
+        self.installed.install(
+            MeshExtension(services: [ReplicaService(node: node), ActorService(node: node), self.catchUpService]))
         self.definitionTable.observe { [weak node] changes in
             node?.definitionsChanged()
             for (name, change) in changes { journal.publish(.definition(name: name, change: change.rawValue)) }
@@ -158,10 +159,13 @@ public final class Runtime: Sendable {
         self.definitionTable.advertised(digest, by: node)
     }
 
-    /// From now on leaders here refuse durable messages for this reason, and others too if it says so, or take them again if it
-    /// is nil. Turns go on.
-    public func refuseMessages(because refusal: MeshError?, evenEphemeral: Bool = false) {
-        self.partitions.surroundings.refuse(because: refusal, evenEphemeral: evenEphemeral)
+    /// From now on leaders here refuse durable messages with at least this demand, or take them again if `error` is nil.
+    /// Turns go on.
+    public func refuseMessages(
+        because error: MeshError?, from demand: MessageDemand = .newWork, evenEphemeral: Bool = false
+    ) {
+        self.partitions.surroundings.refuse(
+            error.map { PartitionSurroundings.Refusal(error: $0, demand: demand, evenEphemeral: evenEphemeral) })
     }
 
     /// Brings the counters up to what was counted since.

@@ -50,6 +50,14 @@ struct MemoryLogActor: CommandActor {
 
     func isRead(_ command: Command) -> Bool { if case .read = command { true } else { false } }
 
+    func demand(of command: Command) -> MessageDemand {
+        switch command {
+        case .erase, .forget, .empty, .clear: .nothing
+        case .append: .newWork
+        default: .progress
+        }
+    }
+
     func handle(_ command: Command, in turn: inout ActorTurn) throws(MeshError) {
         var record = try turn.load(Self.key) ?? Record()
         turn.reply(true)

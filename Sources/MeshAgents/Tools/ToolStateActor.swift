@@ -18,6 +18,8 @@ struct ToolStateActor: CommandActor {
 
     func isRead(_ command: Command) -> Bool { if case .read = command { true } else { false } }
 
+    func demand(of command: Command) -> MessageDemand { if case .remove = command { .nothing } else { .progress } }
+
     func handle(_ command: Command, in turn: inout ActorTurn) throws(MeshError) {
         turn.reply(true)
         switch command {

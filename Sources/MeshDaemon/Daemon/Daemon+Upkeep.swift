@@ -15,17 +15,16 @@ extension Daemon {
     /// A start that waits for a seed may take as long as it takes, but not without a word.
     private static let extensionMicroseconds = 30_000_000
 
-    /// While little room is left, on the disk or in memory, no message is taken.
+    /// While little room is left, on the disk or in memory, no new work is taken.
     func watchRoom() async {
         let memory = MemoryReading()
         while !Task.isCancelled {
             let changes = self.room.look(memory.room)
-            if !changes.isEmpty {
-                let short = self.room.short
-                // What is not kept needs no disk.
-                self.runtime.refuseMessages(because: self.room.refusal, evenEphemeral: short.contains(.memory))
-                for kind in changes { self.tell(of: kind, isShort: short.contains(kind)) }
-            }
+            let short = self.room.short
+            // What is not kept needs no disk.
+            self.runtime.refuseMessages(
+                because: self.room.refusal, from: self.room.refusedDemand, evenEphemeral: short.contains(.memory))
+            for kind in changes { self.tell(of: kind, isShort: short.contains(kind)) }
             try? await Task.sleep(for: Self.roomInterval)
         }
     }

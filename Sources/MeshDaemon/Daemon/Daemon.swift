@@ -181,7 +181,9 @@ package struct Daemon: Sendable {
             self.part("the data format") { try await self.raiseFormat() },
             self.part("the gateway", isEssential: true) { try await gateway.run { whenBound.yield($0) } },
             self.part("serving") { await self.keepServing(workers) },
-            self.part("joining") { for await listening in bound { return try await self.open(addresses, listening, workers.hub) } },
+            self.part("joining") {
+                for await listening in bound { return try await self.open(addresses, listening, workers.hub) }
+            },
             self.part("member events") { await self.followMembers() },
             self.part("member list") { await self.tellOfMembers() },
             self.part("bootstrap") { await self.beginPartitions() },

@@ -18,7 +18,8 @@ enum LinkReport {
         var pairs: [Set<NodeID>: Warning] = [:]
         for member in alive {
             let id = member.description.id
-            let field = id == local ? Self.field(of: own) : member.capabilities.first { $0.key == AdvertisedField.unreachable }
+            let field =
+                id == local ? Self.field(of: own) : member.capabilities.first { $0.key == AdvertisedField.unreachable }
             guard let peers = field?.value.split(separator: ",").map(String.init) else { continue }
             for peer in alive.map(\.description) where peers.contains(peer.id.short) {
                 let ends = [member.description, peer].sorted { $0.name < $1.name }

@@ -117,7 +117,8 @@ struct NodeService: NodeControl {
             + blocked.map {
                 "UDP to \($0.name) at \($0.endpoint) is blocked while its stream works; open UDP port "
                     + "\($0.endpoint.port) there and \(self.facts.address.port) here"
-            } + (self.linkWarnings(of: members) + self.refusalWarnings(of: members)).map(\.description) + Self.nameWarnings(of: members)
+            } + (self.linkWarnings(of: members) + self.refusalWarnings(of: members)).map(\.description)
+            + Self.nameWarnings(of: members)
         // Last: of a mesh that is still small there is always something to be said.
         return others + self.partitionWarnings.map(\.description)
     }

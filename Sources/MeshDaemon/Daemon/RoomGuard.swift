@@ -1,4 +1,5 @@
 internal import Glibc
+internal import MeshAPI
 internal import MeshCore
 internal import Synchronization
 
@@ -68,6 +69,11 @@ final class RoomGuard: Sendable {
             case .memory: "this node has \(free) of memory left, and \(reserve) are reserved: new messages are rejected"
             }
         }
+    }
+
+    /// Accepted runs may use half of the disk's reserve. The rest is kept for reads, deletes and compaction.
+    var refusedDemand: MessageDemand {
+        self.state.withLock { $0.memory.isShort || $0.disk.free < $0.disk.reserve / 2 ? .progress : .newWork }
     }
 
     private static let memoryMend = "check what else runs on the machine, or add memory"

@@ -30,6 +30,9 @@ struct RateActor: CommandActor {
 
     func isRead(_ command: Command) -> Bool { false }
 
+    /// Reads and deletes are counted too.
+    func demand(of command: Command) -> MessageDemand { .nothing }
+
     func handle(_ command: Command, in turn: inout ActorTurn) throws(MeshError) {
         guard case .admit(let limit) = command else { return turn.removeState() }
         let now = Double(turn.now)

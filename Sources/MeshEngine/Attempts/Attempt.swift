@@ -172,7 +172,9 @@ final class Attempt: Sendable {
     func run(_ body: @escaping @Sendable (RunContext) async throws -> JSONValue) async throws -> RunActor.Release? {
         // Not a child task: a cancel of this turn must not look like a cancel of the run, which steps would record.
         let function = Task.immediate {
-            let outcome = await self.outcome(of: body)
+            let outcome = await ActorClient.$waitsForRoom.withValue(!self.service.settings.isEphemeral) {
+                await self.outcome(of: body)
+            }
             self.change { $0.outcome = outcome }
         }
         self.service.telemetry?.metrics.countExecuting(1)

@@ -22,6 +22,9 @@ struct AuditActor: CommandActor {
 
     func isRead(_ command: Command) -> Bool { if case .read = command { true } else { false } }
 
+    /// A delete is announced before it takes place.
+    func demand(of command: Command) -> MessageDemand { .nothing }
+
     func handle(_ command: Command, in turn: inout ActorTurn) throws(MeshError) {
         let settled: [String] = try turn.load("settled") ?? []
         turn.reply(true)

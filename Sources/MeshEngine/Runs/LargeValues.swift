@@ -60,9 +60,9 @@ extension ActorClient {
         defer { permit?.release() }
         let reply = try await self.send(
             body, to: path,
-            failed: {
+            failed: { isLasting in
                 let mesh = self.mesh as? any PartitionedMesh
-                if mesh.map({ $0.leads($0.placement.partition(of: path)) }) != true { permit?.release() }
+                if isLasting || mesh.map({ $0.leads($0.placement.partition(of: path)) }) != true { permit?.release() }
             })
         return try Lines.answer(Answer.self, in: reply)
     }

@@ -122,6 +122,14 @@ struct RunActor: CommandActor {
 
     func isRead(_ command: Command) -> Bool { if case .read = command { true } else { false } }
 
+    func demand(of command: Command) -> MessageDemand {
+        switch command {
+        case .watch, .cancel, .skipUndo, .delete, .webhooks(nil, _): .nothing
+        case .start, .signal, .copy, .webhooks: .newWork
+        default: .progress
+        }
+    }
+
     func handle(_ command: Command, in turn: inout ActorTurn) throws(MeshError) {
         if case .read(let index) = command {
             let record = turn.state[Self.recordKey] ?? Array("null".utf8)

@@ -90,6 +90,14 @@ struct GateActor: CommandActor {
         }
     }
 
+    func demand(of command: Command) -> MessageDemand {
+        switch command {
+        case .clear, .openVolume: .nothing
+        case .writeFiles(let changes): changes.allSatisfy { $0.content == nil } ? .nothing : .newWork
+        default: .progress
+        }
+    }
+
     func handle(_ command: Command, in turn: inout ActorTurn) throws(MeshError) {
         var gate = try turn.load(Self.key) ?? Record()
         turn.reply(true)

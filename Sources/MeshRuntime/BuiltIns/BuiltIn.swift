@@ -51,6 +51,12 @@ extension BuiltIn: InlineActor {
         try self.turn(envelope, at: wall, state: &state)
     }
 
+    public func demand(of body: [UInt8]) -> MessageDemand {
+        guard self != .echo, let command = Command(body) else { return .newWork }
+        // A definition is already stored when its schedule hears of it, and may be a deletion.
+        return ["read", "pop", "cancel", "define"].contains(command.verb) ? .nothing : .newWork
+    }
+
     public func onlyReads(_ body: [UInt8]) -> Bool {
         switch self {
         case .echo: true

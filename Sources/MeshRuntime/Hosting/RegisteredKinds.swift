@@ -44,6 +44,12 @@ struct RegisteredKinds: ActorKinds {
             && self.inlineActor(at: letter.path)?.onlyReads(letter.envelope.message.body) == true
     }
 
+    /// Only a call to an inline actor can be known to need little. Any other message waits in a mailbox.
+    func demand(of letter: Letter) -> MessageDemand {
+        guard letter.envelope.kind == .ask, letter.notBefore == nil else { return .newWork }
+        return self.inlineActor(at: letter.path)?.demand(of: letter.envelope.message.body) ?? .newWork
+    }
+
     /// The definition of a hosted actor, and its handlers unless it is a program. An installed kind gets a
     /// synthesized definition.
     func hosting(of path: ActorPath) throws(MeshError) -> (definition: ActorDefinition, handlers: (any ActorHandlers)?)

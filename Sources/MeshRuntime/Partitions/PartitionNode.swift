@@ -81,10 +81,10 @@ public final class PartitionNode: Sendable {
         answer: @escaping @Sendable (UInt64, Answer) -> Void
     ) {
         let results = CommandResults()
-        let surroundings = PartitionSurroundings(
-            network: network, logger: logger, clock: configuration.clock, answer: answer, notify: notify,
-            done: { results.done($0, $1) })
         let kinds = RegisteredKinds(definitions: definitions, installed: installed)
+        let surroundings = PartitionSurroundings(
+            network: network, kinds: kinds, logger: logger, clock: configuration.clock, answer: answer, notify: notify,
+            done: { results.done($0, $1) })
         var configuration = configuration
         configuration.executors = configuration.executors.map { HandoffExecutor($0) }
         let marks = CommitMarkStore(storage: storage)

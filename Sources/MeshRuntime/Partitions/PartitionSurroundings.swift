@@ -1,4 +1,5 @@
 internal import Logging
+internal import MeshAPI
 internal import MeshCore
 internal import Synchronization
 
@@ -23,9 +24,16 @@ final class PartitionSurroundings: Sendable {
         }
     }
 
+    /// Which messages the leaders here refuse, and why.
+    struct Refusal: Sendable {
+        var error: MeshError
+        /// The lowest that is refused.
+        var demand: MessageDemand
+        var evenEphemeral: Bool
+    }
+
     private struct Parts: Sendable {
-        /// Why leaders here take no message at present, if they take none; and whether that holds for those that are not kept.
-        var refusal: (error: MeshError, evenEphemeral: Bool)?
+        var refusal: Refusal?
         /// Who shall lead groups that are being handed over here, until the end of that is known.
         var heirs: [GroupID: ReplicaID] = [:]
         /// Groups that declined a handover, and when they may be asked again: each try pauses their turns.
@@ -57,6 +65,7 @@ final class PartitionSurroundings: Sendable {
     private let isRefusing = Atomic(false)
     private let parts: Mutex<Parts>
     private let network: any PeerNetwork
+    private let kinds: RegisteredKinds
     private let clock: @Sendable () -> Moment
     /// To a door of this node.
     let answer: @Sendable (UInt64, Answer) -> Void
@@ -67,11 +76,12 @@ final class PartitionSurroundings: Sendable {
     private let logger: Logger
 
     init(
-        network: any PeerNetwork, logger: Logger, clock: @escaping @Sendable () -> Moment,
+        network: any PeerNetwork, kinds: RegisteredKinds, logger: Logger, clock: @escaping @Sendable () -> Moment,
         answer: @escaping @Sendable (UInt64, Answer) -> Void, notify: @escaping @Sendable ([UInt8]) -> Void,
         done: @escaping @Sendable (UInt64, GroupCommandResult) -> Void
     ) {
         self.network = network
+        self.kinds = kinds
         self.logger = logger
         self.clock = clock
         self.answer = answer
@@ -84,9 +94,9 @@ final class PartitionSurroundings: Sendable {
         self.connections.set(Connections(lanes: lanes, hosting: hosting))
     }
 
-    func refuse(because error: MeshError?, evenEphemeral: Bool) {
-        self.parts.withLock { $0.refusal = error.map { ($0, evenEphemeral) } }
-        self.isRefusing.store(error != nil, ordering: .releasing)
+    func refuse(_ refusal: Refusal?) {
+        self.parts.withLock { $0.refusal = refusal }
+        self.isRefusing.store(refusal != nil, ordering: .releasing)
     }
 
     var lanes: [Lane] { self.connections.value?.lanes ?? [] }
@@ -102,7 +112,8 @@ final class PartitionSurroundings: Sendable {
     /// What this node takes no more of is refused by who leads here: that knows what it has taken already.
     private func judged(_ request: PartitionRequest) -> PartitionRequest {
         guard self.isRefusing.load(ordering: .acquiring), case .message(let message) = request,
-            let refusal = self.parts.withLock({ $0.refusal }), message.delivery == .durable || refusal.evenEphemeral
+            let refusal = self.parts.withLock({ $0.refusal }), message.delivery == .durable || refusal.evenEphemeral,
+            self.kinds.demand(of: message.letter) >= refusal.demand
         else { return request }
         return .refused(message, refusal.error)
     }

@@ -15,6 +15,7 @@ struct ScheduleActor: InlineActor {
     var isMeshUpgraded = false
 
     func onlyReads(_ body: [UInt8]) -> Bool { BuiltIn.schedule.onlyReads(body) }
+    func demand(of body: [UInt8]) -> MessageDemand { BuiltIn.schedule.demand(of: body) }
 
     func turn(
         _ envelope: Envelope, path: ActorPath, at wall: UInt64, state: inout ActorState

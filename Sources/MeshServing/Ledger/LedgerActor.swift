@@ -17,6 +17,9 @@ struct LedgerActor: InlineActor {
         if case .read? = try? JSON.decode(Command.self, from: body) { true } else { false }
     }
 
+    /// The ledger does not grow, and stopping a replica frees memory.
+    func demand(of body: [UInt8]) -> MessageDemand { .nothing }
+
     func turn(
         _ envelope: Envelope, path: ActorPath, at wall: UInt64, state: inout ActorState
     ) throws(MeshError) -> TurnAnswer {

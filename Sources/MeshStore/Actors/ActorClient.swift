@@ -6,14 +6,26 @@ package struct ActorClient: Sendable {
     /// The first try is short, in case its answer was lost. Later ones are longer, in case the mesh is only slow.
     private static let callTimeouts = Duration.seconds(2)...Duration.seconds(10)
 
+    /// A refusal that asks for so long a pause is no passing overload: the leader is low on disk or memory.
+    private static let lastingRefusal = Duration.seconds(5)
+
+    /// Set while an agent's function executes. Its run was accepted, so it waits out a lasting refusal, as a `persistent`
+    /// client does. Any other caller gets that refusal at once.
+    @TaskLocal package static var waitsForRoom = false
+
     package let mesh: any MeshClient
     /// For one command, with its repeats.
     package let timeout: Duration
+    private var isPersistent = false
 
     package init(mesh: any MeshClient, timeout: Duration = .seconds(30)) { (self.mesh, self.timeout) = (mesh, timeout) }
 
     /// For attempts and readers of a run that is under way, which outlast a lost quorum for a while.
-    package var persistent: ActorClient { ActorClient(mesh: self.mesh, timeout: .seconds(600)) }
+    package var persistent: ActorClient {
+        var client = ActorClient(mesh: self.mesh, timeout: .seconds(600))
+        client.isPersistent = true
+        return client
+    }
 
     package func call<Answer: Decodable>(
         _ path: ActorPath, _ command: some Encodable, entries: [[UInt8]] = [], as type: Answer.Type = Answer.self
@@ -23,17 +35,31 @@ package struct ActorClient: Sendable {
 
     /// Returns the reply as it is. After a failed try it calls `failed`, and `repeated` replaces the body.
     package func send(
-        _ body: [UInt8], to path: ActorPath, repeated: (() -> [UInt8])? = nil, failed: (() -> Void)? = nil
+        _ body: [UInt8], to path: ActorPath, repeated: (() -> [UInt8])? = nil,
+        failed: ((_ isLasting: Bool) -> Void)? = nil
     ) async throws -> [UInt8] {
         var message = OutgoingMessage(path: path, body: body, timeout: Self.callTimeouts.lowerBound)
         var backoff = PollBackoff(for: self.timeout)
+        var accepted = MeshError.Accepted.no
         while true {
             do {
                 return try await self.mesh.call(message).body
+            } catch var error as MeshError
+                where error.code == .overloaded && error.accepted == .no
+                && error.retryAfter ?? .zero >= Self.lastingRefusal
+            {
+                failed?(true)
+                error.accepted = accepted
+                guard self.isPersistent || Self.waitsForRoom else { throw error }
+                try await Task.sleep(for: .seconds(1))
+                backoff = PollBackoff(for: self.timeout)
+                if let repeated { message.body = repeated() }
             } catch let error as MeshError where [.unavailable, .overloaded, .deadlineExceeded].contains(error.code) {
-                failed?()
+                failed?(false)
+                if error.accepted != .no { accepted = .unknown }
                 guard try await backoff.wait() else {
                     var error = error
+                    if error.accepted == .no { error.accepted = accepted }
                     if error.hint.isEmpty {
                         error.hint = "'meshnode status' shows whether nodes are down or overloaded"
                     }

@@ -15,6 +15,8 @@ package protocol CommandActor: InlineActor {
     /// Whether the command changes nothing, so that it needs no entry in the log.
     func isRead(_ command: Command) -> Bool
     func handle(_ command: Command, in turn: inout ActorTurn) throws(MeshError)
+    /// Of a command that is not a read.
+    func demand(of command: Command) -> MessageDemand
     /// A message that this actor sent was answered, or was given up.
     func answered(_ reference: String, in turn: inout ActorTurn) throws(MeshError)
 }
@@ -26,6 +28,15 @@ extension CommandActor {
 
     package func onlyReads(_ body: [UInt8]) -> Bool {
         body.count <= self.readBytesMax && (try? JSON.decode(Command.self, from: body)).map(self.isRead) == true
+    }
+
+    package func demand(of command: Command) -> MessageDemand { .progress }
+
+    package func demand(of body: [UInt8]) -> MessageDemand {
+        guard let command = try? JSON.decode(Command.self, from: Array(body.prefix { $0 != 0x0A })) else {
+            return .newWork
+        }
+        return self.isRead(command) ? .nothing : self.demand(of: command)
     }
 
     package func turn(

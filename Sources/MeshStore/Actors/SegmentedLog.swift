@@ -96,6 +96,8 @@ package struct SegmentActor: CommandActor {
 
     package func isRead(_ command: Command) -> Bool { if case .read = command { true } else { false } }
 
+    package func demand(of command: Command) -> MessageDemand { if case .put = command { .progress } else { .nothing } }
+
     package func handle(_ command: Command, in turn: inout ActorTurn) {
         switch command {
         case .put(let index, let blob, let attached):

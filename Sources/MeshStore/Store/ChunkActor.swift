@@ -33,6 +33,7 @@ package struct ChunkActor: InlineActor {
     }
 
     package func onlyReads(_ body: [UInt8]) -> Bool { body.first == Verb.read.rawValue }
+    package func demand(of body: [UInt8]) -> MessageDemand { body.first == Verb.put.rawValue ? .newWork : .nothing }
 
     package func turn(
         _ envelope: Envelope, path: ActorPath, at wall: UInt64, state: inout ActorState

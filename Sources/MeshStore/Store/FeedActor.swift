@@ -25,6 +25,8 @@ struct FeedActor: CommandActor {
 
     func isRead(_ command: Command) -> Bool { if case .read = command { true } else { false } }
 
+    func demand(of command: Command) -> MessageDemand { if case .watch = command { .nothing } else { .progress } }
+
     func handle(_ command: Command, in turn: inout ActorTurn) throws(MeshError) {
         let stored: Record? = try turn.load(Self.key)
         switch command {

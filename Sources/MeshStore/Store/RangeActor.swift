@@ -82,6 +82,10 @@ struct RangeActor: CommandActor {
 
     func isRead(_ command: Command) -> Bool { if case .read = command { true } else { false } }
 
+    func demand(of command: Command) -> MessageDemand {
+        if case .write(let write) = command, write.value != nil { .newWork } else { .nothing }
+    }
+
     func handle(_ command: Command, in turn: inout ActorTurn) throws(MeshError) {
         let record = try turn.load(Self.recordKey) ?? (turn.path.segments.last == "first" ? Record() : nil)
         switch command {

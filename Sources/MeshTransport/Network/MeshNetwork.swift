@@ -204,7 +204,9 @@ public final class MeshNetwork: PeerNetwork, MemberDirectory {
 
     public func send(_ frames: [PeerFrame], to node: NodeID) -> PeerSend {
         guard node != self.localID, let hop = self.directory.nextHop(to: node) else { return .unknown }
-        guard hop != node, frames.allSatisfy({ RelayFrame.carries($0.kind) }) else { return self.queue(frames, for: node) }
+        guard hop != node, frames.allSatisfy({ RelayFrame.carries($0.kind) }) else {
+            return self.queue(frames, for: node)
+        }
         return self.queue(frames.map { RelayFrame(peer: node, content: .frame($0)).encoded }, for: hop)
     }
 

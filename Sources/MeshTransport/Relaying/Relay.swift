@@ -70,7 +70,8 @@ final class Relay {
     /// Members with an open stream come first, so that a death does not make every node dial others.
     private func seekRelay(to node: NodeID, isOverdue: Bool) {
         let local = self.streams.context.identity.id
-        let others = self.directory.placeable.filter { $0 != node && $0 != local && !self.links.isSilent($0) }.shuffled()
+        let others = self.directory.placeable.filter { $0 != node && $0 != local && !self.links.isSilent($0) }
+            .shuffled()
         for relay in others.filter({ self.streams.open[$0]?.relays == true }).prefix(Self.candidatesMax) {
             self.send(RelayFrame(peer: node, content: .ping), to: relay)
         }

@@ -349,21 +349,21 @@ final class Streams: StreamOwner {
     }
 
     private func received(_ frame: PeerFrame, from id: NodeID, on connection: StreamConnection) {
-            switch frame.kind {
-            case .relay:
-                guard let relayed = try? RelayFrame(decoding: frame), let boot = connection.peer?.hello.boot else {
-                    return self.refusals.count(.stream(.malformed), at: connection.lastReceived, "\(id)")
-                }
-                if let (frame, origin) = self.relay.received(relayed, from: id, boot: boot) {
-                    self.received(frame, from: origin, on: connection)
-                }
-            case .membership, .diagnosis: self.handOn(frame, from: id, on: connection)
-            case .keyring where self.directory.endpoint(of: id) != nil: self.events.keyringFrame(id, frame)
-            case .keyring: self.refusals.count(.stream(.unexpected), at: connection.lastReceived, "\(id)")
-            case .definitions, .query, .answer, .heartbeat, .consensus, .snapshot,
-                .partition, .placement, .hosting:
-                self.handler.received(frame, from: id)
+        switch frame.kind {
+        case .relay:
+            guard let relayed = try? RelayFrame(decoding: frame), let boot = connection.peer?.hello.boot else {
+                return self.refusals.count(.stream(.malformed), at: connection.lastReceived, "\(id)")
             }
+            if let (frame, origin) = self.relay.received(relayed, from: id, boot: boot) {
+                self.received(frame, from: origin, on: connection)
+            }
+        case .membership, .diagnosis: self.handOn(frame, from: id, on: connection)
+        case .keyring where self.directory.endpoint(of: id) != nil: self.events.keyringFrame(id, frame)
+        case .keyring: self.refusals.count(.stream(.unexpected), at: connection.lastReceived, "\(id)")
+        case .definitions, .query, .answer, .heartbeat, .consensus, .snapshot,
+            .partition, .placement, .hosting:
+            self.handler.received(frame, from: id)
+        }
     }
 
     /// The membership reads on another loop: what it has not taken in yet is counted, so that no peer can pile it up.

@@ -35,7 +35,9 @@ extension WorkerHub: MeshService {
     }
 
     private func take(report bytes: [UInt8]) {
-        guard let report = try? JSON.decode(WorkerReport.self, from: bytes), let node = NodeID(report.node) else { return }
+        guard let report = try? JSON.decode(WorkerReport.self, from: bytes), let node = NodeID(report.node) else {
+            return
+        }
         self.change { table in
             if let known = table.remote[node]?.report, known.boot == report.boot, known.sequence > report.sequence {
                 return
