@@ -1,7 +1,7 @@
 public import MeshCore
 
 /// What an operator wants of the drain of a member.
-public enum DrainWish: Hashable, Sendable {
+public enum DrainRequest: Hashable, Sendable {
     /// Only to know how far it is.
     case look
     case begin(reason: String)

@@ -1,6 +1,6 @@
 public import MeshCore
 
-/// What a door (HTTP, later gRPC, A2A, MCP) can ask of the node it belongs to. `meshnode` implements it.
+/// What an API (HTTP, later gRPC, A2A, MCP) can ask of the node it belongs to. `meshnode` implements it.
 public protocol NodeControl: Sendable {
     func status() async -> StatusView
     /// Cheap, for probes that come every second.
@@ -32,9 +32,9 @@ public protocol NodeControl: Sendable {
     /// Where an actor is and why; asks the leader of its partition, for at most two seconds.
     func explain(_ path: ActorPath) async throws -> ExplainView
     /// Begins or ends the drain of a member, or looks how far it is.
-    func drain(_ node: String, _ wish: DrainWish) async throws -> DrainView
+    func drain(_ node: String, _ adminRequest: DrainRequest) async throws -> DrainView
     /// Changes what holds for the mesh as a whole, or only tells it.
-    func settings(_ wish: SettingsWish) async throws -> SettingsView
+    func settings(_ adminRequest: SettingsRequest) async throws -> SettingsView
 
     /// A page of the messages that were given up, of the members that answer within two seconds.
     func deadLetters(_ page: DeadLetterPage) async throws -> DeadLettersView
@@ -65,7 +65,7 @@ public protocol NodeControl: Sendable {
 
     /// Gives away what is here, within a minute unless another time is given, leaves the mesh, and then ends the daemon.
     /// Forced, it goes at once.
-    func leave(within patience: Duration?, isForced: Bool) async throws
+    func leave(within waitLimit: Duration?, isForced: Bool) async throws
 }
 
 extension NodeControl {
@@ -88,7 +88,7 @@ public struct OutgoingMessage: Sendable {
     /// From now; the default of a call is 30 s. A message whose turn has not begun by then is not run.
     public var timeout: Duration?
     /// How long whoever only sends waits to hear that it is accepted; 30 s unless told otherwise.
-    public var patience: Duration?
+    public var waitLimit: Duration?
     /// It enters its mailbox so much later.
     public var delay: Duration?
     public var priority = Envelope.Priority.normal

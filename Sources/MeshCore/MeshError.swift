@@ -1,4 +1,4 @@
-/// A failure that reaches a caller: a stable code, a sentence, the mend, and whether the message was accepted.
+/// A failure that reaches a caller: a stable code, a sentence, the fix, and whether the message was accepted.
 ///
 /// One type from the core to the HTTP body and the CLI, so that `accepted` is decided where it is known.
 public struct MeshError: Error, Hashable, Sendable {

@@ -10,7 +10,7 @@ internal import Synchronization
 /// Reads the documents of `POST /v1/definitions`; throws where and what is wrong.
 public typealias DefinitionDecoder = @Sendable (DefinitionFiles) throws(MeshError) -> [ActorDefinition]
 
-/// The HTTP door of a node: JSON over HTTP/1.1, on a Unix socket for the local user and on TCP with a token.
+/// The HTTP API of a node: JSON over HTTP/1.1, on a Unix socket for the local user and on TCP with a token.
 public struct HTTPGateway: Sendable {
     public enum Address: Hashable, Sendable, CustomStringConvertible {
         case unix(path: String)

@@ -1,7 +1,7 @@
 public import MeshAPI
 public import MeshCore
 
-// What the doors ask besides sending.
+// What the APIs ask besides sending.
 
 extension Runtime {
     /// The definitions of one kind, or of all kinds if `kind` is nil.

@@ -6,7 +6,7 @@ internal import MeshCore
 extension Runtime {
     /// How many one order may name or find.
     private static let actsMax = 10_000
-    private static let actPatience = Duration.seconds(10)
+    private static let actTimeout = Duration.seconds(10)
     private static let retryPause = Duration.milliseconds(100)
     private static let repetitionsMax = 20
 
@@ -117,13 +117,13 @@ extension Runtime {
     private func askLeader(of partition: Partition, _ query: DeadLetterQuery) async throws -> DeadLetterAnswer {
         let partitions = self.partitions
         guard Int(partition.index) < partitions.configuration.placement.partitions else { return .missing }
-        let deadline = MonotonicClock.now + Self.actPatience
+        let deadline = MonotonicClock.now + Self.actTimeout
         var named: NodeID?
         while MonotonicClock.now < deadline {
             let leader = named ?? partitions.surroundings.service(of: partition)?.leader(of: partition)
             let target = leader ?? self.directory.placeable.randomElement() ?? self.directory.localID
-            let patience = min(deadline, MonotonicClock.now + self.configuration.listingTimeout)
-            switch await self.ask(target, query, deadline: patience) {
+            let waitLimit = min(deadline, MonotonicClock.now + self.configuration.listingTimeout)
+            switch await self.ask(target, query, deadline: waitLimit) {
             case .elsewhere(let leader): named = leader
             case nil: named = nil
             case let answer?: return answer
@@ -132,7 +132,7 @@ extension Runtime {
         }
         let mayHaveActed = if case .act = query { true } else { false }
         throw MeshError(
-            .unavailable, "no leader of partition \(partition.index) answered within \(Self.actPatience)",
+            .unavailable, "no leader of partition \(partition.index) answered within \(Self.actTimeout)",
             hint: "check it with 'meshnode partitions --lacking'", accepted: mayHaveActed ? .unknown : .no,
             retryAfter: .seconds(1))
     }

@@ -35,7 +35,7 @@ extension Runtime: PeerHandler {
         // Whoever leads no longer says nothing.
         case .actor(let path): if let place = self.partitions.place(of: path) { reply(place.encoded()) }
         case .digests: self.digestQuestions.continuation.yield(DigestQuestion(node: node, number: number))
-        case .wish(let wish): self.partitions.meta.grant(wish) { reply($0.encoded()) }
+        case .adminRequest(let adminRequest): self.partitions.meta.grant(adminRequest) { reply($0.encoded()) }
         case .deadLetters(let query): self.partitions.answer(query) { reply($0.encoded()) }
         case .logs(let query): reply(self.journal.logs(query).encodedLogs())
         case .version: reply(self.knownVersion.encoded())

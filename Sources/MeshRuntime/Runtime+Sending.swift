@@ -35,8 +35,8 @@ extension Runtime {
         // Read before the other clock: a message must not run after its caller was told that its time is over.
         let expiry = self.wallClock(after: limit)
         // Who only sends waits to hear that it is accepted, however long the message itself may wait.
-        let patience = message.patience ?? self.configuration.timeout
-        let deadline = MonotonicClock.now + (want == .outcome ? limit ?? patience : min(limit ?? patience, patience))
+        let waitLimit = message.waitLimit ?? self.configuration.timeout
+        let deadline = MonotonicClock.now + (want == .outcome ? limit ?? waitLimit : min(limit ?? waitLimit, waitLimit))
         let letter = Letter(
             message.path,
             Envelope(
@@ -84,10 +84,10 @@ extension Runtime {
 
     /// Whoever leads could not be found because nobody does.
     private func explained(_ error: MeshError, by obstacle: FoundingVote.Obstacle) -> MeshError {
-        let (text, mend) = self.partitions.meta.told(obstacle)
+        let (text, fix) = self.partitions.meta.told(obstacle)
         var error = error
         error.message += "; \(text)"
-        error.hint = mend
+        error.hint = fix
         return error
     }
 
@@ -95,9 +95,9 @@ extension Runtime {
         _ letter: Letter, _ delivery: MessageRequest.Delivery, _ want: Requests.Want, _ deadline: Instant
     ) async -> Answer {
         // The router says more than that time is up, and a moment later.
-        let patience = deadline + .milliseconds(500)
+        let waitLimit = deadline + .milliseconds(500)
         return await self.requests.perform(
-            to: nil, want: want, deadline: patience,
+            to: nil, want: want, deadline: waitLimit,
             abandon: { self.partitions.abandon($0, to: letter.path) },
             { number in self.partitions.route(number, letter, delivery, deadline: deadline) })
     }

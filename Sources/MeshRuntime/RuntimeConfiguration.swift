@@ -14,7 +14,7 @@ public struct RuntimeConfiguration: Sendable {
     public var timeout: Duration = .seconds(30)
     public var listingTimeout: Duration = .seconds(2)
     /// For the word of the leader of the meta group, and for another one to be elected.
-    public var wishTimeout: Duration = .seconds(10)
+    public var adminRequestTimeout: Duration = .seconds(10)
     public var listingMax = 10_000
     /// How often the digests of others' definitions are looked at.
     public var definitionsInterval: Duration = .seconds(5)

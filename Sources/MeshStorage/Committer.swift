@@ -125,14 +125,14 @@ final class Committer {
                 self.journal.release(through: record)
                 self.writer.shrinkJournal()
                 done()
-            case .copy(let folder, let done):
+            case .copy(let directory, let done):
                 self.commit()
                 self.writer.showAll()
                 // Nothing is written meanwhile, so all tables are of one moment, and the copy needs no journal.
                 done(
                     attempt { () throws(StorageError) in
                         try self.database.flush()
-                        try self.database.copyFiles(to: folder)
+                        try self.database.copyFiles(to: directory)
                     })
             }
         }
@@ -277,7 +277,7 @@ final class Committer {
         self.writer.show()
         mark.commits = self.journal.last
         try SmallFile.replace(path, with: mark.bytes)
-        try SmallFile.syncFolder(of: path)
+        try SmallFile.syncDirectory(of: path)
         self.mark = WatermarkFile(path: path, mark: mark)
         return recovered
     }

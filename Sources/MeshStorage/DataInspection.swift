@@ -36,8 +36,8 @@ public final class DataInspection {
         return self.report
     }
 
-    private func add(_ severity: DataReport.Severity, _ place: String, _ text: String, mend: String) {
-        self.report.findings.append(.init(severity: severity, place: place, text: text, mend: mend))
+    private func add(_ severity: DataReport.Severity, _ place: String, _ text: String, fix: String) {
+        self.report.findings.append(.init(severity: severity, place: place, text: text, fix: fix))
     }
 
     private func checkWatermark() {
@@ -46,18 +46,18 @@ public final class DataInspection {
         case .none:
             self.add(
                 .loss, "watermark", "its file is missing, so lost writes cannot be detected",
-                mend: "start the node: its replicas restrict their voting until they have caught up with the others")
+                fix: "start the node: its replicas restrict their voting until they have caught up with the others")
         case .unreadable(let error):
             self.add(
                 .loss, "watermark", "its file is corrupt (\(error))",
-                mend: "start the node: its replicas restrict their voting until they have caught up with the others")
+                fix: "start the node: its replicas restrict their voting until they have caught up with the others")
         case .mark(let mark):
             self.report.promised = mark.commits
             guard mark.commits > self.report.commits else { return }
             self.add(
                 .loss, "watermark",
                 "\(mark.commits) commits were fsynced, but the database has \(self.report.commits)",
-                mend: "start the node: replicas that lost writes restrict their voting until they have caught "
+                fix: "start the node: replicas that lost writes restrict their voting until they have caught "
                     + "up; then check whether the disk honours fsync")
         }
     }
@@ -75,7 +75,7 @@ public final class DataInspection {
         } catch {
             self.add(
                 .damage, "table \(family.name)", "it cannot be read past entry \(table.entries): \(error.detail)",
-                mend: "restore the data directory from a backup, or replace this node with a new one")
+                fix: "restore the data directory from a backup, or replace this node with a new one")
         }
         self.report.tables.append(table)
     }
@@ -90,7 +90,7 @@ public final class DataInspection {
             if case .failure(let error) = found {
                 self.add(
                     .damage, "database", error.detail,
-                    mend: "restore the data directory from a backup, or replace this node with a new one")
+                    fix: "restore the data directory from a backup, or replace this node with a new one")
             }
             return
         }
@@ -107,7 +107,7 @@ public final class DataInspection {
             group.status = .damaged
             self.add(
                 .damage, place, error.detail,
-                mend: "remove this replica from its group and add the node again: the others hold its data")
+                fix: "remove this replica from its group and add the node again: the others hold its data")
         case .removed: group.status = .removed
         case .replica(let record, let log):
             let shortfall = record.state.shortfall
@@ -126,11 +126,11 @@ public final class DataInspection {
             let more = lost > last ? "up to \(lost) was acknowledged" : "more may have been acknowledged"
             self.add(
                 .loss, place, "its log ends at \(last), and \(more)",
-                mend: "start the node: this replica restricts its voting until it has caught up")
+                fix: "start the node: this replica restricts its voting until it has caught up")
         } else if let shortfall = record.state.shortfall {
             self.add(
                 .note, place, "it lost writes earlier, and had acknowledged up to \(shortfall.acknowledged)",
-                mend: "none needed: it restricts its voting until it has caught up")
+                fix: "none needed: it restricts its voting until it has caught up")
         }
     }
 
@@ -148,13 +148,13 @@ public final class DataInspection {
             if let generation, try self.database.holdsRemains(of: id, beside: generation) {
                 self.add(
                     .note, id.description, "it has a partly received snapshot",
-                    mend: "none needed: the next start removes the partial snapshot")
+                    fix: "none needed: the next start removes the partial snapshot")
             }
         } catch {
             group.status = .damaged
             self.add(
                 .damage, id.description, "its state cannot be read past value \(group.stateEntries): \(error.detail)",
-                mend: "remove this replica from its group and add the node again: the others hold its data")
+                fix: "remove this replica from its group and add the node again: the others hold its data")
         }
     }
 

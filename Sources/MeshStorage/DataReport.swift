@@ -14,13 +14,18 @@ public struct DataReport: Encodable, Sendable {
         /// What it concerns: `database`, `watermark`, `table messages` or `group 7`.
         public var place: String
         public var text: String
-        public var mend: String
+        public var fix: String
 
-        public init(severity: Severity, place: String, text: String, mend: String) {
+        private enum CodingKeys: String, CodingKey {
+            case severity, place, text
+            case fix = "mend"
+        }
+
+        public init(severity: Severity, place: String, text: String, fix: String) {
             self.severity = severity
             self.place = place
             self.text = text
-            self.mend = mend
+            self.fix = fix
         }
     }
 

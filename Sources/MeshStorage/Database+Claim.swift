@@ -87,8 +87,8 @@ extension Database {
     }
 }
 
-/// Makes a folder that only its owner can read; its parent exists.
+/// Makes a directory that only its owner can read; its parent exists.
 func makeDirectory(_ path: String) throws(StorageError) {
     guard unsafe mkdir(path, 0o700) != 0, errno != EEXIST else { return }
-    throw fileError(.unreadable, "create the directory \(path)", mend: "check the owner and mode of its parent")
+    throw fileError(.unreadable, "create the directory \(path)", fix: "check the owner and mode of its parent")
 }

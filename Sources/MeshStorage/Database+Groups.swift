@@ -160,7 +160,7 @@ extension Database {
         let key = GroupKeys.applied(group)
         changes.put(
             .groupState, key,
-            FieldCodec.seal(key) {
+            FieldCodec.encrypt(key) {
                 $0.write(identity: record)
                 $0.write(at: record.applied)
                 $0.write(record.generation)
@@ -225,7 +225,7 @@ extension Database {
         return groups
     }
 
-    /// The only mend there is for one replica of several is another one, and only another member can have that.
+    /// The only fix there is for one replica of several is another one, and only another member can have that.
     func damage(in group: GroupID, _ what: String) -> StorageError {
         StorageError(
             .corrupt, operation: "use \(group) in the database \(self.path)",

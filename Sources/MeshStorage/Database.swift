@@ -32,13 +32,13 @@ internal import MeshCore
     /// RocksDB copies most options but keeps using some: they live as long as the handle.
     private let options: DatabaseOptions
     /// Where it really lies, if that is not at `path`. Goes after the database is closed.
-    private let scratch: ScratchFolder?
+    private let scratch: ScratchDirectory?
 
-    /// Opens the database, creating it if the folder has none. It has what its table files have; the rest is in the journal.
-    init(path: String, in scratch: ScratchFolder? = nil, options: DatabaseOptions) throws(StorageError) {
+    /// Opens the database, creating it if the directory has none. It has what its table files have; the rest is in the journal.
+    init(path: String, in scratch: ScratchDirectory? = nil, options: DatabaseOptions) throws(StorageError) {
         let operation = "open the database \(path)"
-        let folder = scratch?.path ?? path
-        let names = try Self.familyNames(path: folder, options: options)
+        let directory = scratch?.path ?? path
+        let names = try Self.familyNames(path: directory, options: options)
         let known = Family.allCases.map(\.name)
         guard Family.former.isDisjoint(with: names) else { throw Self.olderFormat(path) }
         if let stranger = names.first(where: { $0 != Self.defaultFamily && !known.contains($0) }) {
@@ -52,7 +52,7 @@ internal import MeshCore
         let opened = unsafe withCStrings(known + [Self.defaultFamily]) { names in
             let familyOptions: [OpaquePointer?] = unsafe Family.allCases.map { unsafe options[$0] } + [options.pointer]
             return unsafe rocksdb_open_column_families(
-                options.pointer, folder, Int32(handles.count), names, familyOptions, &handles, &failure)
+                options.pointer, directory, Int32(handles.count), names, familyOptions, &handles, &failure)
         }
         guard let opened = unsafe opened else { throw unsafe StorageError(taking: failure, operation: operation) }
         if let unused = unsafe handles.last { unsafe rocksdb_column_family_handle_destroy(unused) }
@@ -200,16 +200,16 @@ internal import MeshCore
 
     // MARK: Copies
 
-    /// A copy of the table files in a folder that does not exist yet, on the same file system: they are linked.
-    func copyFiles(to folder: String) throws(StorageError) {
-        let operation = "copy the database \(self.path) to \(folder)"
+    /// A copy of the table files in a directory that does not exist yet, on the same file system: they are linked.
+    func copyFiles(to directory: String) throws(StorageError) {
+        let operation = "copy the database \(self.path) to \(directory)"
         var failure: UnsafeMutablePointer<CChar>?
         let checkpoint = unsafe rocksdb_checkpoint_object_create(self.handle, &failure)
         guard let checkpoint = unsafe checkpoint else {
             throw unsafe StorageError(taking: failure, operation: operation)
         }
         defer { unsafe rocksdb_checkpoint_object_destroy(checkpoint) }
-        unsafe rocksdb_checkpoint_create(checkpoint, folder, 0, &failure)
+        unsafe rocksdb_checkpoint_create(checkpoint, directory, 0, &failure)
         if unsafe failure != nil { throw unsafe StorageError(taking: failure, operation: operation) }
     }
 

@@ -1,6 +1,6 @@
 internal import MeshCore
 
-/// The journal as it lies in a folder, checked: every record that a start needs is there.
+/// The journal as it lies in a directory, checked: every record that a start needs is there.
 ///
 /// A power cut tears the last record at most, for each is durable before the next is written. A record that is missing before
 /// others is therefore damage.
@@ -11,7 +11,7 @@ struct FoundJournal: Sendable {
         var header: RecordHeader
     }
 
-    let folder: String
+    let directory: String
     private(set) var segments: [Journal.Segment] = []
     /// The number of the last record; 0 if there is none.
     private(set) var last: UInt64 = 0
@@ -21,15 +21,15 @@ struct FoundJournal: Sendable {
     private(set) var needed: UInt64 = 1
     private var records: [Record] = []
 
-    init(in folder: String) throws(StorageError) {
-        self.folder = folder
+    init(in directory: String) throws(StorageError) {
+        self.directory = directory
         var begun: [(slot: Int, header: SegmentHeader)] = []
-        for slot in try fileNames(in: folder).compactMap(JournalFormat.slot) {
-            let path = JournalFormat.path(of: slot, in: folder)
+        for slot in try fileNames(in: directory).compactMap(JournalFormat.slot) {
+            let path = JournalFormat.path(of: slot, in: directory)
             let beginning = try Self.read(path, JournalFormat.blockBytes)
             let header: SegmentHeader?
             do throws(WireError) { header = try SegmentHeader.read(beginning.raw) } catch {
-                guard error.code == .unsupportedVersion else { throw Self.damage(folder, "the header of \(path)") }
+                guard error.code == .unsupportedVersion else { throw Self.damage(directory, "the header of \(path)") }
                 throw StorageError(
                     .newerFormat, operation: "read \(path)", detail: "a newer meshnode wrote it; use that one")
             }
@@ -45,7 +45,7 @@ struct FoundJournal: Sendable {
 
     /// Adds the records of a segment, which come before those that are there already.
     private mutating func add(_ slot: Int, _ header: SegmentHeader) throws(StorageError) {
-        let bytes = try Self.read(JournalFormat.path(of: slot, in: self.folder), .max)
+        let bytes = try Self.read(JournalFormat.path(of: slot, in: self.directory), .max)
         var found: [Record] = []
         var offset = JournalFormat.blockBytes
         while offset < bytes.count {
@@ -64,13 +64,13 @@ struct FoundJournal: Sendable {
     private mutating func check() throws(StorageError) {
         self.records.removeAll { $0.header.number < self.needed }
         for (number, record) in zip(self.needed..., self.records) where record.header.number != number {
-            throw Self.damage(self.folder, "record \(number) of its journal, which is not the last,")
+            throw Self.damage(self.directory, "record \(number) of its journal, which is not the last,")
         }
     }
 
-    private static func damage(_ folder: String, _ what: String) -> StorageError {
+    private static func damage(_ directory: String, _ what: String) -> StorageError {
         StorageError(
-            .corrupt, operation: "open the database \(folder)",
+            .corrupt, operation: "open the database \(directory)",
             detail:
                 "\(what) is corrupt or missing; restore the directory from a backup, or, if other members "
                 + "have its data, rejoin with an empty directory")
@@ -81,7 +81,7 @@ struct FoundJournal: Sendable {
         var (slot, bytes): (Int?, [UInt8]) = (nil, [])
         for record in self.records {
             if record.slot != slot {
-                bytes = try Self.read(JournalFormat.path(of: record.slot, in: self.folder), .max)
+                bytes = try Self.read(JournalFormat.path(of: record.slot, in: self.directory), .max)
                 slot = record.slot
             }
             let start = record.offset + RecordHeader.byteCount

@@ -474,6 +474,6 @@ struct GroupWriter: ~Copyable {
 
     private mutating func put(_ field: ReplicaField, _ group: GroupID, _ write: (inout WireWriter) -> Void) {
         let key = GroupKeys.field(group, field)
-        self.changes.put(.replicas, key, FieldCodec.seal(key, write))
+        self.changes.put(.replicas, key, FieldCodec.encrypt(key, write))
     }
 }

@@ -28,7 +28,7 @@ final class Journal {
     /// A new file grows by so much at once, filled with zeros: then most writes change nothing but blocks that it has.
     private static let growthBytes = 256 << 10
 
-    private let folder: String
+    private let directory: String
     private let segmentBytes: Int
     private var segments: [Segment]
     private var open: Open?
@@ -44,7 +44,7 @@ final class Journal {
 
     /// Goes on after what was found, all of which is in table files by now.
     init(after found: FoundJournal, segmentBytes: Int) {
-        self.folder = found.folder
+        self.directory = found.directory
         self.segmentBytes = segmentBytes
         self.segments = found.segments
         self.last = found.next - 1
@@ -85,7 +85,7 @@ final class Journal {
             self.buffer.fill(to: open.fileBytes - offset)
         }
         guard self.buffer.write(to: open.descriptor, at: offset) else {
-            throw fileError(.failed, "write to the database \(self.folder)")
+            throw fileError(.failed, "write to the database \(self.directory)")
         }
         self.open = open
         self.last = number
@@ -113,7 +113,7 @@ final class Journal {
         self.removeSurplus(keeping: Self.freeMax)
         let free = self.segments.firstIndex { $0.last < self.told }
         let slot = free.map { self.segments.remove(at: $0).slot } ?? (self.segments.map(\.slot).max() ?? -1) + 1
-        let path = JournalFormat.path(of: slot, in: self.folder)
+        let path = JournalFormat.path(of: slot, in: self.directory)
         // Directly, and durable with each write: one command for the disk instead of a page in memory and two.
         let flags = O_WRONLY | O_CREAT | O_CLOEXEC | O_DSYNC
         var descriptor = unsafe Glibc.open(path, flags | __O_DIRECT, 0o600)
@@ -121,7 +121,7 @@ final class Journal {
         if descriptor < 0, errno == EINVAL { descriptor = unsafe Glibc.open(path, flags, 0o600) }
         guard descriptor >= 0 else { throw fileError(.failed, "open \(path)") }
         let fileBytes = Int(lseek(descriptor, 0, SEEK_END))
-        if fileBytes == 0 { try SmallFile.syncFolder(of: path) }
+        if fileBytes == 0 { try SmallFile.syncDirectory(of: path) }
         return Open(
             segment: Segment(slot: slot), descriptor: descriptor, life: .random(in: 1 ... .max), fileBytes: fileBytes)
     }
@@ -129,7 +129,7 @@ final class Journal {
     /// Gives back to the disk what a slow flush had made necessary.
     private func removeSurplus(keeping count: Int) {
         for segment in self.segments.filter({ $0.last < self.told }).dropFirst(count) {
-            unsafe unlink(JournalFormat.path(of: segment.slot, in: self.folder))
+            unsafe unlink(JournalFormat.path(of: segment.slot, in: self.directory))
             self.segments.removeAll { $0.slot == segment.slot }
         }
     }

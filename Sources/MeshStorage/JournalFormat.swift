@@ -14,7 +14,7 @@ enum JournalFormat {
     static let magic: UInt64 = 0x6D65_7368_6A72_6E6C  // "meshjrnl"
     static let blockBytes = 4096
 
-    static func path(of slot: Int, in folder: String) -> String { "\(folder)/journal-\(slot)" }
+    static func path(of slot: Int, in directory: String) -> String { "\(directory)/journal-\(slot)" }
 
     /// Which segment a file is; nil if it is none.
     static func slot(of name: String) -> Int? {

@@ -22,14 +22,14 @@ extension Database {
             throw StorageError(.unreadable, operation: "open the database \(path)", detail: "there is none")
         }
         let options = try DatabaseOptions(memory: Self.inspectionMemory, isForReading: true)
-        let database = try Database(path: path, in: try ScratchFolder(of: path), options: options)
+        let database = try Database(path: path, in: try ScratchDirectory(of: path), options: options)
         return (database, try database.catchUp())
     }
 
     /// Enough for all that a journal has, so that nothing is flushed.
     private static let inspectionMemory = 768 << 20
 
-    /// Without `CURRENT`, RocksDB would take a folder full of data for an empty one and begin anew.
+    /// Without `CURRENT`, RocksDB would take a directory full of data for an empty one and begin anew.
     private static func refuseLeftovers(in path: String) throws(StorageError) {
         guard !fileExists(path + "/CURRENT") else { return }
         let leftovers = try fileNames(in: path).filter {
@@ -97,19 +97,19 @@ extension Database {
     }
 
     static func putRecordOfStates(_ number: UInt64, into changes: inout Changes) {
-        changes.put(.groupState, GroupKeys.record, FieldCodec.seal(GroupKeys.record) { $0.write(number) })
+        changes.put(.groupState, GroupKeys.record, FieldCodec.encrypt(GroupKeys.record) { $0.write(number) })
     }
 }
 
-/// The names in a folder; none if there is no folder.
+/// The names in a directory; none if there is no directory.
 func fileNames(in path: String) throws(StorageError) -> [String] {
-    guard let folder = unsafe opendir(path) else {
+    guard let directory = unsafe opendir(path) else {
         if errno == ENOENT { return [] }
-        throw fileError(.unreadable, "read the directory \(path)", mend: "check its owner and mode")
+        throw fileError(.unreadable, "read the directory \(path)", fix: "check its owner and mode")
     }
-    defer { unsafe closedir(folder) }
+    defer { unsafe closedir(directory) }
     var names: [String] = []
-    while let entry = unsafe readdir(folder) {
+    while let entry = unsafe readdir(directory) {
         let name = unsafe withUnsafePointer(to: &entry.pointee.d_name) { name in
             unsafe name.withMemoryRebound(to: CChar.self, capacity: 256) { unsafe String(cString: $0) }
         }
@@ -119,8 +119,8 @@ func fileNames(in path: String) throws(StorageError) -> [String] {
 }
 
 /// What the system said last, with what it was about.
-func fileError(_ code: StorageError.Code, _ operation: String, mend: String? = nil) -> StorageError {
+func fileError(_ code: StorageError.Code, _ operation: String, fix: String? = nil) -> StorageError {
     let number = errno
     let reason = unsafe strerror(number).map { unsafe String(cString: $0) } ?? "error \(number)"
-    return StorageError(code, operation: operation, detail: mend.map { "\(reason); \($0)" } ?? reason)
+    return StorageError(code, operation: operation, detail: fix.map { "\(reason); \($0)" } ?? reason)
 }

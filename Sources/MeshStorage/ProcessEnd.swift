@@ -9,7 +9,7 @@ internal import MeshCore
 /// Not `fatalError`: its backtrace would hold the lock and the sockets for seconds, in which nobody takes over, and it
 /// prints memory, in which keys can stand.
 func endProcess(because reason: String) -> Never {
-    let mend =
+    let fix =
         if reason.contains("No space left") || reason.contains("File too large") {
             "free disk space, then restart the node"
         } else if reason.contains("Too many open files") {
@@ -17,7 +17,7 @@ func endProcess(because reason: String) -> Never {
         } else {
             "check the disk, then restart the node: it recovers from the data on disk"
         }
-    let line = Array("meshnode is exiting: \(reason); \(mend)\n".utf8)
+    let line = Array("meshnode is exiting: \(reason); \(fix)\n".utf8)
     _ = unsafe line.withUnsafeBytes { unsafe write(STDERR_FILENO, $0.baseAddress, $0.count) }
     _exit(1)
 }

@@ -45,7 +45,7 @@ struct RecordedBase: Sendable {
 
 /// Values of the table `replicas`, and the places that states are of: a checksum of 8 bytes that covers the key, then the fields.
 enum FieldCodec {
-    static func seal(_ key: [UInt8], _ write: (inout WireWriter) -> Void) -> [UInt8] {
+    static func encrypt(_ key: [UInt8], _ write: (inout WireWriter) -> Void) -> [UInt8] {
         var writer = WireWriter()
         writer.write(UInt64(0))
         write(&writer)

@@ -13,7 +13,7 @@ public final class RocksStorage: Storage {
     private let activity: WriteActivity
     private let mayLend: Bool
 
-    /// Opens or creates the database in a folder and makes sure that it belongs to `node`.
+    /// Opens or creates the database in a directory and makes sure that it belongs to `node`.
     ///
     /// - Parameters:
     ///   - memory: bytes for caches and write buffers together.
@@ -28,7 +28,7 @@ public final class RocksStorage: Storage {
     ) throws(StorageError) {
         try makeDirectory(directory)
         // Somebody else's, perhaps: then they are none of this node's business.
-        try? ScratchFolder.removeRemains(of: directory)
+        try? ScratchDirectory.removeRemains(of: directory)
         let (database, journal) = try Database.open(directory, memory: memory, buffersMax: buffersMax)
         try database.claim(for: node)
         // What has to fit into the room that is kept: buffers, the files that they become, and the journal.
@@ -74,12 +74,12 @@ public final class RocksStorage: Storage {
         if !self.readers.ask(.scan(range, limit, bytesMax, done)) { done(.failure(Self.closed)) }
     }
 
-    /// Writes a consistent copy of the database to a folder that does not exist yet, on the same file system: for backups.
+    /// Writes a consistent copy of the database to a directory that does not exist yet, on the same file system: for backups.
     /// It is a copy of this node's disk, not of the mesh: whoever starts from it has forgotten what came later.
     public func checkpoint(
-        to folder: String, done: @escaping @Sendable (Result<Void, StorageError>) -> Void
+        to directory: String, done: @escaping @Sendable (Result<Void, StorageError>) -> Void
     ) {
-        if !self.writer.submit(.copy(folder, done: done)) { done(.failure(Self.closed)) }
+        if !self.writer.submit(.copy(directory, done: done)) { done(.failure(Self.closed)) }
     }
 
     /// Written to the journal since the start.

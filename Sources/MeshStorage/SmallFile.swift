@@ -55,12 +55,12 @@ enum SmallFile {
     }
 
     /// Of a file that is new: its name is durable then, too.
-    static func syncFolder(of path: String) throws(StorageError) {
-        let folder = path.lastIndex(of: "/").map { String(path[...$0]) } ?? "."
-        let descriptor = unsafe open(folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
-        guard descriptor >= 0 else { throw self.failure("open", folder) }
+    static func syncDirectory(of path: String) throws(StorageError) {
+        let directory = path.lastIndex(of: "/").map { String(path[...$0]) } ?? "."
+        let descriptor = unsafe open(directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
+        guard descriptor >= 0 else { throw self.failure("open", directory) }
         defer { close(descriptor) }
-        guard fsync(descriptor) == 0 else { throw self.failure("sync", folder) }
+        guard fsync(descriptor) == 0 else { throw self.failure("sync", directory) }
     }
 
     private static func failure(_ verb: String, _ path: String) -> StorageError {

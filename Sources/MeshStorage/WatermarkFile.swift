@@ -46,6 +46,6 @@ final class WatermarkFile: Sendable {
 }
 
 extension Watermark {
-    /// Beside the folder of the database, so that an older copy of the folder is noticed.
+    /// Beside the directory of the database, so that an older copy of the directory is noticed.
     static func path(of database: String) -> String { database + ".watermark" }
 }

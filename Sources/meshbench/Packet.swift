@@ -7,7 +7,7 @@ internal import MeshTransport
 /// `meshbench packet`: what one core makes of gossip, without the socket.
 struct Packet: ParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Opens, decodes, steps, encodes and seals pings and their acks.",
+        abstract: "Opens, decodes, steps, encodes and encrypts pings and their acks.",
         discussion: """
             A node of a mesh of real memberships is pinged; every ping is answered by an ack. The small size is a ping \
             with one rumor; the large one fills the packet in both directions. Next to it, in turns, the same number \
@@ -65,20 +65,20 @@ private struct PacketBench: ~Copyable {
     private static let counterOffset = 1 + 16 + 8 + 8
 
     private var engine: GossipEngine
-    private var peer: DatagramSealer
+    private var peer: DatagramCipher
     private let peerEndpoint: Endpoint
     private var ping: [UInt8]
     private var counter: UInt64
     private let isAnswerFull: Bool
     private let now: Instant
-    private var sealed: [[UInt8]] = []
+    private var encrypted: [[UInt8]] = []
     private var random = RandomSource(seed: 1)
 
     init(members: Int, plaintext: Int, isAnswerFull: Bool) throws {
         let (cluster, keys) = (ClusterID.random(), MeshKeys.generate())
         let setting = try BenchMesh(members: members, plaintext: plaintext)
         self.engine = GossipEngine(membership: setting.target, cluster: cluster, keys: keys)
-        self.peer = DatagramSealer(cluster: cluster, keys: keys)
+        self.peer = DatagramCipher(cluster: cluster, keys: keys)
         self.peerEndpoint = setting.peerEndpoint
         self.ping = setting.ping
         // Above all that the peer has sent: what is older would be a replay.
@@ -88,41 +88,41 @@ private struct PacketBench: ~Copyable {
     }
 
     mutating func measure(packets: Int) throws -> Result {
-        self.sealPings(packets)
+        self.encryptPings(packets)
         if self.isAnswerFull { self.giveRumors(packets) }
         var bytesOut = 0
         let allocationsBefore = malloc_counter_calls()
         let start = nanoseconds()
-        for packet in self.sealed {
+        for packet in self.encrypted {
             try self.engine.receive(packet: packet.raw, from: self.peerEndpoint, at: self.now)
             for effect in self.engine.effects.list {
                 guard case .datagram(_, let range) = effect else { continue }
-                self.engine.seal(range) { bytesOut += $0.byteCount }
+                self.engine.encrypt(range) { bytesOut += $0.byteCount }
             }
         }
         let elapsed = nanoseconds() - start
         let allocations = malloc_counter_calls() - allocationsBefore
-        let overhead = DatagramSealer.sealedBytesMax - DatagramSealer.plaintextBytesMax
+        let overhead = DatagramCipher.encryptedBytesMax - DatagramCipher.plaintextBytesMax
         let meanOut = bytesOut / packets - overhead
         guard meanOut > 0 else { throw BenchError("the pings were not answered") }
         return Result(
             bytesIn: self.ping.count, bytesOut: meanOut,
             packetsPerSecond: Double(packets) * 1e9 / Double(elapsed),
-            sodiumPerSecond: Sodium.openAndSeal(bytes: self.ping.count, times: packets),
+            sodiumPerSecond: Sodium.openAndEncrypt(bytes: self.ping.count, times: packets),
             allocationsPerPacket: Double(allocations) / Double(packets))
     }
 
     /// Each with a counter of its own, else the node would refuse it as a replay.
-    private mutating func sealPings(_ count: Int) {
-        self.sealed = (0..<count).map { _ in
+    private mutating func encryptPings(_ count: Int) {
+        self.encrypted = (0..<count).map { _ in
             self.counter += 1
             for byte in 0..<8 {
                 self.ping[Self.counterOffset + byte] = UInt8(
                     truncatingIfNeeded: self.counter >> (56 - 8 * UInt64(byte)))
             }
             let ping = self.ping
-            let count = self.peer.seal(ping.raw)
-            return [UInt8](copying: self.peer.sealed(count))
+            let count = self.peer.encrypt(ping.raw)
+            return [UInt8](copying: self.peer.encrypted(count))
         }
     }
 
@@ -138,25 +138,25 @@ private struct PacketBench: ~Copyable {
 
 /// libsodium alone, as the bound.
 private enum Sodium {
-    static func openAndSeal(bytes: Int, times: Int) -> Double {
+    static func openAndEncrypt(bytes: Int, times: Int) -> Double {
         let (key, nonce, associated) = (randomBytes(32), randomBytes(24), randomBytes(22))
         var plain = randomBytes(bytes)
-        var sealed = [UInt8](repeating: 0, count: bytes + 16)
-        let seal = {
+        var encrypted = [UInt8](repeating: 0, count: bytes + 16)
+        let encrypt = {
             _ = unsafe crypto_aead_xchacha20poly1305_ietf_encrypt(
-                &sealed, nil, plain, UInt64(bytes), associated, UInt64(associated.count), nil, nonce, key)
+                &encrypted, nil, plain, UInt64(bytes), associated, UInt64(associated.count), nil, nonce, key)
         }
-        seal()
+        encrypt()
         var failures = 0
         let start = nanoseconds()
         for _ in 0..<times {
             let status = unsafe crypto_aead_xchacha20poly1305_ietf_decrypt(
-                &plain, nil, nil, sealed, UInt64(sealed.count), associated, UInt64(associated.count), nonce, key)
+                &plain, nil, nil, encrypted, UInt64(encrypted.count), associated, UInt64(associated.count), nonce, key)
             if status != 0 { failures += 1 }
-            seal()
+            encrypt()
         }
         let elapsed = nanoseconds() - start
-        precondition(failures == 0, "libsodium did not open what it sealed")
+        precondition(failures == 0, "libsodium did not open what it encrypted")
         return Double(times) * 1e9 / Double(elapsed)
     }
 }

@@ -11,7 +11,7 @@ struct StorageCommand: ParsableCommand {
         abstract: "Measures batches of log entries made durable; prints one line of JSON.",
         discussion: "scripts/bench storage compares it with RocksDB alone.")
 
-    @Option(help: "A folder to work in, on the disk to measure; what it made there is removed.") var directory = "."
+    @Option(help: "A directory to work in, on the disk to measure; what it made there is removed.") var directory = "."
     @Option(help: "How long.") var seconds = 2.0
     @Option(help: "Payload of an entry.") var bytes = 100
     @Option(help: "Entries in a batch.") var batch = 256
@@ -25,10 +25,10 @@ struct StorageCommand: ParsableCommand {
     }
 
     func run() throws {
-        let folder = try BenchFolder(in: self.directory)
-        defer { folder.remove() }
+        let directory = try BenchDirectory(in: self.directory)
+        defer { directory.remove() }
         let node = NodeID(high: 1, low: 1)
-        let storage = try RocksStorage(directory: folder.path + "/database", node: node)
+        let storage = try RocksStorage(directory: directory.path + "/database", node: node)
         defer { storage.close() }
         var driver = StorageDriver(storage, node: node, groups: self.groups)
         var microseconds: [Double] = []

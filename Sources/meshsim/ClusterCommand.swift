@@ -45,7 +45,7 @@ struct ClusterCommand: AsyncParsableCommand {
             "Kinds of fault: none, all, swarm (each in half of the seeds), or a list.", valueName: "list"))
     var faults = ConsensusFaultList(faults: .swarm)
 
-    @Flag(help: "Print every fault, change of role and wish of the operator, with its virtual time.")
+    @Flag(help: "Print every fault, change of role and request of the operator, with its virtual time.")
     var narrate = false
 
     @Flag(help: "Of many seeds, print only those that break something, and the sum.")

@@ -8,7 +8,7 @@ struct MembershipCommand: ParsableCommand {
         discussion: """
             What is simulated: the production Membership of every member, its encoded datagrams and stream frames, a \
             network that delays, loses, doubles and reorders them, streams with handshakes and resets, a clock per \
-            host, processes that stop, die and come back. Not simulated: sealing and sockets.
+            host, processes that stop, die and come back. Not simulated: encryption and sockets.
 
             Faults: \(FaultKind.allCases.map(\.rawValue).joined(separator: ", ")).
             """)

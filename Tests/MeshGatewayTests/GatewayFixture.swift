@@ -8,7 +8,7 @@ import NIOCore
 import NIOHTTP1
 import Testing
 
-/// A gateway on a port of the system's choice and on a socket in a folder of its own, for the length of one test.
+/// A gateway on a port of the system's choice and on a socket in a directory of its own, for the length of one test.
 struct GatewayFixture: Sendable {
     static let token = "correct-horse"
 
@@ -37,10 +37,11 @@ struct GatewayFixture: Sendable {
     ) async throws {
         let node = ScriptedNode()
         let metrics = PrometheusRegistry()
-        let folder = FileManager.default.temporaryDirectory.appendingPathComponent("mg-\(UUID().uuidString.prefix(8))")
-        try FileManager.default.createDirectory(at: folder, withIntermediateDirectories: true)
-        defer { try? FileManager.default.removeItem(at: folder) }
-        let socket = folder.appendingPathComponent("api.sock").path
+        let directory = FileManager.default.temporaryDirectory.appendingPathComponent(
+            "mg-\(UUID().uuidString.prefix(8))")
+        try FileManager.default.createDirectory(at: directory, withIntermediateDirectories: true)
+        defer { try? FileManager.default.removeItem(at: directory) }
+        let socket = directory.appendingPathComponent("api.sock").path
         let gateway = HTTPGateway(
             control: node,
             listeners: [

@@ -189,10 +189,10 @@ struct RoutesTests {
             let answer = try await gateway.request("POST", "/v1/leave")
             #expect(answer.status == 202)
             #expect(answer.body == #"{"state":"leaving"}"#)
-            #expect(gateway.node.with { $0.hasLeft && !$0.leftByForce && $0.leavePatience == nil })
+            #expect(gateway.node.with { $0.hasLeft && !$0.leftByForce && $0.leaveTimeout == nil })
             let other = try await gateway.request("POST", "/v1/leave?force=true&timeout_ms=1500")
             #expect(other.status == 202)
-            #expect(gateway.node.with { $0.leftByForce && $0.leavePatience == .milliseconds(1500) })
+            #expect(gateway.node.with { $0.leftByForce && $0.leaveTimeout == .milliseconds(1500) })
             for query in ["force=yes", "timeout_ms=0", "timeout_ms=1h", "patience=3"] {
                 #expect(try await gateway.request("POST", "/v1/leave?\(query)").status == 400, "\(query)")
             }

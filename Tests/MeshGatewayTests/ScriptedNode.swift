@@ -15,7 +15,7 @@ final class ScriptedNode: NodeControl {
         var failure: MeshError?
         var reply: [UInt8] = Array(#"{"ok":true}"#.utf8)
         var hasLeft = false
-        var leavePatience: Duration?
+        var leaveTimeout: Duration?
         var leftByForce = false
         var drains: [String] = []
         var deadLetterPages: [DeadLetterPage] = []
@@ -50,7 +50,7 @@ final class ScriptedNode: NodeControl {
             node: "one", running: true,
             findings: [
                 DoctorView.Finding(.fine, "disk", "/data", "9 GiB are free"),
-                DoctorView.Finding(.problem, "udp", "two", "is blocked", mend: "open the port"),
+                DoctorView.Finding(.problem, "udp", "two", "is blocked", fix: "open the port"),
             ])
     }
 
@@ -95,17 +95,17 @@ final class ScriptedNode: NodeControl {
             path: path.description, partition: 3, leader: "one", wanted: ["one"], moves: [], definition: "a")
     }
 
-    func drain(_ node: String, _ wish: DrainWish) async throws -> DrainView {
+    func drain(_ node: String, _ adminRequest: DrainRequest) async throws -> DrainView {
         try self.check()
-        self.state.withLock { $0.drains.append("\(node) \(wish)") }
+        self.state.withLock { $0.drains.append("\(node) \(adminRequest)") }
         return DrainView(id: "1", name: node, state: "draining", reason: "", leads: 2, replicas: 3, kept: 0)
     }
 
-    func settings(_ wish: SettingsWish) async throws -> SettingsView {
+    func settings(_ adminRequest: SettingsRequest) async throws -> SettingsView {
         try self.check()
         var settings = MeshSettings()
-        settings.replicas = wish.replicas ?? settings.replicas
-        settings.replaceAfter = wish.replaceAfter ?? settings.replaceAfter
+        settings.replicas = adminRequest.replicas ?? settings.replicas
+        settings.replaceAfter = adminRequest.replaceAfter ?? settings.replaceAfter
         return SettingsView(settings)
     }
 
@@ -219,11 +219,11 @@ final class ScriptedNode: NodeControl {
             ], is_agreed: true)
     }
 
-    func leave(within patience: Duration?, isForced: Bool) async throws {
+    func leave(within waitLimit: Duration?, isForced: Bool) async throws {
         try self.check()
         self.state.withLock { state in
             state.hasLeft = true
-            state.leavePatience = patience
+            state.leaveTimeout = waitLimit
             state.leftByForce = isForced
         }
     }

@@ -13,16 +13,16 @@ import Testing
     }
 
     @Test("a counter adds, and remembers after a restart") func counter() async throws {
-        try await withFolder { folder in
+        try await withDirectory { directory in
             let mesh = TestMesh()
-            var node = try await TestNode(1, in: mesh, folder: folder, begins: true)
+            var node = try await TestNode(1, in: mesh, directory: directory, begins: true)
             let counter = path("/meshnode/counter/a")
             for expected in 1...3 {
                 let reply = try await node.runtime.call(.init(path: counter, body: Array("{\"add\":1}".utf8)))
                 #expect(text(reply.body) == "{\"value\":\(expected)}")
             }
             await node.stop()
-            node = try await TestNode(1, in: mesh, folder: folder)
+            node = try await TestNode(1, in: mesh, directory: directory)
             let reply = try await node.runtime.call(.init(path: counter, body: Array("{\"read\":true}".utf8)))
             #expect(text(reply.body) == "{\"value\":3}")
             await node.stop()
@@ -59,17 +59,17 @@ import Testing
     }
 
     @Test("a register and a queue remember after a restart") func registerAndQueue() async throws {
-        try await withFolder { folder in
+        try await withDirectory { directory in
             let mesh = TestMesh()
             func ask(_ node: TestNode, _ kind: String, _ body: String) async throws -> String {
                 text(try await node.runtime.call(.init(path: path("/meshnode/\(kind)/a"), body: Array(body.utf8))).body)
             }
-            var node = try await TestNode(1, in: mesh, folder: folder, begins: true)
+            var node = try await TestNode(1, in: mesh, directory: directory, begins: true)
             #expect(try await ask(node, "register", "{\"cas\":[null,\"x\"]}") == "{\"value\":\"x\",\"swapped\":true}")
             for number in 1...3 { _ = try await ask(node, "queue", "{\"push\":\(number)}") }
             #expect(try await ask(node, "queue", "{\"pop\":true}") == "{\"value\":1}")
             await node.stop()
-            node = try await TestNode(1, in: mesh, folder: folder)
+            node = try await TestNode(1, in: mesh, directory: directory)
             #expect(try await ask(node, "register", "{\"read\":true}") == "{\"value\":\"x\",\"swapped\":false}")
             for number in ["2", "3", "null"] {
                 #expect(try await ask(node, "queue", "{\"pop\":true}") == "{\"value\":\(number)}")

@@ -197,12 +197,12 @@ private struct Bench {
             ("{\"set\":{\"to\":\"/a\",\"every_ms\":1000,\"cron\":\"@daily\"}}", "unknown member 'cron'"),
             ("{\"cancel\":false}", "send {"),
         ])
-    func badSchedule(_ body: String, _ mend: String) throws {
+    func badSchedule(_ body: String, _ fix: String) throws {
         var schedule = Bench(actor: .schedule)
         _ = try schedule.turn("{\"set\":{\"to\":\"/a\",\"cron\":\"@daily\"}}")
         let before = try schedule.turn("{\"read\":true}")
         let error = #expect(throws: MeshError.self) { try schedule.turn(body) }
-        #expect(error?.code == .invalidArgument && error?.hint.contains(mend) == true, "\(String(describing: error))")
+        #expect(error?.code == .invalidArgument && error?.hint.contains(fix) == true, "\(String(describing: error))")
         #expect(try schedule.turn("{\"read\":true}") == before)
     }
 }

@@ -11,16 +11,16 @@ import Testing
     ) async throws {
         var configuration = RuntimeConfiguration.patient
         configuration.definitionsInterval = interval
-        try await withFolder { folder in
+        try await withDirectory { directory in
             let mesh = TestMesh()
             var nodes: [TestNode] = []
             for number in 1...count {
                 nodes.append(
                     try await TestNode(
-                        number, in: mesh, folder: folder, begins: number == count, handlers: handlers,
+                        number, in: mesh, directory: directory, begins: number == count, handlers: handlers,
                         configuration: configuration))
             }
-            do { try await body(mesh, nodes, folder) } catch {
+            do { try await body(mesh, nodes, directory) } catch {
                 for node in nodes { await node.stop() }
                 throw error
             }
@@ -63,15 +63,15 @@ import Testing
     }
 
     @Test("a member that joins later gets all, a restarted one keeps them") func joining() async throws {
-        try await self.withMesh(1) { mesh, nodes, folder in
+        try await self.withMesh(1) { mesh, nodes, directory in
             for number in 0..<40 {
                 _ = try await nodes[0].runtime.apply([definition("d\(number)", "/d\(number)/{key}")])
             }
-            var late = try await TestNode(2, in: mesh, folder: folder)
+            var late = try await TestNode(2, in: mesh, directory: directory)
             try await eventually("it knows all") { late.runtime.definitions().count == 40 }
             await late.stop()
             await nodes[0].stop()
-            late = try await TestNode(2, in: mesh, folder: folder)
+            late = try await TestNode(2, in: mesh, directory: directory)
             #expect(late.runtime.definitions().count == 40)
             await late.stop()
         }
@@ -80,19 +80,19 @@ import Testing
     @Test("a member that is cut off can define nothing, and learns what was defined meanwhile") func cutOff()
         async throws
     {
-        try await self.withMesh(1) { mesh, nodes, folder in
+        try await self.withMesh(1) { mesh, nodes, directory in
             // It leads, and knows that it does.
             _ = try await nodes[0].runtime.apply([definition("zero", "/zero/{key}")])
             mesh.cut(nodes[0].id, NodeID(high: 0, low: 2))
             var configuration = RuntimeConfiguration.patient
-            (configuration.listingTimeout, configuration.wishTimeout) = (.milliseconds(20), .milliseconds(100))
+            (configuration.listingTimeout, configuration.adminRequestTimeout) = (.milliseconds(20), .milliseconds(100))
             configuration.definitionsInterval = .milliseconds(20)
-            let other = try await TestNode(2, in: mesh, folder: folder, configuration: configuration)
+            let other = try await TestNode(2, in: mesh, directory: directory, configuration: configuration)
             let refused = await code { _ = try await other.runtime.apply([definition("one", "/right/{key}")]) }
             #expect(refused?.code == .unavailable)
             #expect(other.runtime.definitions().isEmpty)
             _ = try await nodes[0].runtime.apply([definition("one", "/left/{key}")])
-            mesh.mend()
+            mesh.fix()
             other.runtime.advertised(definitionsDigest: nodes[0].runtime.definitionsDigest, by: nodes[0].id)
             try await eventually("it knows") {
                 other.runtime.definitions().map(\.path) == ["/left/{key}", "/zero/{key}"]
@@ -138,7 +138,7 @@ import Testing
             let applying = Task { try await nodes[0].runtime.apply([definition("one", "/one/{key}")]) }
             try await eventually("it is defined") { !nodes[0].runtime.definitions().isEmpty }
             #expect(nodes[1].runtime.definitions().isEmpty)
-            mesh.mend()
+            mesh.fix()
             #expect(try await nodes[0].runtime.call(.init(path: there, body: [1])).body == [1])
             _ = try await applying.value
         }

@@ -22,7 +22,7 @@ private final class Seen: Sendable {
 @Suite struct DeliveryTests {
     @Test("accepted messages wait for their node and are processed in order, however many") func restart() async throws
     {
-        try await withFolder { folder in
+        try await withDirectory { directory in
             let mesh = TestMesh()
             // Most of the mailbox is on disk only.
             var limits = LeadLimits()
@@ -33,14 +33,14 @@ private final class Seen: Sendable {
                 throw .crashed("never finished")
             }
             var node = try await TestNode(
-                1, in: mesh, folder: folder, begins: true, handlers: blocked, limits: limits)
+                1, in: mesh, directory: directory, begins: true, handlers: blocked, limits: limits)
             _ = try await node.runtime.apply([definition("work", "/jobs/{key}", limit: 1000)])
             for number in 0..<300 {
                 _ = try await node.runtime.send(.init(path: work, body: Array("\(number)".utf8)))
             }
             await node.stop(grace: .zero)
             let seen = Seen()
-            node = try await TestNode(1, in: mesh, folder: folder, handlers: seen.handlers, limits: limits)
+            node = try await TestNode(1, in: mesh, directory: directory, handlers: seen.handlers, limits: limits)
             try await eventually("all are processed") { seen.all.count == 300 }
             #expect(seen.all == (0..<300).map { Array("\($0)".utf8) })
             try await eventually("none waits") { node.runtime.load.depth == 0 }
@@ -50,9 +50,9 @@ private final class Seen: Sendable {
 
     @Test("one key and body: one effect, one id, the same reply, also after a restart") func idempotency() async throws
     {
-        try await withFolder { folder in
+        try await withDirectory { directory in
             let mesh = TestMesh()
-            var node = try await TestNode(1, in: mesh, folder: folder, begins: true)
+            var node = try await TestNode(1, in: mesh, directory: directory, begins: true)
             let counter = path("/meshnode/counter/a")
             let message = OutgoingMessage(path: counter, body: Array("{\"add\":5}".utf8), idempotencyKey: "k")
             let first = try await node.runtime.call(message)
@@ -63,7 +63,7 @@ private final class Seen: Sendable {
             }
             #expect(try await node.runtime.send(message).id == first.id)
             await node.stop()
-            node = try await TestNode(1, in: mesh, folder: folder)
+            node = try await TestNode(1, in: mesh, directory: directory)
             let later = try await node.runtime.call(message)
             #expect(later.id == first.id)
             #expect(text(later.body) == "{\"value\":5}")
@@ -123,10 +123,10 @@ private final class Seen: Sendable {
     @Test("a delayed message waits outside of the mailbox, also over a restart, and comes once") func delayed()
         async throws
     {
-        try await withFolder { folder in
+        try await withDirectory { directory in
             let mesh = TestMesh()
             let seen = Seen()
-            var node = try await TestNode(1, in: mesh, folder: folder, begins: true, handlers: seen.handlers)
+            var node = try await TestNode(1, in: mesh, directory: directory, begins: true, handlers: seen.handlers)
             _ = try await node.runtime.apply([definition("work", "/jobs/{key}")])
             var late = OutgoingMessage(path: work, body: [1])
             late.delay = .seconds(3)
@@ -134,7 +134,7 @@ private final class Seen: Sendable {
             _ = try await node.runtime.call(OutgoingMessage(path: work, body: [2]))
             #expect(seen.all == [[2]])
             await node.stop()
-            node = try await TestNode(1, in: mesh, folder: folder, handlers: seen.handlers)
+            node = try await TestNode(1, in: mesh, directory: directory, handlers: seen.handlers)
             try await eventually("its time comes") { seen.all.count > 1 }
             _ = try await node.runtime.call(OutgoingMessage(path: work, body: [3]))
             #expect(seen.all == [[2], [1], [3]])
@@ -145,8 +145,8 @@ private final class Seen: Sendable {
     @Test("who calls, or keeps nothing, cannot delay; a deadline comes after the delay") func delayedBadly()
         async throws
     {
-        try await withFolder { folder in
-            let node = try await TestNode(1, in: TestMesh(), folder: folder, begins: true)
+        try await withDirectory { directory in
+            let node = try await TestNode(1, in: TestMesh(), directory: directory, begins: true)
             var message = OutgoingMessage(path: path("/meshnode/echo/a"), body: [1])
             message.delay = .seconds(2)
             let called = message
@@ -163,8 +163,8 @@ private final class Seen: Sendable {
     }
 
     @Test("a node that has ended takes nothing more, and says so at once") func ended() async throws {
-        try await withFolder { folder in
-            let node = try await TestNode(1, in: TestMesh(), folder: folder, begins: true)
+        try await withDirectory { directory in
+            let node = try await TestNode(1, in: TestMesh(), directory: directory, begins: true)
             await node.stop()
             let error = await code {
                 _ = try await node.runtime.call(.init(path: path("/meshnode/counter/a"), body: []))
@@ -186,7 +186,7 @@ private final class Seen: Sendable {
         ) { node in
             _ = try await node.runtime.apply([definition("work", "/jobs/{key}")])
             _ = try await node.runtime.send(.init(path: work, body: [1]))
-            try await withPatience(from: .milliseconds(20)) { timeout in
+            try await withWaitLimit(from: .milliseconds(20)) { timeout in
                 let error = await code {
                     _ = try await node.runtime.call(.init(path: work, body: [2], timeout: timeout))
                 }
@@ -204,12 +204,12 @@ private final class Seen: Sendable {
     @Test("a node that shuts down finishes the turn in flight, and loses nothing that waits") func shutdown()
         async throws
     {
-        try await withFolder { folder in
+        try await withDirectory { directory in
             let mesh = TestMesh()
             let gate = Gate()
             let seen = Seen()
             let node = try await TestNode(
-                1, in: mesh, folder: folder, begins: true,
+                1, in: mesh, directory: directory, begins: true,
                 handlers: ScriptedHandlers { message, _ in
                     seen.add(message.body)
                     await gate.pass()
@@ -224,7 +224,7 @@ private final class Seen: Sendable {
             gate.open()
             #expect(try await reply.body == [1])
             await stopped
-            let again = try await TestNode(1, in: mesh, folder: folder, handlers: seen.handlers)
+            let again = try await TestNode(1, in: mesh, directory: directory, handlers: seen.handlers)
             try await eventually("the second is processed") { seen.all == [[1], [2]] }
             await again.stop()
         }

@@ -9,13 +9,13 @@ private func withThree(
     handlers: ScriptedHandlers = ScriptedHandlers(), configuration: RuntimeConfiguration = .patient,
     limit: Int = 100, _ body: (TestMesh, [TestNode]) async throws -> Void
 ) async throws {
-    try await withFolder { folder in
+    try await withDirectory { directory in
         let mesh = TestMesh()
         var nodes: [TestNode] = []
         for number in 1...3 as ClosedRange<UInt64> {
             nodes.append(
                 try await TestNode(
-                    number, in: mesh, folder: folder, begins: number == 3, handlers: handlers,
+                    number, in: mesh, directory: directory, begins: number == 3, handlers: handlers,
                     configuration: configuration))
         }
         _ = try await nodes[0].runtime.apply([definition("work", "/jobs/{key}", limit: limit)])
@@ -96,7 +96,7 @@ private func withThree(
             try await eventually("its turn has begun") { runs.withLock { $0 } == 1 }
             mesh.cut(nodes[0].id, nodes[2].id)
             gate.open()
-            mesh.mend()
+            mesh.fix()
             #expect(try await reply.body == [1])
             #expect(runs.withLock { $0 } == 1)
         }
@@ -111,7 +111,7 @@ private func withThree(
             }
         ) { mesh, nodes in
             for index in [0, 2] {
-                try await withPatience(from: .milliseconds(300)) { timeout in
+                try await withWaitLimit(from: .milliseconds(300)) { timeout in
                     let error = await code {
                         _ = try await nodes[index].runtime.call(
                             .init(path: path("/jobs/a"), body: [], timeout: timeout))
@@ -126,9 +126,9 @@ private func withThree(
     }
 
     @Test("a listing names the members that do not answer") func missing() async throws {
-        try await withPatience(from: .milliseconds(100)) { patience in
+        try await withWaitLimit(from: .milliseconds(100)) { waitLimit in
             var configuration = RuntimeConfiguration.patient
-            configuration.listingTimeout = patience
+            configuration.listingTimeout = waitLimit
             var missing: [String] = []
             try await withThree(configuration: configuration) { mesh, nodes in
                 _ = try await nodes[0].runtime.send(.init(path: path("/meshnode/counter/x"), body: []))

@@ -128,10 +128,10 @@ private func jobs(attempts: Int = 5) throws -> ActorDefinition {
 
     @Test("while a handler cannot start, its messages wait and the listing says failed") func cannotStart() async throws
     {
-        let mended = Mutex(false)
+        let fixed = Mutex(false)
         try await withNode(
             handlers: ScriptedHandlers(start: { _ throws(HandlerStartError) in
-                guard mended.withLock({ $0 }) else {
+                guard fixed.withLock({ $0 }) else {
                     throw HandlerStartError("no such command: nothing", hint: "install it")
                 }
             }), configuration: impatient
@@ -145,7 +145,7 @@ private func jobs(attempts: Int = 5) throws -> ActorDefinition {
             let view = try await node.runtime.actors(prefix: "/jobs/")
             #expect(view.actors.map(\.state) == ["failed"])
             #expect(view.actors.map(\.depth) == [1])
-            mended.withLock { $0 = true }
+            fixed.withLock { $0 = true }
             try await eventually("the message is processed") { node.runtime.load.depth == 0 }
             #expect(try await node.runtime.actors(prefix: "/jobs/").actors.map(\.state) == ["active"])
         }

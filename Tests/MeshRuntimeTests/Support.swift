@@ -78,7 +78,7 @@ final class TestMesh: Sendable {
         for (handler, peer) in ends { handler.disconnected(peer) }
     }
 
-    func mend() { self.state.withLock { $0.cut = [] } }
+    func fix() { self.state.withLock { $0.cut = [] } }
 
     func send(_ frames: [PeerFrame], from: NodeID, to: NodeID) -> PeerSend {
         let handler = self.state.withLock { state -> (any PeerHandler)?? in
@@ -154,11 +154,11 @@ struct ScriptedHandlers: ActorHandlers {
     }
 }
 
-func withFolder(_ body: (String) async throws -> Void) async throws {
-    let folder = FileManager.default.temporaryDirectory.path + "/meshnode-test-\(UUID().uuidString)"
-    try FileManager.default.createDirectory(atPath: folder, withIntermediateDirectories: true)
-    defer { try? FileManager.default.removeItem(atPath: folder) }
-    try await body(folder)
+func withDirectory(_ body: (String) async throws -> Void) async throws {
+    let directory = FileManager.default.temporaryDirectory.path + "/meshnode-test-\(UUID().uuidString)"
+    try FileManager.default.createDirectory(atPath: directory, withIntermediateDirectories: true)
+    defer { try? FileManager.default.removeItem(atPath: directory) }
+    try await body(directory)
 }
 
 /// Waits until something holds, up to a deadline that only what never happens meets.
@@ -177,13 +177,13 @@ func eventually(
 
 /// For tests in which something must be done before a time is over, which on a busy machine takes longer: tried with ever
 /// more of it, until it was enough.
-func withPatience(
+func withWaitLimit(
     from first: Duration, sourceLocation: SourceLocation = #_sourceLocation, _ body: (Duration) async throws -> Bool
 ) async throws {
-    var patience = first
-    while patience < .seconds(60) {
-        if try await body(patience) { return }
-        patience *= 5
+    var waitLimit = first
+    while waitLimit < .seconds(60) {
+        if try await body(waitLimit) { return }
+        waitLimit *= 5
     }
     Issue.record("no patience was enough", sourceLocation: sourceLocation)
 }
@@ -194,7 +194,7 @@ extension RuntimeConfiguration {
         var patient = Self()
         patient.timeout = .seconds(120)
         patient.listingTimeout = .seconds(120)
-        patient.wishTimeout = .seconds(120)
+        patient.adminRequestTimeout = .seconds(120)
         return patient
     }
 }

@@ -7,7 +7,7 @@ import MeshStorage
 import Synchronization
 import Testing
 
-/// A runtime on a folder of its own, with production shards on threads, RocksDB, and streams in memory; started again it finds
+/// A runtime on a directory of its own, with production shards on threads, RocksDB, and streams in memory; started again it finds
 /// what it left there.
 final class TestNode: Sendable {
     static let partitions = 8
@@ -23,15 +23,15 @@ final class TestNode: Sendable {
 
     /// - Parameter begins: the groups of the mesh begin on this node, if they have not yet.
     init(
-        _ number: UInt64, in mesh: TestMesh, folder: String, begins: Bool = false, founders: Int? = nil,
+        _ number: UInt64, in mesh: TestMesh, directory: String, begins: Bool = false, founders: Int? = nil,
         handlers: ScriptedHandlers = ScriptedHandlers(), configuration: RuntimeConfiguration = .patient,
         limits: LeadLimits = LeadLimits(), installing added: MeshExtension = MeshExtension()
     ) async throws {
         let id = NodeID(high: 0, low: number)
         self.id = id
         self.hub = mesh
-        try FileManager.default.createDirectory(atPath: folder, withIntermediateDirectories: true)
-        self.storage = try RocksStorage(directory: folder + "/\(number)", node: self.id)
+        try FileManager.default.createDirectory(atPath: directory, withIntermediateDirectories: true)
+        self.storage = try RocksStorage(directory: directory + "/\(number)", node: self.id)
         self.executors = (0...2).map { _ in ThreadExecutor() }
         let boot = mesh.nextBoot(of: id)
         var partitions = PartitionNode.Configuration(
@@ -96,9 +96,9 @@ func withNode(
     handlers: ScriptedHandlers = ScriptedHandlers(), configuration: RuntimeConfiguration = .patient,
     limits: LeadLimits = LeadLimits(), _ body: (TestNode) async throws -> Void
 ) async throws {
-    try await withFolder { folder in
+    try await withDirectory { directory in
         let node = try await TestNode(
-            1, in: TestMesh(), folder: folder, begins: true, handlers: handlers, configuration: configuration,
+            1, in: TestMesh(), directory: directory, begins: true, handlers: handlers, configuration: configuration,
             limits: limits)
         do { try await body(node) } catch {
             await node.stop()
@@ -110,14 +110,14 @@ func withNode(
 
 /// Three nodes, once every partition has a voter on each.
 func withThreeNodes(_ body: ([TestNode], TestMesh, String) async throws -> Void) async throws {
-    try await withFolder { folder in
+    try await withDirectory { directory in
         let mesh = TestMesh()
         var nodes: [TestNode] = []
         for number in 1...3 as ClosedRange<UInt64> {
-            nodes.append(try await TestNode(number, in: mesh, folder: folder, begins: number == 1))
+            nodes.append(try await TestNode(number, in: mesh, directory: directory, begins: number == 1))
         }
         try await haveThreeVoters(nodes)
-        try await body(nodes, mesh, folder)
+        try await body(nodes, mesh, directory)
     }
 }
 

@@ -6,9 +6,9 @@ import Testing
 private let group = GroupID(3)
 
 @Suite struct DataInspectionTests {
-    /// A database with one group of 30 entries, ten of them dropped, and a table; `folder/db` is as a killed process leaves it.
-    private func make(_ folder: String) async throws {
-        let storage = try RocksStorage(directory: folder + "/live", node: thisNode)
+    /// A database with one group of 30 entries, ten of them dropped, and a table; `directory/db` is as a killed process leaves it.
+    private func make(_ directory: String) async throws {
+        let storage = try RocksStorage(directory: directory + "/live", node: thisNode)
         _ = try await storage.recover()
         await storage.perform(group, .create(.fresh(group)))
         func entries(_ range: ClosedRange<Int>) -> [LogEntry] {
@@ -21,25 +21,25 @@ private let group = GroupID(3)
         var batch = StorageBatch()
         batch.put([1], [2, 3])
         await storage.commit(batch)
-        try FileManager.default.copyItem(atPath: folder + "/live", toPath: folder + "/db")
+        try FileManager.default.copyItem(atPath: directory + "/live", toPath: directory + "/db")
         storage.close()
-        try FileManager.default.moveItem(atPath: folder + "/live.watermark", toPath: folder + "/db.watermark")
+        try FileManager.default.moveItem(atPath: directory + "/live.watermark", toPath: directory + "/db.watermark")
     }
 
     /// Every file with its bytes.
-    private func contents(_ folder: String) throws -> [String: Data] {
+    private func contents(_ directory: String) throws -> [String: Data] {
         var contents: [String: Data] = [:]
-        for name in try FileManager.default.contentsOfDirectory(atPath: folder) {
-            contents[name] = try Data(contentsOf: URL(fileURLWithPath: folder + "/" + name))
+        for name in try FileManager.default.contentsOfDirectory(atPath: directory) {
+            contents[name] = try Data(contentsOf: URL(fileURLWithPath: directory + "/" + name))
         }
         return contents
     }
 
     @Test("a sound database is found sound, counted, and left as it was") func sound() async throws {
-        try await withFolder { folder in
-            try await self.make(folder)
-            let before = try self.contents(folder + "/db").filter { !$0.key.hasPrefix("LOG") }
-            let report = try DataInspection(directory: folder + "/db").verify()
+        try await withDirectory { directory in
+            try await self.make(directory)
+            let before = try self.contents(directory + "/db").filter { !$0.key.hasPrefix("LOG") }
+            let report = try DataInspection(directory: directory + "/db").verify()
             #expect(report.findings.isEmpty)
             #expect(report.node == thisNode.description)
             #expect(report.promised.map { 0 < $0 && $0 <= report.commits } == true)
@@ -51,15 +51,15 @@ private let group = GroupID(3)
             #expect(found.stateEntries == 2 && found.stateBytes == 5)
             let replica = try #require(found.replica)
             #expect([replica.base, replica.applied, replica.last, replica.term] == [10, 20, 30, 1])
-            let after = try self.contents(folder + "/db").filter { !$0.key.hasPrefix("LOG") }
+            let after = try self.contents(directory + "/db").filter { !$0.key.hasPrefix("LOG") }
             #expect(after == before)
         }
     }
 
     @Test("entries are listed with their chain, from where and as many as asked for") func entries() async throws {
-        try await withFolder { folder in
-            try await self.make(folder)
-            let inspection = try DataInspection(directory: folder + "/db")
+        try await withDirectory { directory in
+            try await self.make(directory)
+            let inspection = try DataInspection(directory: directory + "/db")
             let some = try inspection.entries(of: group, from: 15, limit: 2, withPayload: true)
             #expect(some.map(\.index) == [15, 16])
             #expect(some.first?.payload == Array("payload 15 ".utf8).map { String($0, radix: 16) }.joined())
@@ -72,32 +72,33 @@ private let group = GroupID(3)
     }
 
     @Test("an entry that is not what was written is damage of its group") func damaged() async throws {
-        try await withFolder { folder in
-            try await self.make(folder)
-            try JournalFile.forge(Array("payload 27 ".utf8), by: Array("payload 72 ".utf8), in: folder + "/db")
-            let report = try DataInspection(directory: folder + "/db").verify()
+        try await withDirectory { directory in
+            try await self.make(directory)
+            try JournalFile.forge(Array("payload 27 ".utf8), by: Array("payload 72 ".utf8), in: directory + "/db")
+            let report = try DataInspection(directory: directory + "/db").verify()
             #expect(report.findings.map(\.severity) == [.damage])
             #expect(report.findings.first?.place == "group 3")
             #expect(report.findings.first?.text.contains("entry 27") == true)
             #expect(report.groups.first?.status == .damaged)
             let error = #expect(throws: StorageError.self) {
-                try DataInspection(directory: folder + "/db").entries(of: group, from: 0, limit: 99, withPayload: false)
+                try DataInspection(directory: directory + "/db").entries(
+                    of: group, from: 0, limit: 99, withPayload: false)
             }
             #expect(error?.code == .corrupt)
         }
     }
 
     @Test("a torn tail is nothing to speak of, what it had promised a loss") func torn() async throws {
-        try await withFolder { folder in
-            try await self.make(folder)
+        try await withDirectory { directory in
+            try await self.make(directory)
             // The table's batch was last, and no watermark is about tables.
-            var journal = try JournalFile.newest(in: folder + "/db")
+            var journal = try JournalFile.newest(in: directory + "/db")
             try journal.damage()
-            #expect(try DataInspection(directory: folder + "/db").verify().findings.isEmpty)
+            #expect(try DataInspection(directory: directory + "/db").verify().findings.isEmpty)
             journal.bytes.removeLast(
                 journal.bytes.count - journal.records[journal.records.count - 2].changes.upperBound + 1)
             try journal.save()
-            let lost = try DataInspection(directory: folder + "/db").verify()
+            let lost = try DataInspection(directory: directory + "/db").verify()
             #expect(lost.count(.loss) + lost.count(.damage) > 0)
             #expect(lost.promised.map { $0 > lost.commits } == true)
         }
@@ -106,11 +107,11 @@ private let group = GroupID(3)
     @Test("a folder without a database, and one without its list of files, are refused") func refused()
         async throws
     {
-        try await withFolder { folder in
-            #expect(throws: StorageError.self) { try DataInspection(directory: folder + "/nothing") }
-            try await self.make(folder)
-            try FileManager.default.removeItem(atPath: folder + "/db/CURRENT")
-            let error = #expect(throws: StorageError.self) { try DataInspection(directory: folder + "/db") }
+        try await withDirectory { directory in
+            #expect(throws: StorageError.self) { try DataInspection(directory: directory + "/nothing") }
+            try await self.make(directory)
+            try FileManager.default.removeItem(atPath: directory + "/db/CURRENT")
+            let error = #expect(throws: StorageError.self) { try DataInspection(directory: directory + "/db") }
             #expect(error?.code == .corrupt)
         }
     }

@@ -10,11 +10,11 @@ import Testing
         "cut anywhere, the journal gives every group as it was after one of its jobs; who lost a promise says so",
         arguments: 1...3 as ClosedRange<UInt64>)
     func cutAnywhere(seed: UInt64) async throws {
-        try await withFolder { folder in
+        try await withDirectory { directory in
             var history = GroupHistory(seed: seed)
             var steps: [GroupHistory.Step] = []
             do {
-                let storage = try RocksStorage(directory: folder + "/db", node: thisNode)
+                let storage = try RocksStorage(directory: directory + "/db", node: thisNode)
                 _ = try await storage.recover()
                 while steps.count < 200 {
                     var next: [GroupHistory.Step] = []
@@ -22,24 +22,26 @@ import Testing
                     await storage.perform(next.map(\.job))
                     steps += next
                 }
-                try copyAsKilled(folder + "/db", to: folder + "/whole")
+                try copyAsKilled(directory + "/db", to: directory + "/whole")
                 storage.close()
             }
             // By closing, the watermark has seen everything.
-            try? FileManager.default.removeItem(atPath: folder + "/whole.watermark")
-            try FileManager.default.copyItem(atPath: folder + "/db.watermark", toPath: folder + "/whole.watermark")
+            try? FileManager.default.removeItem(atPath: directory + "/whole.watermark")
+            try FileManager.default.copyItem(
+                atPath: directory + "/db.watermark", toPath: directory + "/whole.watermark")
             var random = RandomSource(seed: seed)
             for round in 0..<6 {
-                try copyAsKilled(folder + "/whole", to: folder + "/cut")
+                try copyAsKilled(directory + "/whole", to: directory + "/cut")
                 var cut: UInt64 = 0
                 if round > 0 {
-                    var journal = try JournalFile.newest(in: folder + "/cut")
+                    var journal = try JournalFile.newest(in: directory + "/cut")
                     let end = try #require(journal.records.last).changes.upperBound
                     cut = 1 + random.next(upperBound: UInt64(end - 1))
                     journal.bytes.removeLast(journal.bytes.count - end + Int(cut))
                     try journal.save()
                 }
-                try await self.check(folder + "/cut", against: steps, isCut: cut > 0, "seed \(seed), \(cut) bytes cut")
+                try await self.check(
+                    directory + "/cut", against: steps, isCut: cut > 0, "seed \(seed), \(cut) bytes cut")
             }
         }
     }
@@ -83,10 +85,10 @@ import Testing
     @Test(
         "entries can be read wherever they are, in a table or in the journal", arguments: 1...3 as ClosedRange<UInt64>)
     func reading(seed: UInt64) async throws {
-        try await withFolder { folder in
+        try await withDirectory { directory in
             var history = GroupHistory(seed: seed)
             let storage = try RocksStorage(
-                directory: folder + "/db", node: thisNode, repeatedBytesMax: repeatedBytes)
+                directory: directory + "/db", node: thisNode, repeatedBytesMax: repeatedBytes)
             _ = try await storage.recover()
             for number in 0..<600 as Range<Int> {
                 await storage.perform(history.next().map(\.job))
@@ -109,7 +111,7 @@ import Testing
         "killed at any moment, life after life, every group is as it was after a job no older than the last answered",
         arguments: 1...2 as ClosedRange<UInt64>)
     func killed(seed: UInt64) async throws {
-        try await withFolder { folder in
+        try await withDirectory { directory in
             var history = GroupHistory(seed: seed)
             var steps: [GroupHistory.Step] = []
             while steps.count < historyLength { steps += history.next() }
@@ -117,12 +119,13 @@ import Testing
             var flushed = 0
             for life in 0..<3 as Range<Int> {
                 await #expect(processExitsWith: .signal(SIGKILL)) {
-                    [folder = folder as String, seed = seed as UInt64, begin = begin as Int, life = life as Int] in
-                    await runUntilKilled(folder, seed: seed, from: begin, life: life)
+                    [directory = directory as String, seed = seed as UInt64, begin = begin as Int, life = life as Int]
+                    in
+                    await runUntilKilled(directory, seed: seed, from: begin, life: life)
                 }
-                let answered = try self.answered(folder)
+                let answered = try self.answered(directory)
                 let storage = try RocksStorage(
-                    directory: folder + "/db", node: thisNode, repeatedBytesMax: repeatedBytes)
+                    directory: directory + "/db", node: thisNode, repeatedBytesMax: repeatedBytes)
                 let found = try await storage.recover()
                 // There is one journal, so what is there is a prefix of all jobs of all groups.
                 let reached = try await self.reached(storage, found, steps)
@@ -175,18 +178,19 @@ import Testing
         return last
     }
 
-    private func answered(_ folder: String) throws -> Int {
-        let text = try String(contentsOfFile: folder + "/answered", encoding: .utf8)
+    private func answered(_ directory: String) throws -> Int {
+        let text = try String(contentsOfFile: directory + "/answered", encoding: .utf8)
         return text.split(separator: "\n").compactMap { Int($0) }.max() ?? -1
     }
 }
 
 /// In a process of its own: goes on with a history, writes down what was answered, and is killed in the middle.
-private func runUntilKilled(_ folder: String, seed: UInt64, from begin: Int, life: Int) async {
+private func runUntilKilled(_ directory: String, seed: UInt64, from begin: Int, life: Int) async {
     var history = GroupHistory(seed: seed)
     var steps: [GroupHistory.Step] = []
     while steps.count < historyLength { steps += history.next() }
-    guard let storage = try? RocksStorage(directory: folder + "/db", node: thisNode, repeatedBytesMax: repeatedBytes),
+    guard
+        let storage = try? RocksStorage(directory: directory + "/db", node: thisNode, repeatedBytesMax: repeatedBytes),
         let found = try? await storage.recover()
     else { exit(4) }
     for case .replica(let replica) in found {
@@ -202,7 +206,7 @@ private func runUntilKilled(_ folder: String, seed: UInt64, from begin: Int, lif
         if steps[next - 1].isPromise { break }
     }
     let death = Death(after: 1 + Int(random.next(upperBound: 90 as UInt64)))
-    let file = unsafe open(folder + "/answered", O_WRONLY | O_CREAT | O_APPEND, 0o600)
+    let file = unsafe open(directory + "/answered", O_WRONLY | O_CREAT | O_APPEND, 0o600)
     while next < steps.count {
         // Two calls at a time, so that the death finds batches that wait.
         for isLast in [false, true] {

@@ -9,8 +9,8 @@ private let replicas = ReplicaHistory.Version(
 
 @Suite struct GroupSnapshotTests {
     /// A leader's disk with a state of `count` values, the last of which is larger than most chunks.
-    private func leader(_ folder: String, values count: UInt8 = 50) async throws -> RocksStorage {
-        let storage = try RocksStorage(directory: folder + "/leader", node: thisNode)
+    private func leader(_ directory: String, values count: UInt8 = 50) async throws -> RocksStorage {
+        let storage = try RocksStorage(directory: directory + "/leader", node: thisNode)
         _ = try await storage.recover()
         await storage.perform(group, .create(.fresh(group)))
         await storage.perform(group, write(1, (1...9).map { entry(LogIndex($0), [UInt8($0)]) }))
@@ -26,8 +26,8 @@ private let replicas = ReplicaHistory.Version(
     /// The state of the follower.
     private static let before = [StorageEntry(key: [250], value: [1])]
 
-    private func follower(_ folder: String) async throws -> RocksStorage {
-        let storage = try RocksStorage(directory: folder + "/follower", node: thisNode)
+    private func follower(_ directory: String) async throws -> RocksStorage {
+        let storage = try RocksStorage(directory: directory + "/follower", node: thisNode)
         _ = try await storage.recover()
         await storage.perform(group, .create(.fresh(group)))
         await storage.perform(group, write(1, [entry(1, [99])]), apply(1, [.put(key: [250], value: [1])]))
@@ -69,8 +69,8 @@ private let replicas = ReplicaHistory.Version(
     @Test(
         "carries the state as of its opening to another disk, in chunks of any size", arguments: [1, 7, 256, 1 << 20])
     func carry(bytesMax: Int) async throws {
-        try await withFolder { folder in
-            let leader = try await self.leader(folder)
+        try await withDirectory { directory in
+            let leader = try await self.leader(directory)
             let before = await leader.state(group)
             let position = try #require(await self.open(leader))
             #expect(position == LogPosition(index: 8, term: 1))
@@ -78,7 +78,7 @@ private let replicas = ReplicaHistory.Version(
             await leader.perform(group, apply(9, [.deletePrefix([1]), .put(key: [0, 0], value: [7])]))
             let chunks = await self.chunks(of: leader, position, bytesMax: bytesMax)
             #expect(!chunks.isEmpty)
-            let follower = try await self.follower(folder)
+            let follower = try await self.follower(directory)
             guard case .snapshot(.installed(position))? = await self.install(chunks, at: position, on: follower) else {
                 return #expect(Bool(false), "not installed")
             }
@@ -86,7 +86,7 @@ private let replicas = ReplicaHistory.Version(
             // The log goes on after it, with the chain that the leader's has.
             await follower.perform(group, write(2, [entry(9, [9])]), apply(9))
             follower.close()
-            let again = try RocksStorage(directory: folder + "/follower", node: thisNode)
+            let again = try RocksStorage(directory: directory + "/follower", node: thisNode)
             let found = try #require(try await again.recover().first?.replica)
             #expect(found.log.base == position)
             #expect(found.log.last.index == 9)
@@ -97,8 +97,8 @@ private let replicas = ReplicaHistory.Version(
     }
 
     @Test("gives every part of itself again, the same") func resume() async throws {
-        try await withFolder { folder in
-            let leader = try await self.leader(folder)
+        try await withDirectory { directory in
+            let leader = try await self.leader(directory)
             let position = try #require(await self.open(leader))
             let whole = await self.chunks(of: leader, position, bytesMax: 1 << 20).flatMap(\.bytes)
             var random = RandomSource(seed: 3)
@@ -116,8 +116,8 @@ private let replicas = ReplicaHistory.Version(
     }
 
     @Test("that is closed, or was never opened, fails to be read") func closed() async throws {
-        try await withFolder { folder in
-            let leader = try await self.leader(folder)
+        try await withDirectory { directory in
+            let leader = try await self.leader(directory)
             let position = try #require(await self.open(leader))
             await leader.perform(group, .snapshot(.close(to: receiver)))
             let effect = SnapshotEffect.readChunk(to: receiver, position, offset: 0, bytesMax: 100)
@@ -129,11 +129,11 @@ private let replicas = ReplicaHistory.Version(
 
     @Test("with a byte changed, missing or too many is refused, and another can follow it") func refused() async throws
     {
-        try await withFolder { folder in
-            let leader = try await self.leader(folder)
+        try await withDirectory { directory in
+            let leader = try await self.leader(directory)
             let position = try #require(await self.open(leader))
             let good = await self.chunks(of: leader, position, bytesMax: 4_096)
-            let follower = try await self.follower(folder)
+            let follower = try await self.follower(directory)
             var random = RandomSource(seed: 4)
             for round in 0..<40 {
                 var bad = good
@@ -164,11 +164,11 @@ private let replicas = ReplicaHistory.Version(
     }
 
     @Test("is received beside log and state, which go on until it takes their place") func beside() async throws {
-        try await withFolder { folder in
-            let leader = try await self.leader(folder)
+        try await withDirectory { directory in
+            let leader = try await self.leader(directory)
             let position = try #require(await self.open(leader))
             let chunks = await self.chunks(of: leader, position, bytesMax: 256)
-            let follower = try await self.follower(folder)
+            let follower = try await self.follower(directory)
             await follower.perform(
                 [GroupJob(group, .snapshot(.begin(position)))] + self.jobs(chunks.prefix(9), at: position))
             #expect(await follower.state(group) == Self.before)
@@ -188,11 +188,11 @@ private let replicas = ReplicaHistory.Version(
     }
 
     @Test("that is discarded leaves nothing, and cannot be finished") func discarded() async throws {
-        try await withFolder { folder in
-            let leader = try await self.leader(folder)
+        try await withDirectory { directory in
+            let leader = try await self.leader(directory)
             let position = try #require(await self.open(leader))
             let chunks = await self.chunks(of: leader, position, bytesMax: 256)
-            let follower = try await self.follower(folder)
+            let follower = try await self.follower(directory)
             let begin = GroupJob(group, .snapshot(.begin(position)))
             await follower.perform([begin] + self.jobs(chunks, at: position) + [GroupJob(group, .snapshot(.discard))])
             let finish = SnapshotEffect.finish(position, replicas)
@@ -201,7 +201,7 @@ private let replicas = ReplicaHistory.Version(
             }
             #expect(await follower.state(group) == Self.before)
             follower.close()
-            let report = try DataInspection(directory: folder + "/follower").verify()
+            let report = try DataInspection(directory: directory + "/follower").verify()
             #expect(report.tables.first { $0.name == "groupState" }?.entries == 2)
             #expect(report.findings.isEmpty)
         }
@@ -210,13 +210,13 @@ private let replicas = ReplicaHistory.Version(
     @Test("that is cut off leaves a replica as it was, and what had come goes with the next start") func cutOff()
         async throws
     {
-        try await withFolder { folder in
-            let leader = try await self.leader(folder)
+        try await withDirectory { directory in
+            let leader = try await self.leader(directory)
             let position = try #require(await self.open(leader))
             let chunks = await self.chunks(of: leader, position, bytesMax: 256)
-            let path = folder + "/follower"
+            let path = directory + "/follower"
             do {
-                let follower = try await self.follower(folder)
+                let follower = try await self.follower(directory)
                 let vote = HardState(term: 6, vote: receiver)
                 await follower.perform(group, write(2, state: vote))
                 let begin = GroupJob(group, .snapshot(.begin(position)))
@@ -249,8 +249,8 @@ private let replicas = ReplicaHistory.Version(
     }
 
     @Test("is seen whole or not at all by whoever reads while it takes its place") func atOnce() async throws {
-        try await withFolder { folder in
-            let storage = try RocksStorage(directory: folder + "/db", node: thisNode)
+        try await withDirectory { directory in
+            let storage = try RocksStorage(directory: directory + "/db", node: thisNode)
             _ = try await storage.recover()
             await storage.perform(group, .create(.fresh(group)))
             let keys = (0..<200 as Range<UInt8>).map { [$0] }

@@ -9,8 +9,8 @@ private let neighbour = GroupID(8)
 @Suite struct GroupStorageTests {
     @Test("a replica comes back as it was: identity, hard state, log, configurations, applied state")
     func comesBack() async throws {
-        try await withFolder { folder in
-            let path = folder + "/db"
+        try await withDirectory { directory in
+            let path = directory + "/db"
             let added = ReplicaSet(
                 voters: [ReplicaID(node: thisNode, addedAt: 0)], learners: [ReplicaID(node: otherNode, addedAt: 2)])
             var hard = HardState(term: 3, vote: ReplicaID(node: otherNode, addedAt: 9))
@@ -50,8 +50,8 @@ private let neighbour = GroupID(8)
     @Test("jobs of one group take effect in order, of several in one batch, and each is answered") func batch()
         async throws
     {
-        try await withFolder { folder in
-            let storage = try RocksStorage(directory: folder + "/db", node: thisNode)
+        try await withDirectory { directory in
+            let storage = try RocksStorage(directory: directory + "/db", node: thisNode)
             _ = try await storage.recover()
             let groups = (1...20).map { GroupID($0) }
             var jobs = groups.map { GroupJob($0, .create(.fresh($0))) }
@@ -74,8 +74,8 @@ private let neighbour = GroupID(8)
     }
 
     @Test("a truncation takes the entries and the configurations that came with them") func truncation() async throws {
-        try await withFolder { folder in
-            let path = folder + "/db"
+        try await withDirectory { directory in
+            let path = directory + "/db"
             let id = ReplicaID(node: thisNode, addedAt: 0)
             let second = ReplicaSet(voters: [id], learners: [ReplicaID(node: otherNode, addedAt: 3)])
             do {
@@ -104,8 +104,8 @@ private let neighbour = GroupID(8)
 
     @Test("a dropped log begins after what was dropped, with the replicas in force there") func dropping() async throws
     {
-        try await withFolder { folder in
-            let path = folder + "/db"
+        try await withDirectory { directory in
+            let path = directory + "/db"
             let set = ReplicaSet(voters: [ReplicaID(node: thisNode, addedAt: 0)], learners: [])
             do {
                 let storage = try RocksStorage(directory: path, node: thisNode)
@@ -139,8 +139,8 @@ private let neighbour = GroupID(8)
     @Test("state changes take effect in their order, prefixes included, and stay within the group") func state()
         async throws
     {
-        try await withFolder { folder in
-            let storage = try RocksStorage(directory: folder + "/db", node: thisNode)
+        try await withDirectory { directory in
+            let storage = try RocksStorage(directory: directory + "/db", node: thisNode)
             _ = try await storage.recover()
             for group in [group, neighbour, GroupID(6)] {
                 await storage.perform(group, .create(.fresh(group)))
@@ -174,8 +174,8 @@ private let neighbour = GroupID(8)
     @Test("a removed replica leaves only its tombstone, its neighbours stay, and another can follow it") func removal()
         async throws
     {
-        try await withFolder { folder in
-            let path = folder + "/db"
+        try await withDirectory { directory in
+            let path = directory + "/db"
             do {
                 let storage = try RocksStorage(directory: path, node: thisNode)
                 _ = try await storage.recover()
@@ -212,9 +212,9 @@ private let neighbour = GroupID(8)
 
     @Test("a kill leaves every log whole, and states as they were when memory was last written to files")
     func killed() async throws {
-        try await withFolder { folder in
-            await #expect(processExitsWith: .signal(SIGKILL)) { [folder = folder as String] in
-                let storage = try RocksStorage(directory: folder + "/db", node: thisNode)
+        try await withDirectory { directory in
+            await #expect(processExitsWith: .signal(SIGKILL)) { [directory = directory as String] in
+                let storage = try RocksStorage(directory: directory + "/db", node: thisNode)
                 _ = try await storage.recover()
                 await storage.perform(group, .create(.fresh(group)))
                 for index in 1...100 as ClosedRange<LogIndex> {
@@ -227,7 +227,7 @@ private let neighbour = GroupID(8)
                 await storage.perform(group, .dropLog(through: 90), write(101, []))
                 kill(getpid(), SIGKILL)
             }
-            let survivor = try RocksStorage(directory: folder + "/db", node: thisNode)
+            let survivor = try RocksStorage(directory: directory + "/db", node: thisNode)
             let found = try #require(try await survivor.recover().first?.replica)
             #expect(found.log.base.index == 70 && found.log.last.index == 100)
             #expect(found.applied == 70)
@@ -239,8 +239,8 @@ private let neighbour = GroupID(8)
     @Test("what a removed replica had written to files says nothing of the one after it") func removedState()
         async throws
     {
-        try await withFolder { folder in
-            let storage = try RocksStorage(directory: folder + "/db", node: thisNode)
+        try await withDirectory { directory in
+            let storage = try RocksStorage(directory: directory + "/db", node: thisNode)
             _ = try await storage.recover()
             await storage.perform(group, .create(.fresh(group)))
             await storage.perform(group, write(1, (1...9).map { entry($0) }), apply(9, [.put(key: [1], value: [1])]))
@@ -249,7 +249,7 @@ private let neighbour = GroupID(8)
             await storage.perform(group, .create(.fresh(group, addedAt: 3)))
             await storage.perform(group, write(1, (1...9).map { entry($0) }), apply(9), .dropLog(through: 9))
             storage.close()
-            let again = try RocksStorage(directory: folder + "/db", node: thisNode)
+            let again = try RocksStorage(directory: directory + "/db", node: thisNode)
             let found = try #require(try await again.recover().first?.replica)
             #expect(found.id.addedAt == 3 && found.applied == 9)
             #expect(found.log.base == .zero && found.log.last.index == 9)
@@ -258,16 +258,16 @@ private let neighbour = GroupID(8)
     }
 
     @Test("a copy for backups holds what was there when it was made") func checkpoint() async throws {
-        try await withFolder { folder in
-            let storage = try RocksStorage(directory: folder + "/db", node: thisNode)
+        try await withDirectory { directory in
+            let storage = try RocksStorage(directory: directory + "/db", node: thisNode)
             _ = try await storage.recover()
             await storage.perform(group, .create(.fresh(group)))
             await storage.perform(group, write(1, [entry(1), entry(2)]), apply(1, [.put(key: [1], value: [1])]))
             try await withCheckedThrowingContinuation { continuation in
-                storage.checkpoint(to: folder + "/backup") { continuation.resume(with: $0) }
+                storage.checkpoint(to: directory + "/backup") { continuation.resume(with: $0) }
             }
             await storage.perform(group, write(2, [entry(3)]), apply(3, [.put(key: [1], value: [3])]))
-            let backup = try RocksStorage(directory: folder + "/backup", node: thisNode)
+            let backup = try RocksStorage(directory: directory + "/backup", node: thisNode)
             let found = try #require(try await backup.recover().first?.replica)
             #expect(found.log.last.index == 2)
             #expect(found.applied == 1)

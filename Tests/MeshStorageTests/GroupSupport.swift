@@ -185,12 +185,12 @@ extension RocksStorage {
     }
 }
 
-/// The folder as a killed process leaves it: nothing flushed, nothing closed.
-func copyAsKilled(_ folder: String, to copy: String) throws {
+/// The directory as a killed process leaves it: nothing flushed, nothing closed.
+func copyAsKilled(_ directory: String, to copy: String) throws {
     try? FileManager.default.removeItem(atPath: copy)
     try? FileManager.default.removeItem(atPath: copy + ".watermark")
-    try FileManager.default.copyItem(atPath: folder, toPath: copy)
-    if FileManager.default.fileExists(atPath: folder + ".watermark") {
-        try FileManager.default.copyItem(atPath: folder + ".watermark", toPath: copy + ".watermark")
+    try FileManager.default.copyItem(atPath: directory, toPath: copy)
+    if FileManager.default.fileExists(atPath: directory + ".watermark") {
+        try FileManager.default.copyItem(atPath: directory + ".watermark", toPath: copy + ".watermark")
     }
 }

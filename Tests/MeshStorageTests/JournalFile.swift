@@ -36,14 +36,14 @@ struct JournalFile {
         }
     }
 
-    static func all(in folder: String) throws -> [JournalFile] {
-        try FileManager.default.contentsOfDirectory(atPath: folder).filter { $0.hasPrefix("journal-") }
-            .map { try JournalFile(folder + "/" + $0) }.sorted { $0.first < $1.first }
+    static func all(in directory: String) throws -> [JournalFile] {
+        try FileManager.default.contentsOfDirectory(atPath: directory).filter { $0.hasPrefix("journal-") }
+            .map { try JournalFile(directory + "/" + $0) }.sorted { $0.first < $1.first }
     }
 
     /// The one that was written last.
-    static func newest(in folder: String) throws -> JournalFile {
-        guard let last = try self.all(in: folder).last(where: { !$0.records.isEmpty }) else { throw NotFound() }
+    static func newest(in directory: String) throws -> JournalFile {
+        guard let last = try self.all(in: directory).last(where: { !$0.records.isEmpty }) else { throw NotFound() }
         return last
     }
 
@@ -64,9 +64,9 @@ struct JournalFile {
 
     /// Replaces every occurrence of `old` by `new`, of the same length, and puts the hashes right again: bytes that came from
     /// the wrong place, or changed in memory, look like this.
-    static func forge(_ old: [UInt8], by new: [UInt8], in folder: String) throws {
+    static func forge(_ old: [UInt8], by new: [UInt8], in directory: String) throws {
         precondition(old.count == new.count)
-        var file = try self.newest(in: folder)
+        var file = try self.newest(in: directory)
         var count = 0
         for record in file.records {
             while let place = file.bytes[record.changes].firstRange(of: old)?.lowerBound {

@@ -10,15 +10,15 @@ private let group = GroupID(7)
 @Suite struct LendingTests {
     /// In memory, so that a write is brief on every machine.
     private func withStorage(
-        of groups: [GroupID], _ body: (RocksStorage, _ folder: String) async throws -> Void
+        of groups: [GroupID], _ body: (RocksStorage, _ directory: String) async throws -> Void
     ) async throws {
-        let folder = "/dev/shm/meshnode-test-\(UUID().uuidString)"
-        try FileManager.default.createDirectory(atPath: folder, withIntermediateDirectories: true)
-        defer { try? FileManager.default.removeItem(atPath: folder) }
-        let storage = try RocksStorage(directory: folder + "/db", node: thisNode, mayLend: true)
+        let directory = "/dev/shm/meshnode-test-\(UUID().uuidString)"
+        try FileManager.default.createDirectory(atPath: directory, withIntermediateDirectories: true)
+        defer { try? FileManager.default.removeItem(atPath: directory) }
+        let storage = try RocksStorage(directory: directory + "/db", node: thisNode, mayLend: true)
         _ = try await storage.recover()
         for group in groups { await storage.perform(group, .create(.fresh(group))) }
-        try await body(storage, folder + "/db")
+        try await body(storage, directory + "/db")
     }
 
     @Test("who is alone writes himself") func alone() async throws {
@@ -36,7 +36,7 @@ private let group = GroupID(7)
     func crowd() async throws {
         let groups = (1...6).map { GroupID($0) }
         let answers = Counter()
-        try await self.withStorage(of: groups) { storage, folder in
+        try await self.withStorage(of: groups) { storage, directory in
             await withTaskGroup(of: Void.self) { tasks in
                 for group in groups {
                     tasks.addTask {
@@ -49,7 +49,7 @@ private let group = GroupID(7)
             }
             storage.close()
             #expect(answers.value == 300 * groups.count)
-            let found = try await RocksStorage(directory: folder, node: thisNode).recover().compactMap(\.replica)
+            let found = try await RocksStorage(directory: directory, node: thisNode).recover().compactMap(\.replica)
             #expect(found.map(\.log.last.index) == groups.map { _ in 300 })
         }
     }

@@ -12,9 +12,9 @@ import Testing
         }
     }
 
-    private func mebibytes(in folder: String) throws -> Int {
-        let sizes = try FileManager.default.contentsOfDirectory(atPath: folder).map { name in
-            (try? FileManager.default.attributesOfItem(atPath: folder + "/" + name))?[.size] as? Int ?? 0
+    private func mebibytes(in directory: String) throws -> Int {
+        let sizes = try FileManager.default.contentsOfDirectory(atPath: directory).map { name in
+            (try? FileManager.default.attributesOfItem(atPath: directory + "/" + name))?[.size] as? Int ?? 0
         }
         return sizes.reduce(0, +) >> 20
     }
@@ -44,24 +44,24 @@ import Testing
         "leaves only what is live, also of more deletions than are sampled, and a kill then loses nothing",
         arguments: [160, 10_240])
     func deleted(values: Int) async throws {
-        try await withFolder { folder in
-            let storage = try RocksStorage(directory: folder + "/db", node: thisNode)
+        try await withDirectory { directory in
+            let storage = try RocksStorage(directory: directory + "/db", node: thisNode)
             defer { storage.close() }
             try await self.fill(storage, values: values)
             #expect(await self.reclaim(storage, isQuiet: false) == false)
             #expect(await self.reclaim(storage))
-            #expect(try 19...21 ~= self.mebibytes(in: folder + "/db"), "the log and the journal are gone")
+            #expect(try 19...21 ~= self.mebibytes(in: directory + "/db"), "the log and the journal are gone")
             #expect(await self.reclaim(storage) == false)
 
             let deletes = (0..<values).filter { $0 % 10 != 0 }.map { StateBatch.Change.delete(key: self.key($0)) }
             await storage.perform(Self.group, write(21, [entry(21)]), apply(21, deletes))
             #expect(await self.reclaim(storage, freeBytes: 0) == false)
             #expect(await self.reclaim(storage))
-            #expect(try self.mebibytes(in: folder + "/db") == 2)
+            #expect(try self.mebibytes(in: directory + "/db") == 2)
 
             await storage.perform(Self.group, write(22, [entry(22)]))
-            try copyAsKilled(folder + "/db", to: folder + "/copy")
-            let survivor = try RocksStorage(directory: folder + "/copy", node: thisNode)
+            try copyAsKilled(directory + "/db", to: directory + "/copy")
+            let survivor = try RocksStorage(directory: directory + "/copy", node: thisNode)
             defer { survivor.close() }
             let replica = try #require(await survivor.recover().first?.replica)
             #expect(replica.applied == 21)
@@ -73,8 +73,8 @@ import Testing
 
     @Test("does not rewrite the tables for a small gain")
     func little() async throws {
-        try await withFolder { folder in
-            let storage = try RocksStorage(directory: folder + "/db", node: thisNode)
+        try await withDirectory { directory in
+            let storage = try RocksStorage(directory: directory + "/db", node: thisNode)
             defer { storage.close() }
             try await self.fill(storage, values: 160)
             #expect(await self.reclaim(storage))

@@ -253,24 +253,24 @@ struct ExecHandlersTests {
 
     @Test("what cannot be executed is told apart: no right, a folder, an interpreter that is missing")
     func notExecutable() async throws {
-        let folder = FileManager.default.temporaryDirectory.appendingPathComponent("exec-\(UUID().uuidString)")
-        try FileManager.default.createDirectory(at: folder, withIntermediateDirectories: true)
-        defer { try? FileManager.default.removeItem(at: folder) }
-        let plain = folder.appendingPathComponent("plain").path
+        let directory = FileManager.default.temporaryDirectory.appendingPathComponent("exec-\(UUID().uuidString)")
+        try FileManager.default.createDirectory(at: directory, withIntermediateDirectories: true)
+        defer { try? FileManager.default.removeItem(at: directory) }
+        let plain = directory.appendingPathComponent("plain").path
         try Data("#!/bin/sh\n".utf8).write(to: URL(fileURLWithPath: plain))
-        let script = folder.appendingPathComponent("script").path
+        let script = directory.appendingPathComponent("script").path
         try Data("#!/no/such/interpreter\n".utf8).write(to: URL(fileURLWithPath: script))
         try FileManager.default.setAttributes([.posixPermissions: 0o755], ofItemAtPath: script)
-        for (program, words, mend) in [
-            (plain, "not executable", "chmod +x"), (folder.path, "is a directory", "spec.handler.exec.command"),
+        for (program, words, fix) in [
+            (plain, "not executable", "chmod +x"), (directory.path, "is a directory", "spec.handler.exec.command"),
             (script, "/no/such/interpreter", "first line"),
         ] {
             let error = await #expect(throws: HandlerStartError.self) { _ = try await self.converse([program], ["1"]) }
             #expect(error?.message.contains(words) == true, "\(String(describing: error))")
-            #expect(error?.hint.contains(mend) == true)
+            #expect(error?.hint.contains(fix) == true)
         }
         let relative = await #expect(throws: HandlerStartError.self) {
-            _ = try await self.converse(["./plain"], directory: folder.path, ["1"])
+            _ = try await self.converse(["./plain"], directory: directory.path, ["1"])
         }
         #expect(relative?.message.contains("not executable") == true)
     }
@@ -283,7 +283,7 @@ struct ExecHandlersTests {
     }
 
     @Test("a folder that is not there is named")
-    func missingFolder() async throws {
+    func missingDirectory() async throws {
         let error = await #expect(throws: HandlerStartError.self) {
             _ = try await self.converse(["cat"], directory: "/no/such/folder", ["1"])
         }

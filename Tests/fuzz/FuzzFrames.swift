@@ -22,19 +22,19 @@ private let keyring = MeshKeys.generate()
     }
 }
 
-/// Sealed as by the peer, whatever the plaintext.
+/// Encrypted as by the peer, whatever the plaintext.
 private func records(_ input: inout FuzzInput) {
     let key = SecretBytes(copying: [UInt8](repeating: 7, count: 32))
-    var sealing = CipherState(key: key)
+    var encryption = CipherState(key: key)
     var opener = RecordOpener(CipherState(key: key))
     for _ in 0..<16 where !input.isAtEnd {
         let plaintext = input.run()
         var record = plaintext + [UInt8](repeating: 0, count: CipherState.tagBytes)
         unsafe record.withUnsafeMutableBufferPointer { record in
             guard let start = record.baseAddress else { return }
-            unsafe sealing.seal(start, count: plaintext.count)
+            unsafe encryption.encrypt(start, count: plaintext.count)
         }
-        if plaintext.first == RecordKind.rekey.rawValue { sealing.rekey() }
+        if plaintext.first == RecordKind.rekey.rawValue { encryption.rekey() }
         let content = unsafe record.withUnsafeMutableBytes { record in
             Result { () throws(StreamRefusal) in unsafe try opener.open(record) }
         }
@@ -124,7 +124,7 @@ private func body(_ kind: PeerFrame.Kind, _ bytes: [UInt8]) {
         var keys = keyring
         guard (try? keys.merge(frame.table)) != nil else { return }
         let merged = keys.ring
-        // Whatever was told, there is a key to seal with, and telling it again changes nothing.
+        // Whatever was told, there is a key to encrypt with, and telling it again changes nothing.
         _ = keys.primary
         require((try? keys.merge(frame.table)) != nil && keys.ring == merged, "a keyring merged twice is another")
     case .heartbeat:

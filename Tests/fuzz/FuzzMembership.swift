@@ -36,7 +36,7 @@ private let acquainted: Membership = {
     return membership
 }()
 
-/// A script of what members, strangers and time do to a node: everything in it is rightly sealed, and nothing of it honest.
+/// A script of what members, strangers and time do to a node: everything in it is rightly encrypted, and nothing of it honest.
 @Sendable func fuzzMembership(_ bytes: [UInt8]) {
     var input = FuzzInput(bytes)
     var membership = acquainted

@@ -128,12 +128,12 @@ public final class NodeClient: Sendable {
 
     // MARK: Requests
 
-    /// `patience` is how long the node may take on purpose.
-    func send(_ request: NodeAPI.Request, isRepeatable: Bool = true, patience: Duration = .zero) async throws
+    /// `waitLimit` is how long the node may take on purpose.
+    func send(_ request: NodeAPI.Request, isRepeatable: Bool = true, waitLimit: Duration = .zero) async throws
         -> ExactJSON
     {
         try await self.retrying(isRepeatable: isRepeatable) { node in
-            let body = try await node.send(request, timeout: patience + NodeAPI.silenceDefault).body
+            let body = try await node.send(request, timeout: waitLimit + NodeAPI.silenceDefault).body
             if body.isEmpty, request.method == "DELETE" { return .null }
             guard let json = try? JSON.decode(ExactJSON.self, from: body) else {
                 throw AgentError(.invalidResponse, "the response of \(node.address.description) is not JSON")

@@ -27,7 +27,7 @@ public struct RemoteActorRef<Actor: VirtualActor>: Sendable {
     public func ask(_ message: Actor.Message, timeout: Duration = .seconds(30)) async throws -> Actor.Reply {
         var request = try self.request("call", message)
         request.headers.append(("Meshnode-Deadline-Ms", "\(timeout.timerMilliseconds)"))
-        let reply = try await self.client.send(request, patience: .milliseconds(timeout.timerMilliseconds))
+        let reply = try await self.client.send(request, waitLimit: .milliseconds(timeout.timerMilliseconds))
         return try convert(reply, code: .invalidOutput, as: "the reply of \(self.path)")
     }
 

@@ -16,14 +16,19 @@ public struct DoctorView: Codable, Sendable {
         public var place: String
         public var what: String
         /// What to do about it; empty where nothing is wrong.
-        public var mend: String
+        public var fix: String
 
-        public init(_ severity: Severity, _ check: String, _ place: String, _ what: String, mend: String = "") {
+        private enum CodingKeys: String, CodingKey {
+            case severity, check, place, what
+            case fix = "mend"
+        }
+
+        public init(_ severity: Severity, _ check: String, _ place: String, _ what: String, fix: String = "") {
             self.severity = severity
             self.check = check
             self.place = place
             self.what = what
-            self.mend = mend
+            self.fix = fix
         }
     }
 

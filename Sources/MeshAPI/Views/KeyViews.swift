@@ -24,7 +24,7 @@ public struct KeyView: Codable, Sendable {
     /// 8 hexadecimal digits.
     public var id: String
     public var is_primary: Bool
-    /// How many live members have it, and how many of them seal with it.
+    /// How many live members have it, and how many of them encrypt with it.
     public var held_by: Int
     public var primary_at: Int
 

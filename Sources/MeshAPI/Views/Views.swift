@@ -60,7 +60,7 @@ public struct NodeView: Codable, Sendable {
     public var mailbox_depth: Int
     /// Packets and frames refused since boot, by reason.
     public var refused: [String: UInt64]
-    /// What an operator should know, each with its mend.
+    /// What an operator should know, each with its fix.
     public var warnings: [String]
 
     public init(

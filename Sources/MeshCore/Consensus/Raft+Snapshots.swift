@@ -182,8 +182,8 @@ extension Raft {
             return
         }
         let isAsked = transfer.position == nil || transfer.isReading
-        let patience = min(self.settings.resendAfter * (1 << transfer.resends), self.settings.chunkResendMax)
-        guard progress.sentAt + (isAsked ? self.settings.diskPatience : patience) <= now else { return }
+        let waitLimit = min(self.settings.resendAfter * (1 << transfer.resends), self.settings.chunkResendMax)
+        guard progress.sentAt + (isAsked ? self.settings.diskTimeout : waitLimit) <= now else { return }
         self.leadership?.followers[place].sentAt = now
         guard transfer.position != nil else { return effects.list.append(.snapshot(.open(to: progress.id))) }
         var again = transfer

@@ -20,7 +20,7 @@ public struct RaftSettings: Sendable {
     /// So long it becomes for a chunk of a snapshot, which the other disk has to take first.
     public var chunkResendMax = Duration.seconds(3)
     /// For the own disk to open a snapshot or to read a chunk.
-    public var diskPatience = Duration.seconds(60)
+    public var diskTimeout = Duration.seconds(60)
     /// A follower that was not heard for so long is sent no snapshot before it is heard again.
     public var goneAfter = Duration.seconds(5)
     /// A group with nothing to say for so long goes to sleep.

@@ -1,4 +1,4 @@
-/// Where the memory, the queues and the patience of a lead end.
+/// Where the memory, the queues and the timeout of a lead end.
 public struct LeadLimits: Sendable {
     /// Messages waiting in the partition, those under way to the log included.
     public var messagesMax = 1_000_000
@@ -19,7 +19,7 @@ public struct LeadLimits: Sendable {
     /// Requesters that wait for an answer; of one message; and for how long at most.
     public var waitersMax = 100_000
     public var waitersPerMessageMax = 64
-    public var patience = Duration.seconds(3_600)
+    public var waitLimit = Duration.seconds(3_600)
 
     /// One entry, unless a single command is larger.
     public var entryBytesMax = 256 << 10
@@ -80,7 +80,7 @@ public struct LeadLimits: Sendable {
     public var fullPause = Duration.seconds(1)
 
     /// How long the own clock alone is believed when it says that no timer is due.
-    public var clockPatience = Duration.seconds(10)
+    public var clockTimeout = Duration.seconds(10)
 
     /// An entry of its own, so that keys expire though nobody sends anything.
     public var tickInterval = Duration.seconds(60)

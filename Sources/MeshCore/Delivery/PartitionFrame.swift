@@ -9,17 +9,17 @@ public enum PartitionFrame: Hashable, Sendable {
         public var delivery: MessageRequest.Delivery
         public var isRetry: Bool
         /// For how long the sender waits for the answer.
-        public var patience: Duration
+        public var waitLimit: Duration
 
         public init(
             _ letter: Letter, session: Enqueue.Request?, delivery: MessageRequest.Delivery, isRetry: Bool,
-            patience: Duration
+            waitLimit: Duration
         ) {
             self.letter = letter
             self.session = session
             self.delivery = delivery
             self.isRetry = isRetry
-            self.patience = patience
+            self.waitLimit = waitLimit
         }
     }
 
@@ -29,7 +29,7 @@ public enum PartitionFrame: Hashable, Sendable {
     case delivery(OutboxDelivery, Partition)
     /// With whom the sender takes for the leader of the destination.
     case deliveryAnswer(DeliveryAnswer, leader: NodeID?)
-    /// A message, or the wish for a session, that is to be passed on to the leader and no further: its sender does not reach it.
+    /// A message, or the request for a session, that is to be passed on to the leader and no further: its sender does not reach it.
     indirect case relay(PartitionFrame)
 }
 
@@ -119,7 +119,7 @@ extension WireWriter {
             self.write(session.session)
             self.write(session.number)
         }
-        self.write(UInt32(clamping: max(0, ask.patience.nanoseconds / 1_000_000)))
+        self.write(UInt32(clamping: max(0, ask.waitLimit.nanoseconds / 1_000_000)))
         self.write(ask.letter.leaving(at: wall))
     }
 
@@ -191,11 +191,11 @@ extension WireReader {
         guard flags & ~7 == 0 else { throw WireError(.invalidValue, at: start) }
         let session =
             flags & 1 == 0 ? nil : Enqueue.Request(session: try self.sessionID(), number: try self.read())
-        let patience = Duration.milliseconds(Int64(try self.read(UInt32.self)))
+        let waitLimit = Duration.milliseconds(Int64(try self.read(UInt32.self)))
         let letter = try self.letter().arriving(at: wall)
         return PartitionFrame.Ask(
             letter, session: session, delivery: flags & 2 == 0 ? .durable : .ephemeral, isRetry: flags & 4 != 0,
-            patience: patience)
+            waitLimit: waitLimit)
     }
 
     fileprivate mutating func partitionAnswer() throws(WireError) -> PartitionAnswer {

@@ -98,18 +98,18 @@ public final class MessageRequest: Sendable {
     /// An earlier try may have reached a leader, and may have been what ended it.
     public let isRetry: Bool
     /// How long the requester waits for an answer.
-    public let patience: Duration
+    public let waitLimit: Duration
 
     public init(
         requester: Requester, letter: Letter, session: Enqueue.Request? = nil, delivery: Delivery = .durable,
-        isRetry: Bool = false, patience: Duration = .seconds(30)
+        isRetry: Bool = false, waitLimit: Duration = .seconds(30)
     ) {
         self.requester = requester
         self.letter = letter
         self.session = session
         self.delivery = delivery
         self.isRetry = isRetry
-        self.patience = patience
+        self.waitLimit = waitLimit
     }
 }
 

@@ -189,7 +189,7 @@ extension PartitionLead {
         activation.orders += 1
         let isNear = activation.host.node == self.host.node
         activation.running = Activation.Running(
-            source: source, until: context.now + self.patience(with: activation),
+            source: source, until: context.now + self.waitLimit(with: activation),
             askAt: isNear ? .distantFuture : context.now + self.limits.hostCheckInterval)
         switch source {
         case .waiting(let message):

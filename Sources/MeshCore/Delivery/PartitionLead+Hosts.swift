@@ -30,7 +30,7 @@ extension PartitionLead {
 
     /// How long the host of an activation may say nothing of its turn. One on this node needs not be asked: what it says
     /// does not get lost, and it says it in time.
-    func patience(with activation: Activation) -> Duration {
+    func waitLimit(with activation: Activation) -> Duration {
         let limit = activation.kind.turnLimit
         return activation.host.node == self.host.node ? limit : min(limit, self.limits.hostSilenceMax)
     }
@@ -39,7 +39,7 @@ extension PartitionLead {
         guard let path = self.activations[id], var activation = self.slots[path]?.activation,
             var running = activation.running
         else { return }
-        running.until = now + self.patience(with: activation)
+        running.until = now + self.waitLimit(with: activation)
         activation.running = running
         self.slots[path]?.activation = activation
     }

@@ -137,7 +137,7 @@ extension PartitionLead {
             self.hold(
                 gone, asked: inFlight.asks, full: answer.full, of: destination, over: state, at: context.now)
         case .expects, .staleStream, .later:
-            // Not there yet; or it has forgotten what it had, which only an operator can mend.
+            // Not there yet; or it has forgotten what it had, which only an operator can fix.
             self.flows[destination]?.pausedUntil = later
         }
         self.advanceFlow(to: destination, over: state, at: context.now, into: &effects)

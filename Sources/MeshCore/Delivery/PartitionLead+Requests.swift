@@ -36,7 +36,7 @@ extension PartitionLead {
     mutating func addWaiter(of request: MessageRequest, accepted: MeshError.Accepted, at now: Instant) {
         let waiter = Waiters.Waiter(
             requester: request.requester, wantsOutcome: request.letter.envelope.kind == .ask,
-            until: now + min(request.patience, self.limits.patience))
+            until: now + min(request.waitLimit, self.limits.waitLimit))
         self.waiters.add(waiter, for: request.letter.envelope.message.id, at: request.letter.path, accepted: accepted)
     }
 

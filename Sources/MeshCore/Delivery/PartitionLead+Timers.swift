@@ -42,7 +42,7 @@ extension PartitionLead {
         guard let soonest = self.timers.soonest, self.timers.reading == nil, self.mayBeginTurns else { return }
         let wait = Duration.milliseconds(soonest > context.wall ? Int64(clamping: soonest - context.wall) : 0)
         // The own clock may be wrong by hours.
-        let due = min(context.now + wait, self.timers.lookedAt + self.limits.clockPatience)
+        let due = min(context.now + wait, self.timers.lookedAt + self.limits.clockTimeout)
         self.timers.wakeAt = max(due, self.timers.notBefore)
     }
 

@@ -127,7 +127,7 @@ struct Waiters {
         return entry.all.filter(\.isRepetition)
     }
 
-    /// Requesters whose patience has ended, with the message they asked about.
+    /// Requesters whose timeout has ended, with the message they asked about.
     mutating func expire(at now: Instant) -> [(id: MessageID, path: ActorPath, Requester, MeshError.Accepted)] {
         var expired: [(id: MessageID, path: ActorPath, Requester, MeshError.Accepted)] = []
         while let id = self.deadlines.popDue(at: now) {

@@ -1,6 +1,6 @@
 /// One life of a node's process.
 ///
-/// `epoch` is a counter in the data folder, raised and fsynced before the first packet; `nonce` is random. Two lives
+/// `epoch` is a counter in the data directory, raised and fsynced before the first packet; `nonce` is random. Two lives
 /// with one epoch and different nonces betray a restored snapshot.
 public struct Boot: Hashable, Sendable {
     public var epoch: UInt64

@@ -1,5 +1,5 @@
 /// When a step of a rotation is safe: install everywhere, use everywhere, remove everywhere; each step keeps every
-/// member able to open what a member one step away seals.
+/// member able to open what a member one step away encrypts.
 public enum KeyRotation {
     /// One member as seen by the node that is asked to change the keys.
     public struct Witness: Hashable, Sendable {
@@ -7,7 +7,7 @@ public enum KeyRotation {
             case alive
             /// It may come back: dead, or known from before this node's start and not met since.
             case away
-            /// It went by its own wish, and may be started again with a new token.
+            /// It went by its own request, and may be started again with a new token.
             case left
         }
 
@@ -23,13 +23,13 @@ public enum KeyRotation {
         }
     }
 
-    /// Who could not read what is sealed with `key`. A member that is away does not count: it comes back over a stream
+    /// Who could not read what is encrypted with `key`. A member that is away does not count: it comes back over a stream
     /// under one of the keys it has, and is given the rest.
     public static func cutOff(byUsing key: KeyID, _ witnesses: [Witness]) -> [Witness] {
         witnesses.filter { $0.presence == .alive && !($0.keys?.keys.contains(key) ?? false) }
     }
 
-    /// Who could not come back, or still seals with it. One that is away must have been seen with another key of the
+    /// Who could not come back, or still encrypts with it. One that is away must have been seen with another key of the
     /// ring: without it nobody would let it in.
     public static func cutOff(byRemoving key: KeyID, from ring: Keyring, _ witnesses: [Witness]) -> [Witness] {
         witnesses.filter { witness in

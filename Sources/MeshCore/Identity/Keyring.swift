@@ -1,4 +1,4 @@
-/// Which keys a mesh accepts and which one it seals with. Ids only: the secrets stay in locked memory elsewhere.
+/// Which keys a mesh accepts and which one it encrypts with. Ids only: the secrets stay in locked memory elsewhere.
 ///
 /// A replicated value: nodes change their own copy, tell each other, and merge; whoever was away gets what it missed by
 /// the same merge. Copies that have heard the same things are equal, in whatever order they heard them. So a rotation
@@ -75,7 +75,7 @@ public struct Keyring: Hashable, Sendable {
 
     // MARK: what holds
 
-    /// Seals; the others only open. The one used last: if it was removed elsewhere at the same moment, every node falls
+    /// Encrypts; the others only open. The one used last: if it was removed elsewhere at the same moment, every node falls
     /// back to the same one before it.
     public var primary: KeyID {
         guard let last = self.present.max(by: Self.isLess) else { preconditionFailure("a keyring without keys") }

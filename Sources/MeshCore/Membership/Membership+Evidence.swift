@@ -59,8 +59,8 @@ extension Membership {
     mutating func showsLife(_ index: Int, epoch: UInt64, at now: Instant) {
         guard epoch >= self.table[index].boot.epoch else { return }
         self.evidence[index] = nil
-        guard self.table[index].state == .suspect, self.suspicions[index]?.evidencePatience != nil else { return }
-        self.suspicions[index]?.evidencePatience = nil
+        guard self.table[index].state == .suspect, self.suspicions[index]?.evidenceTimeout != nil else { return }
+        self.suspicions[index]?.evidenceTimeout = nil
         self.table[index].flags.remove(.hardEvidence)
         if let deadline = self.suspicions[index]?.deadline {
             self.deadlines.add(.suspicion(index), due: max(now, deadline))

@@ -1,8 +1,8 @@
 extension Membership {
     /// How long the dead are contacted now and then, and remembered.
-    static let deadPatience = Duration.seconds(24 * 3600)
+    static let deadTimeout = Duration.seconds(24 * 3600)
     /// Long enough that nobody still tells that it is alive.
-    static let leftPatience = Duration.seconds(3600)
+    static let leftTimeout = Duration.seconds(3600)
 
     mutating func remember(_ members: [MemberDescription], at now: Instant) {
         let others = members.filter { $0.id != self.local.id && $0.endpoint.isUnicast }
@@ -46,10 +46,10 @@ extension Membership {
         var kept: [UInt32] = []
         for entry in self.dead {
             let index = Int(entry)
-            let patience = self.table[index].state == .dead ? Self.deadPatience : Self.leftPatience
+            let waitLimit = self.table[index].state == .dead ? Self.deadTimeout : Self.leftTimeout
             if self.table[index].isLive {
                 self.table[index].flags.remove(.inDead)
-            } else if now - self.table[index].since < patience {
+            } else if now - self.table[index].since < waitLimit {
                 kept.append(entry)
             } else {
                 self.forget(index)

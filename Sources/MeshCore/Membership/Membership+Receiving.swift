@@ -15,7 +15,7 @@ struct Origin: Sendable {
 extension Membership {
     /// One opened datagram: header, then compounded messages.
     ///
-    /// Messages before one that does not parse have had their effect; the seal proves that a member wrote them.
+    /// Messages before one that does not parse have had their effect; the encrypt proves that a member wrote them.
     public mutating func receive(
         datagram: RawSpan, from endpoint: Endpoint, at now: Instant, into effects: inout Effects
     ) {

@@ -16,10 +16,10 @@ extension Membership {
                 index, to: .suspect, incarnation: incarnation, cause: hardEvidence ? .hardEvidence : cause,
                 accuser: accuser, at: now, into: &effects)
         }
-        if hardEvidence, self.suspicions[index]?.evidencePatience == nil {
+        if hardEvidence, self.suspicions[index]?.evidenceTimeout == nil {
             self.table[index].flags.insert(.hardEvidence)
             self.suspicions[index]?.restart(at: now)
-            self.suspicions[index]?.evidencePatience =
+            self.suspicions[index]?.evidenceTimeout =
                 self.configuration.probeInterval * (Int(self.localHealth) + 1)
         }
         if let suspicion = self.suspicions[index] {
@@ -31,7 +31,7 @@ extension Membership {
         guard let suspicion = self.suspicions[index], self.table[index].state == .suspect,
             suspicion.deadline <= now
         else { return }
-        let isHard = suspicion.evidencePatience != nil
+        let isHard = suspicion.evidenceTimeout != nil
         self.change(
             index, to: .dead, incarnation: self.table[index].incarnation,
             cause: isHard ? .hardEvidence : .suspicionExpired, accuser: suspicion.accusers.first,

@@ -26,7 +26,7 @@ public struct Membership: Sendable {
     }
 
     public enum Effect: Sendable {
-        /// Seal and send `effects.bytes[range]` as one datagram.
+        /// Encrypt and send `effects.bytes[range]` as one datagram.
         case datagram(to: Endpoint, Range<Int>)
         /// Send `effects.bytes[range]` as one membership frame over the stream to this node; open one if there is none.
         case stream(to: NodeID, at: Endpoint, Range<Int>)
@@ -75,7 +75,7 @@ public struct Membership: Sendable {
         public var retransmitMultiplier: Int
         public var pushPullInterval: Duration
         public var gossipToDead: Duration
-        /// Plaintext of one datagram; the seal adds to it.
+        /// Plaintext of one datagram; the encrypt adds to it.
         public var datagramBytesMax = 1336
         /// Off for comparisons only: plain SWIM with fixed suspicion.
         public var lifeguard = true

@@ -3,7 +3,7 @@
 struct RememberedMembers: Sendable {
     static let membersMax = 256
     static let pauseMax = Duration.seconds(30)
-    static let patience = Duration.seconds(24 * 3600)
+    static let waitLimit = Duration.seconds(24 * 3600)
     private static let atOnce = 3
 
     private struct Entry: Sendable {
@@ -24,7 +24,7 @@ struct RememberedMembers: Sendable {
             self.entries.append(
                 Entry(
                     id: member.id, endpoint: member.endpoint, tryAt: now, pause: firstPause,
-                    until: now + Self.patience))
+                    until: now + Self.waitLimit))
         }
     }
 

@@ -1,13 +1,13 @@
 /// An accusation that its subject has not refuted yet (Lifeguard, 4.2).
 ///
-/// It starts with the longest patience, because the accuser may be the one that is ill, and loses it with every
+/// It starts with the longest timeout, because the accuser may be the one that is ill, and loses it with every
 /// independent confirmation.
 public struct Suspicion: Sendable {
     /// The accuser, then those who confirmed, all different.
     public private(set) var accusers: [NodeID]
     private(set) var startedAt: Instant
-    /// On hard evidence the patience is this, whatever the confirmations.
-    public var evidencePatience: Duration?
+    /// On hard evidence the timeout is this, whatever the confirmations.
+    public var evidenceTimeout: Duration?
     private let minimum: Duration
     private let maximum: Duration
     private let confirmationsWanted: Int
@@ -29,7 +29,7 @@ public struct Suspicion: Sendable {
 
     /// max(min, max − (max − min) · ln(C + 1) / ln(K + 1)); a mesh too small to confirm goes by the minimum.
     public var deadline: Instant {
-        if let patience = self.evidencePatience { return self.startedAt + patience }
+        if let waitLimit = self.evidenceTimeout { return self.startedAt + waitLimit }
         guard self.confirmationsWanted > 0 else { return self.startedAt + self.minimum }
         let told = log2Fixed(min(self.confirmations.count, self.confirmationsWanted) + 1)
         let all = log2Fixed(self.confirmationsWanted + 1)

@@ -129,7 +129,7 @@ public enum PartitionKeys {
     }
 }
 
-/// What a key says of itself: for recovery, for who reads ranges, and for people who look into the data folder.
+/// What a key says of itself: for recovery, for who reads ranges, and for people who look into the data directory.
 extension PartitionKeys {
     public static func kind(of key: [UInt8]) throws(WireError) -> Kind {
         guard let kind = key.first.flatMap(Kind.init) else { throw WireError(.unknownKind, at: 0) }

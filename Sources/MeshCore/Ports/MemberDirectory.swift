@@ -1,4 +1,4 @@
-/// Who is in the mesh, as placement and the doors see it. Cheap to ask: a snapshot, never a wait.
+/// Who is in the mesh, as placement and the APIs see it. Cheap to ask: a snapshot, never a wait.
 public protocol MemberDirectory: Sendable {
     var localID: NodeID { get }
     /// Members that can own a path: alive or suspect, this node included, ordered by id.

@@ -1,4 +1,4 @@
-/// One frame on a sealed stream between two nodes.
+/// One frame on an encrypted stream between two nodes.
 ///
 /// Requests carry a `correlation` that their answer repeats; 0 means that no answer is expected. The layer above
 /// matches answers and keeps deadlines; the transport only carries.

@@ -81,13 +81,13 @@ public struct StorageError: Error, Sendable {
         case inUse
         /// Bytes on disk are not what was written.
         case corrupt
-        /// The folder cannot be read, written or created.
+        /// The directory cannot be read, written or created.
         case unreadable
         /// A newer meshnode wrote it.
         case newerFormat
         /// An older meshnode wrote it, and this one does not read that.
         case olderFormat
-        /// It belongs to another NodeID than the key in the data folder.
+        /// It belongs to another NodeID than the key in the data directory.
         case wrongNode
         case failed
     }

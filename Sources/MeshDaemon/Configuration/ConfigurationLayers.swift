@@ -64,7 +64,7 @@ public struct ConfigurationLayers: Sendable {
             // A secret that is wrong is still a secret.
             let reason = setting.isSecret ? "is malformed" : "\(error)"
             throw MeshError(
-                .invalidArgument, "\(origin): \(reason)", hint: setting.mend(for: origin))
+                .invalidArgument, "\(origin): \(reason)", hint: setting.fix(for: origin))
         }
         configuration.origins[setting.name] = origin
     }
@@ -109,7 +109,7 @@ public struct ConfigurationLayers: Sendable {
 }
 
 private func fillDefaults(_ configuration: inout NodeConfiguration, home: String?) {
-    if configuration.data.isEmpty { configuration.data = defaultDataFolder(home: home) }
+    if configuration.data.isEmpty { configuration.data = defaultDataDirectory(home: home) }
     if !configuration.data.hasPrefix("/") {
         configuration.data = FileManager.default.currentDirectoryPath + "/" + configuration.data
     }
@@ -120,6 +120,6 @@ private func fillDefaults(_ configuration: inout NodeConfiguration, home: String
 }
 
 /// Where the system keeps such things for root, and where a user's own data lies for everyone else.
-package func defaultDataFolder(home: String?) -> String {
+package func defaultDataDirectory(home: String?) -> String {
     geteuid() == 0 ? "/var/lib/meshnode" : (home ?? "/tmp") + "/.local/share/meshnode"
 }

@@ -22,14 +22,14 @@ public struct NodeConfiguration: Sendable {
     static let portDefault: UInt16 = 7946
     package static let httpPortDefault: UInt16 = 7950
 
-    /// The data folder, absolute.
+    /// The data directory, absolute.
     public var data = ""
     public var name = ""
     /// UDP and TCP of the mesh; port 0 lets the system choose.
     public var bind = HostPort(host: "0.0.0.0", port: Self.portDefault)
     /// What peers are told instead of the bound address; port 0 stands for the bound port.
     public var advertise: HostPort?
-    /// nil switches HTTP over TCP off; the socket in the data folder stays.
+    /// nil switches HTTP over TCP off; the socket in the data directory stays.
     public var http: HostPort? = HostPort(host: "127.0.0.1", port: Self.httpPortDefault)
     public var access = AccessSettings()
     /// Of each HTTP listener; the open file limit may lower it.

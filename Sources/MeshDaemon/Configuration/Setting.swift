@@ -26,7 +26,7 @@ public struct Setting: Sendable {
     /// In the order of `meshnode config`.
     public static let all: [Setting] = [
         .one("data", "DIR", "Data directory; default /var/lib/meshnode as root, else ~/.local/share/meshnode.") {
-            $0.data = try folder($1)
+            $0.data = try directory($1)
         } show: {
             $0.data
         },
@@ -186,7 +186,7 @@ public struct Setting: Sendable {
             $0.memory.description
         },
         .one("definitions", "DIR", "Apply the definitions in this directory, and again when its files change.") {
-            $0.definitions = try folder($1)
+            $0.definitions = try directory($1)
         } show: {
             $0.definitions ?? ""
         },
@@ -287,7 +287,7 @@ private func memory(_ text: String) throws(InvalidValue) -> ByteCountText {
     return size
 }
 
-private func folder(_ text: String) throws(InvalidValue) -> String {
+private func directory(_ text: String) throws(InvalidValue) -> String {
     guard !text.isEmpty, !text.utf8.contains(0) else { throw InvalidValue("is not a directory") }
     return text
 }

@@ -12,7 +12,7 @@ extension Daemon {
     /// Installs the agent layer in the runtime, and lends it to `body`.
     func withAgents(_ body: (Engine, WorkerRegistry, ToolEnvironment) async throws -> Void) async throws {
         self.followSecrets()
-        self.runtime.install(MeshExtension(services: [self.sealing]))
+        self.runtime.install(MeshExtension(services: [self.encryption]))
         var settings = AgentSettings()
         settings.retention = self.configuration.runRetention
         settings.recordsArguments = ProcessInfo.processInfo.environment["MESHNODE_RECORD_ARGUMENTS"] == "1"

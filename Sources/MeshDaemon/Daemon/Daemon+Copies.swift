@@ -12,7 +12,7 @@ extension Daemon {
         guard let previous = self.memory.ownLastAddress, previous != address,
             await self.network.findsOriginal(at: previous)
         else { return }
-        throw try self.folder.markUnusable(because: "it is a copy of the directory of the node at \(previous)")
+        throw try self.directory.markUnusable(because: "it is a copy of the directory of the node at \(previous)")
     }
 
     /// Leaves gossip and closes all streams once any member has refused this node for good. It was evicted or has

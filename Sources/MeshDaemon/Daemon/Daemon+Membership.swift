@@ -62,7 +62,7 @@ extension Daemon {
         return false
     }
 
-    /// Hands changes to the runtime and the doors, and keeps the file of remembered members.
+    /// Hands changes to the runtime and the APIs, and keeps the file of remembered members.
     func followMembers() async {
         await withDiscardingTaskGroup { group in
             let (changed, whenChanged) = AsyncStream.makeStream(of: Void.self, bufferingPolicy: .bufferingNewest(1))
@@ -110,7 +110,7 @@ extension Daemon {
     /// The partitions of a mesh that this node made, if its first start was cut short or it had none then. Others may have
     /// joined since: begun only with the word of all of them.
     func beginPartitions() async {
-        while !Task.isCancelled, self.folder.isFounder {
+        while !Task.isCancelled, self.directory.isFounder {
             try? await Task.sleep(for: .milliseconds(200))
             let members = await self.network.members()
             guard self.state.phase == .ready, self.mesh.plan != .create,
@@ -123,7 +123,7 @@ extension Daemon {
                 {
                     self.logger.notice("the mesh is already bootstrapped")
                 }
-                try self.folder.forgetFounding()
+                try self.directory.forgetFounding()
             } catch {
                 self.logger.warning("the mesh cannot be bootstrapped yet", metadata: ["because": "\(error)"])
                 try? await Task.sleep(for: .seconds(5))

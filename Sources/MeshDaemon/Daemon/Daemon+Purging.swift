@@ -14,7 +14,7 @@ extension Daemon {
     /// node that was down catches up.
     func purgeErasures(_ tools: ToolEnvironment) async {
         guard let memory = try? tools.memory() else { return }
-        let file = self.folder.path + "/purged"
+        let file = self.directory.path + "/purged"
         var purged = (try? FileIO.read(file, limit: 64)).map { String(decoding: $0, as: UTF8.self) }
         while (try? await Task.sleep(for: Self.erasurePollPeriod)) != nil {
             guard self.runtime.usesPartitionKeys, let erasure = try? await memory.lastErasure(), erasure != purged
@@ -40,7 +40,7 @@ extension Daemon {
     /// Throws at once if the task is cancelled, because a compaction can take minutes.
     private func purgeDatabase() async throws -> Bool {
         let (results, result) = AsyncStream.makeStream(of: Bool.self, bufferingPolicy: .bufferingOldest(1))
-        self.storage.purge(freeBytes: Int(clamping: DiskRoom(of: self.folder.path)?.free ?? 0)) { result.yield($0) }
+        self.storage.purge(freeBytes: Int(clamping: DiskRoom(of: self.directory.path)?.free ?? 0)) { result.yield($0) }
         let hasPurged = await results.first { _ in true }
         try Task.checkCancellation()
         return hasPurged == true

@@ -28,7 +28,7 @@ extension Daemon {
     /// Returns at once if the task is cancelled, because a compaction can take minutes.
     private func reclaimDisk(isQuiet: Bool) async -> Bool {
         let (results, result) = AsyncStream.makeStream(of: Bool.self, bufferingPolicy: .bufferingOldest(1))
-        let free = Int(clamping: DiskRoom(of: self.folder.path)?.free ?? 0)
+        let free = Int(clamping: DiskRoom(of: self.directory.path)?.free ?? 0)
         self.storage.reclaimSpace(isQuiet: isQuiet, freeBytes: free) { result.yield($0) }
         return await results.first { _ in true } ?? false
     }

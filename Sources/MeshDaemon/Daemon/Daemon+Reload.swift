@@ -64,9 +64,9 @@ extension Daemon {
         try self.network.check(tags: configuration.tags)
         // The files in which an operator puts a new token for a node whose keys were rotated out. After the first join
         // the token's own file may be gone.
-        let files = [configuration.tokenFile, self.folder.path + "/mesh.token"].compactMap(\.self)
+        let files = [configuration.tokenFile, self.directory.path + "/mesh.token"].compactMap(\.self)
         let tokens = try files.filter { $0 != "-" }.compactMap { file -> JoinToken? in
-            guard let text = try self.folder.token(in: file) else { return nil }
+            guard let text = try self.directory.token(in: file) else { return nil }
             let token = try JoinToken(checking: text, from: file)
             guard token.cluster == self.mesh.cluster else {
                 throw MeshError(

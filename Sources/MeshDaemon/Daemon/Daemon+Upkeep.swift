@@ -30,7 +30,7 @@ extension Daemon {
     }
 
     private func tell(of kind: RoomGuard.Kind, isShort: Bool) {
-        let facts: Logger.Metadata = ["free": "\(self.room.free(kind).megabytes)", "folder": "\(self.folder.path)"]
+        let facts: Logger.Metadata = ["free": "\(self.room.free(kind).megabytes)", "folder": "\(self.directory.path)"]
         if isShort {
             self.logger.error("the \(kind) is nearly full: new messages are rejected", metadata: facts)
         } else {
@@ -41,14 +41,14 @@ extension Daemon {
     /// Tells the state, asks for more time while no seed answers, and feeds the watchdog: not because this task runs, but
     /// because the parts that the node cannot live without have answered.
     func keepInformed(_ manager: ServiceManager) async {
-        let patience = manager.watchdog
-        let interval = min(Self.reportInterval, patience.map { $0 / 4 } ?? Self.reportInterval)
+        let waitLimit = manager.watchdog
+        let interval = min(Self.reportInterval, waitLimit.map { $0 / 4 } ?? Self.reportInterval)
         var told = ""
         while !Task.isCancelled {
             self.pulse.take(self.askForSign)
-            let silent = patience.map { self.pulse.silent(for: $0 / 2) } ?? []
+            let silent = waitLimit.map { self.pulse.silent(for: $0 / 2) } ?? []
             if silent.isEmpty {
-                if patience != nil { manager.tell("WATCHDOG=1") }
+                if waitLimit != nil { manager.tell("WATCHDOG=1") }
             } else {
                 self.logger.critical(
                     "a component of the node is unresponsive; waiting for the service manager to stop the process",

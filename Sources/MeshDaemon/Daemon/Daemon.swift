@@ -20,13 +20,13 @@ internal import UnixSignals
 package struct Daemon: Sendable {
     package static let version = "0.2.0"
 
-    /// Closer together, two signals are one wish.
+    /// Closer together, two signals are one request.
     private static let signalsApart = Duration.milliseconds(500)
     /// For all of leaving, until the process ends; past it the process is ended, which loses nothing that was acknowledged.
     private static let departureMax = Duration.seconds(30)
 
     let configuration: NodeConfiguration
-    let folder: DataFolder
+    let directory: DataDirectory
     let mesh: MeshOfNode
     let logger: Logger
     let storage: RocksStorage
@@ -64,15 +64,15 @@ package struct Daemon: Sendable {
         // A worker or a client that closes its end is an error to handle, not the end of the daemon.
         signal(SIGPIPE, SIG_IGN)
         raiseOpenFilesLimit()
-        let folder = try DataFolder(creating: configuration.data)
+        let directory = try DataDirectory(creating: configuration.data)
         // Held until the process ends, before any socket is touched.
-        let lock = try folder.lock()
-        try folder.requireKnownFormat()
-        try folder.requireUsable()
-        try folder.forgetAddresses()
+        let lock = try directory.lock()
+        try directory.requireKnownFormat()
+        try directory.requireUsable()
+        try directory.forgetAddresses()
         try await Self.checkPorts(of: configuration)
         let manager = ServiceManager(takingFrom: ProcessInfo.processInfo.environment)
-        let daemon = try Daemon(configuration, folder, manager, journal, configure)
+        let daemon = try Daemon(configuration, directory, manager, journal, configure)
         try await daemon.withServing { try await daemon.withAgents { try await daemon.serve($0, $1, $2, metrics) } }
         // First who could still write.
         await daemon.loops.close()
@@ -89,22 +89,23 @@ package struct Daemon: Sendable {
     }
 
     private init(
-        _ configuration: NodeConfiguration, _ folder: DataFolder, _ manager: ServiceManager?, _ journal: EventJournal,
+        _ configuration: NodeConfiguration, _ directory: DataDirectory, _ manager: ServiceManager?,
+        _ journal: EventJournal,
         _ configure: @escaping @Sendable () throws -> NodeConfiguration
     ) throws {
         self.configuration = configuration
         self.tls = try configuration.access.loadCertificate()
         self.jwt = configuration.access.makeVerifier()
         self.configure = configure
-        self.folder = folder
+        self.directory = directory
         self.manager = manager
-        self.room = RoomGuard(path: folder.path)
+        self.room = RoomGuard(path: directory.path)
         self.journal = journal
         // This program, also when its file was replaced meanwhile.
         self.guardian = OrphanGuard(
             executable: "/proc/self/exe", arguments: ["meshnode", "guard"], logger: Logger(label: "worker"))
         self.logger = Logger(label: "node")
-        let mesh = try MeshOfNode(settling: configuration, in: folder)
+        let mesh = try MeshOfNode(settling: configuration, in: directory)
         self.mesh = mesh
         journal.begin(boot: mesh.boot.epoch)
         var settings = RuntimeConfiguration()
@@ -116,11 +117,11 @@ package struct Daemon: Sendable {
         partitions.heartbeatExecutor = self.loops.heartbeats
         if let memory = MemoryReading().room { partitions.fit(memory: memory.totalBytes) }
         self.storage = try RocksStorage(
-            directory: folder.database, node: mesh.identity.id, memory: configuration.memory.bytes,
+            directory: directory.database, node: mesh.identity.id, memory: configuration.memory.bytes,
             // What is written at once must fit into the room that is kept.
-            buffersMax: DiskRoom(of: folder.path).map { Int(clamping: $0.reserve / 3) } ?? .max,
+            buffersMax: DiskRoom(of: directory.path).map { Int(clamping: $0.reserve / 3) } ?? .max,
             tailBytesMax: partitions.shard.raft.tailBytesMax, mayLend: System.coreCount > 1)
-        try folder.record(.first)
+        try directory.record(.first)
         self.state = NodeState(phase: mesh.plan == .create ? .ready : .joining)
 
         var network = MeshNetwork.Configuration(
@@ -131,13 +132,14 @@ package struct Daemon: Sendable {
         network.tags = configuration.tags
         network.version = Daemon.version
         network.advertise = configuration.advertise.map(HostAndPort.init)
-        network.keepKeys = { [folder, mesh] in try folder.save($0, of: mesh.cluster) }
+        network.keepKeys = { [directory, mesh] in try directory.save($0, of: mesh.cluster) }
         self.boots = MetBoots(storage: self.storage)
         self.network = MeshNetwork(network, admission: self.boots, logger: Logger(label: "network"))
-        self.memory = MemberMemory(folder: folder, network: self.network, state: self.state, logger: self.logger)
-        self.probe = HardwareProbe(dataFolder: folder.path, nvml: configuration.nvml)
+        self.memory = MemberMemory(directory: directory, network: self.network, state: self.state, logger: self.logger)
+        self.probe = HardwareProbe(dataDirectory: directory.path, nvml: configuration.nvml)
         let machine = LocalMachine(
-            dataDirectory: URL(filePath: folder.path).absoluteURL.path, boot: mesh.boot.epoch, guardian: self.guardian,
+            dataDirectory: URL(filePath: directory.path).absoluteURL.path, boot: mesh.boot.epoch,
+            guardian: self.guardian,
             network: self.network, probe: self.probe, declared: configuration.capabilities)
         self.runtime = Runtime(
             directory: self.network, storage: self.storage,
@@ -177,7 +179,7 @@ package struct Daemon: Sendable {
             self.part("the runtime", isEssential: true) { await self.runtime.run() },
             self.part("runs") { await agents.run() },
             self.part("the audit log") { await self.audit.run() },
-            self.part("sealing keys") { try await self.sealing.catchUp() },
+            self.part("sealing keys") { try await self.encryption.catchUp() },
             self.part("the data format") { try await self.raiseFormat() },
             self.part("the gateway", isEssential: true) { try await gateway.run { whenBound.yield($0) } },
             self.part("serving") { await self.keepServing(workers) },
@@ -260,8 +262,8 @@ package struct Daemon: Sendable {
     )
         throws -> HTTPGateway
     {
-        let admin = try self.folder.adminToken { randomBytes(32).map(hexadecimal).joined() }
-        var listeners = [HTTPGateway.Listener(.unix(path: self.folder.apiSocket), token: nil)]
+        let admin = try self.directory.adminToken { randomBytes(32).map(hexadecimal).joined() }
+        var listeners = [HTTPGateway.Listener(.unix(path: self.directory.apiSocket), token: nil)]
         if let http = self.configuration.http {
             listeners.append(HTTPGateway.Listener(.tcp(host: http.host, port: http.port), token: admin, tls: self.tls))
         }
@@ -269,7 +271,7 @@ package struct Daemon: Sendable {
         let service = NodeService(
             facts: NodeService.Facts(
                 cluster: self.mesh.cluster, id: self.mesh.identity.id, name: self.configuration.name,
-                boot: self.mesh.boot, address: addresses.advertised, folder: self.folder.path,
+                boot: self.mesh.boot, address: addresses.advertised, directory: self.directory.path,
                 started: .now(), tokenPlace: self.tokenPlace),
             network: self.network, runtime: self.runtime, serving: self.serving, meshDefinitions: definitions,
             state: self.state, room: self.room,
@@ -300,12 +302,12 @@ package struct Daemon: Sendable {
     /// Until every member is upgraded, a node can go back to the release before.
     private func raiseFormat() async throws {
         while !self.runtime.usesPartitionKeys { try await Task.sleep(for: .milliseconds(100)) }
-        try self.folder.record(.partitionKeys)
+        try self.directory.record(.partitionKeys)
     }
 
     /// Where a reload looks for a token that is new.
     private var tokenPlace: String {
-        self.configuration.tokenFile.flatMap { $0 == "-" ? nil : $0 } ?? self.folder.path + "/mesh.token"
+        self.configuration.tokenFile.flatMap { $0 == "-" ? nil : $0 } ?? self.directory.path + "/mesh.token"
     }
 
     /// Everything is bound: says so, and enters the mesh.
@@ -314,17 +316,17 @@ package struct Daemon: Sendable {
     ) async throws {
         let http = listening.dropFirst().first.map { (self.tls == nil ? "http://" : "https://") + "\($0)" }
         self.state.served(http: http)
-        try self.folder.save(addresses: Addresses(addresses, http: http, socket: self.folder.apiSocket).json)
+        try self.directory.save(addresses: Addresses(addresses, http: http, socket: self.directory.apiSocket).json)
         if self.mesh.plan == .create {
             self.printInvitation(addresses.advertised)
             // Nobody else knows of this mesh yet.
             try await self.runtime.begin()
-            try self.folder.forgetFounding()
+            try self.directory.forgetFounding()
         }
         try await self.enterMesh(workers) {
             say(
                 "ready name=\(self.configuration.name) id=\(self.mesh.identity.id) mesh=\(addresses.advertised) "
-                    + "http=\(http ?? "none") socket=\(self.folder.apiSocket)")
+                    + "http=\(http ?? "none") socket=\(self.directory.apiSocket)")
             self.manager?.isReady()
         }
     }
@@ -339,10 +341,10 @@ package struct Daemon: Sendable {
             say("    meshnode start --join \(address) --token-file FILE")
         }
         say("")
-        say("'meshnode token --data \(self.folder.path)' prints the token. Anyone who has it can join.")
+        say("'meshnode token --data \(self.directory.path)' prints the token. Anyone who has it can join.")
     }
 
-    /// The first signal asks the node to leave; a second ends the process at once, unless both are one wish: `timeout` signals a
+    /// The first signal asks the node to leave; a second ends the process at once, unless both are one request: `timeout` signals a
     /// process and then its whole group.
     private func awaitSignal(_ signals: UnixSignalsSequence) async {
         var asked: ContinuousClock.Instant?

@@ -9,7 +9,7 @@ package enum FileIO {
         let descriptor = unsafe open(path, O_RDONLY | O_CLOEXEC)
         guard descriptor >= 0 else {
             if errno == ENOENT { return nil }
-            throw fileFailure("read", path, mend: "run as the user that owns it")
+            throw fileFailure("read", path, fix: "run as the user that owns it")
         }
         defer { close(descriptor) }
         var bytes: [UInt8] = []
@@ -33,7 +33,7 @@ package enum FileIO {
         let descriptor = unsafe open(path, O_RDONLY | O_CLOEXEC)
         guard descriptor >= 0 else {
             if errno == ENOENT { return nil }
-            throw fileFailure("read", path, mend: "run as the user that owns it")
+            throw fileFailure("read", path, fix: "run as the user that owns it")
         }
         defer { close(descriptor) }
         var status = stat()
@@ -60,7 +60,7 @@ package enum FileIO {
         try self.replace(path, with: bytes)
     }
 
-    /// Written beside, fsynced, renamed over the old one, folder fsynced: a reader sees the old file or the new one,
+    /// Written beside, fsynced, renamed over the old one, directory fsynced: a reader sees the old file or the new one,
     /// also after a power cut.
     static func replace(_ path: String, with bytes: [UInt8], mode: mode_t = 0o600) throws {
         let temporary = path + ".new"
@@ -73,7 +73,7 @@ package enum FileIO {
             guard fsync(descriptor) == 0 else { throw fileFailure("sync", temporary) }
         }
         guard unsafe rename(temporary, path) == 0 else { throw fileFailure("replace", path) }
-        try syncFolder(of: path)
+        try syncDirectory(of: path)
     }
 
     static func writeAll(_ bytes: [UInt8], to descriptor: Int32, path: String) throws {
@@ -88,31 +88,31 @@ package enum FileIO {
         }
     }
 
-    /// Makes the entry of `path` in its folder durable.
-    static func syncFolder(of path: String) throws {
-        let folder = path.lastIndex(of: "/").map { String(path[..<$0]) } ?? "."
-        let descriptor = unsafe open(folder.isEmpty ? "/" : folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
-        guard descriptor >= 0 else { throw fileFailure("open", folder) }
+    /// Makes the entry of `path` in its directory durable.
+    static func syncDirectory(of path: String) throws {
+        let directory = path.lastIndex(of: "/").map { String(path[..<$0]) } ?? "."
+        let descriptor = unsafe open(directory.isEmpty ? "/" : directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
+        guard descriptor >= 0 else { throw fileFailure("open", directory) }
         defer { close(descriptor) }
-        guard fsync(descriptor) == 0 else { throw fileFailure("sync", folder) }
+        guard fsync(descriptor) == 0 else { throw fileFailure("sync", directory) }
     }
 }
 
-/// A failed call on a file as an operator reads it: what, where, why, and the mend. Made right after the call, while
+/// A failed call on a file as an operator reads it: what, where, why, and the fix. Made right after the call, while
 /// `errno` still tells why.
-func fileFailure(_ action: String, _ path: String, mend: String = "") -> MeshError {
+func fileFailure(_ action: String, _ path: String, fix: String = "") -> MeshError {
     let reason = unsafe String(cString: strerror(errno))
-    return MeshError(.unavailable, "cannot \(action) \(path): \(reason)", hint: mend)
+    return MeshError(.unavailable, "cannot \(action) \(path): \(reason)", hint: fix)
 }
 
 /// An exclusive lock on a file, let go when the process ends however it ends.
-package struct FolderLock: ~Copyable, Sendable {
+package struct DirectoryLock: ~Copyable, Sendable {
     private let descriptor: Int32
 
     /// Nil if another process holds it.
     init?(taking path: String) throws {
         self.descriptor = unsafe open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0o600)
-        guard self.descriptor >= 0 else { throw fileFailure("open", path, mend: "run as the user that owns it") }
+        guard self.descriptor >= 0 else { throw fileFailure("open", path, fix: "run as the user that owns it") }
         guard flock(self.descriptor, LOCK_EX | LOCK_NB) == 0 else {
             let reason = errno
             close(self.descriptor)

@@ -1,23 +1,23 @@
 internal import MeshCore
 
-/// Which mesh a start belongs to. Decided from what is in the data folder and what the operator said, before
+/// Which mesh a start belongs to. Decided from what is in the data directory and what the operator said, before
 /// anything is written or bound.
 enum JoiningPlan: Equatable {
-    /// No folder, no token, no seed: the first node of a new mesh.
+    /// No directory, no token, no seed: the first node of a new mesh.
     case create
-    /// The folder knows its mesh; seeds, if given, are tried beside the remembered members.
+    /// The directory knows its mesh; seeds, if given, are tried beside the remembered members.
     case resume
     /// A token and at least one seed.
     case join
 
-    /// A node that was given a token or a seed never creates a mesh, whatever the folder holds.
+    /// A node that was given a token or a seed never creates a mesh, whatever the directory holds.
     ///
-    /// `wasMember`: it created its mesh, or a seed let it in. A folder that only holds a token is where a first join
+    /// `wasMember`: it created its mesh, or a seed let it in. A directory that only holds a token is where a first join
     /// was cut short.
     init(
-        folderHasMesh: Bool, wasMember: Bool, tokenGiven: Bool, seedsGiven: Bool, sameMesh: Bool
+        directoryHasMesh: Bool, wasMember: Bool, tokenGiven: Bool, seedsGiven: Bool, sameMesh: Bool
     ) throws(MeshError) {
-        switch (folderHasMesh, tokenGiven, seedsGiven) {
+        switch (directoryHasMesh, tokenGiven, seedsGiven) {
         case (true, true, _) where !sameMesh:
             throw MeshError(
                 .conflict, "the data directory and the token belong to different meshes",

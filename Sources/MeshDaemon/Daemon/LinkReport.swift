@@ -28,7 +28,7 @@ enum LinkReport {
                 let detour = relay.map { ", and \($0) relays their traffic" } ?? ", and no member relays their traffic"
                 pairs[[id, peer.id]] = Warning(
                     "the link between \(ends[0].name) and \(ends[1].name) is broken\(link == nil ? "" : detour)",
-                    mend: "let \(ends[0].endpoint) and \(ends[1].endpoint) reach each other over TCP and UDP")
+                    fix: "let \(ends[0].endpoint) and \(ends[1].endpoint) reach each other over TCP and UDP")
             }
         }
         return pairs.values.sorted { $0.text < $1.text }

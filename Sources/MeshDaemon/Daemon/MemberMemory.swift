@@ -10,7 +10,7 @@ actor MemberMemory {
     private static let pauseMin = Duration.seconds(1)
     private static let pauseMax = Duration.seconds(5)
 
-    private let folder: DataFolder
+    private let directory: DataDirectory
     private let network: MeshNetwork
     private let state: NodeState
     private let logger: Logger
@@ -18,15 +18,15 @@ actor MemberMemory {
     /// The number of the question whose answer was written last.
     private var written = 0
 
-    init(folder: DataFolder, network: MeshNetwork, state: NodeState, logger: Logger) {
-        self.folder = folder
+    init(directory: DataDirectory, network: MeshNetwork, state: NodeState, logger: Logger) {
+        self.directory = directory
         self.network = network
         self.state = state
         self.logger = logger
     }
 
     nonisolated func load() throws -> [MemberDescription] {
-        guard let bytes = try self.folder.rememberedMembers() else { return [] }
+        guard let bytes = try self.directory.rememberedMembers() else { return [] }
         do { return try MembersFile.decode(bytes).filter { $0.id != self.network.localID } } catch {
             // It only makes rejoining quicker: seeds and the others' own tries are still there.
             self.logger.warning(
@@ -37,7 +37,7 @@ actor MemberMemory {
 
     /// Where this directory's node was reached in its last boot.
     nonisolated var ownLastAddress: Endpoint? {
-        guard let bytes = try? self.folder.rememberedMembers() else { return nil }
+        guard let bytes = try? self.directory.rememberedMembers() else { return nil }
         return (try? MembersFile.decode(bytes))?.first { $0.id == self.network.localID }?.endpoint
     }
 
@@ -63,7 +63,7 @@ actor MemberMemory {
         self.written = number
         let known = members.filter { $0.state != .left || $0.description.id == self.network.localID }.map(\.description)
         let unmet = self.state.unmet(besides: members.map(\.description.id))
-        do { try self.folder.remember(members: MembersFile.encode(known + unmet)) } catch {
+        do { try self.directory.remember(members: MembersFile.encode(known + unmet)) } catch {
             self.logger.warning("cannot save the list of known members", metadata: ["error": "\(error)"])
         }
         return members.count

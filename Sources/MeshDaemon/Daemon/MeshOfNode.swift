@@ -12,36 +12,36 @@ struct MeshOfNode: Sendable {
     let founders: Int?
 
     /// Decides, and writes what the node must still know after a crash.
-    init(settling configuration: NodeConfiguration, in folder: DataFolder) throws {
-        let wasMember = try folder.rememberedMembers() != nil
+    init(settling configuration: NodeConfiguration, in directory: DataDirectory) throws {
+        let wasMember = try directory.rememberedMembers() != nil
         let given = try configuration.token.map {
             try JoinToken(checking: $0, from: configuration.tokenFile ?? "the token given")
         }
         // The token of a join that never succeeded binds nobody: it may have been the wrong one.
         let kept =
             try wasMember || given == nil
-            ? folder.meshToken().map { try JoinToken(checking: $0, from: "\(folder.path)/mesh.token") } : nil
+            ? directory.meshToken().map { try JoinToken(checking: $0, from: "\(directory.path)/mesh.token") } : nil
         self.plan = try JoiningPlan(
-            folderHasMesh: kept != nil, wasMember: wasMember, tokenGiven: given != nil,
+            directoryHasMesh: kept != nil, wasMember: wasMember, tokenGiven: given != nil,
             seedsGiven: !configuration.join.isEmpty,
             sameMesh: kept?.cluster == given?.cluster)
         self.founders = given?.founders
-        self.identity = try folder.identity(mayCreate: kept == nil)
+        self.identity = try directory.identity(mayCreate: kept == nil)
         self.cluster = kept?.cluster ?? given?.cluster ?? .random()
-        var keys = try kept == nil ? nil : folder.keys(of: self.cluster)
+        var keys = try kept == nil ? nil : directory.keys(of: self.cluster)
         // A node that was away while its keys were rotated out is given a new token; an old one brings nothing back.
         for token in [kept, given].compactMap(\.self) {
             if keys == nil { keys = MeshKeys(token) } else { try keys?.merge(MeshKeys(token).table()) }
         }
         self.keys = keys ?? .generate()
-        // Last the token: a folder that has it has all the rest.
-        self.boot = Boot(epoch: try folder.raiseBootEpoch(mayBegin: kept == nil), nonce: randomUInt64())
+        // Last the token: a directory that has it has all the rest.
+        self.boot = Boot(epoch: try directory.raiseBootEpoch(mayBegin: kept == nil), nonce: randomUInt64())
         if self.plan == .create {
-            try folder.beFounder()
-            try folder.remember(members: MembersFile.encode([]))
+            try directory.beFounder()
+            try directory.remember(members: MembersFile.encode([]))
         }
-        if try kept != self.keys.token(cluster: self.cluster) || folder.keyring() == nil {
-            try folder.save(self.keys, of: self.cluster)
+        if try kept != self.keys.token(cluster: self.cluster) || directory.keyring() == nil {
+            try directory.save(self.keys, of: self.cluster)
         }
     }
 }
@@ -56,8 +56,8 @@ extension JoinToken {
     }
 }
 
-extension DataFolder {
-    /// A folder that belongs to a mesh has a key; to make another in its place would be to come back as a stranger.
+extension DataDirectory {
+    /// A directory that belongs to a mesh has a key; to make another in its place would be to come back as a stranger.
     fileprivate func identity(mayCreate: Bool) throws -> NodeIdentity {
         if let secret = try self.nodeKey() {
             guard let identity = NodeIdentity(checking: secret) else {

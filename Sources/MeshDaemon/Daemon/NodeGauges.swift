@@ -38,7 +38,7 @@ final class NodeGauges: Sendable {
         let waiting = self.storage.waiting
         gauge("meshnode_storage_writes_waiting", Double(waiting.writes))
         gauge("meshnode_storage_reads_waiting", Double(waiting.reads))
-        gauge("meshnode_storage_bytes", Double(folderBytes(node.facts.folder + "/db")))
+        gauge("meshnode_storage_bytes", Double(directoryBytes(node.facts.directory + "/db")))
         for (part, delay) in self.pulse.delays {
             gauge("meshnode_part_delay_seconds", delay.inSeconds, ("part", part.rawValue))
         }

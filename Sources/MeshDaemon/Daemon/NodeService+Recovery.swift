@@ -90,21 +90,21 @@ extension NodeService {
                 self.areForeign(strangers.map(\.id))
                     ? Warning(
                         "the node in the place of \(names) is in a second mesh, probably since it was started with an "
-                            + "empty data directory and without --join", mend: Self.rejoin)
+                            + "empty data directory and without --join", fix: Self.rejoin)
                     : Warning(
                         "\(names): none of this node's keys is known there, because they were rotated out while this "
                             + "node was offline",
-                        mend: "run 'meshnode token' there, put the token into \(self.facts.tokenPlace) and send SIGHUP",
+                        fix: "run 'meshnode token' there, put the token into \(self.facts.tokenPlace) and send SIGHUP",
                         isGrave: true)
             ]
         }
-        if let shutOut = self.shutOut { return [Warning(shutOut.message, mend: shutOut.hint, isGrave: true)] }
+        if let shutOut = self.shutOut { return [Warning(shutOut.message, fix: shutOut.hint, isGrave: true)] }
         // Only members send datagrams; a node that tries to join with the wrong token does not.
         guard met.count == 1, unmet.isEmpty, self.network.refused["datagram.unknownKey"] != nil else { return [] }
         return [
             Warning(
                 "members of another mesh are calling this address; if this node belongs with them, it has created a "
-                    + "second mesh by mistake", mend: Self.rejoin)
+                    + "second mesh by mistake", fix: Self.rejoin)
         ]
     }
 

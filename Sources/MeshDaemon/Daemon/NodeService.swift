@@ -6,7 +6,7 @@ internal import MeshRuntime
 internal import MeshServing
 internal import MeshTransport
 
-/// What the doors of this node can ask: the network for members, the runtime for actors.
+/// What the APIs of this node can ask: the network for members, the runtime for actors.
 struct NodeService: NodeControl {
     /// What does not change while the daemon runs.
     struct Facts: Sendable {
@@ -15,8 +15,8 @@ struct NodeService: NodeControl {
         var name: String
         var boot: Boot
         var address: Endpoint
-        /// The data folder.
-        var folder: String
+        /// The data directory.
+        var directory: String
         var started: Instant
         /// Where a reload looks for a new join token.
         var tokenPlace: String

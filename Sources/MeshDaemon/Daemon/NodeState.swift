@@ -3,7 +3,7 @@ internal import MeshCore
 internal import MeshRuntime
 internal import Synchronization
 
-/// What the daemon's parts tell each other: the phase, warnings, and the wish to leave.
+/// What the daemon's parts tell each other: the phase, warnings, and the request to leave.
 final class NodeState: Sendable {
     /// Members of the last boot that are carried on until they are met.
     static let unmetMax = 1024

@@ -36,7 +36,7 @@ struct ProcessReading {
 
     static var openFiles: Int? {
         // Without the one that reads.
-        folderEntries("/proc/self/fd").map { $0.count - 1 }
+        directoryEntries("/proc/self/fd").map { $0.count - 1 }
     }
 
     private static func text(_ path: String) -> String? {
@@ -44,8 +44,8 @@ struct ProcessReading {
     }
 }
 
-/// Names in a folder, without those that begin with a dot; nil if it cannot be read.
-func folderEntries(_ path: String) -> [String]? {
+/// Names in a directory, without those that begin with a dot; nil if it cannot be read.
+func directoryEntries(_ path: String) -> [String]? {
     guard let directory = unsafe opendir(path) else { return nil }
     defer { unsafe closedir(directory) }
     var names: [String] = []
@@ -58,9 +58,9 @@ func folderEntries(_ path: String) -> [String]? {
     return names
 }
 
-/// Of its files, not of folders in it.
-func folderBytes(_ path: String) -> Int {
-    (folderEntries(path) ?? []).reduce(0) { sum, name in
+/// Of its files, not of directories in it.
+func directoryBytes(_ path: String) -> Int {
+    (directoryEntries(path) ?? []).reduce(0) { sum, name in
         var status = stat()
         return unsafe stat("\(path)/\(name)", &status) == 0 ? sum + Int(status.st_blocks) * 512 : sum
     }

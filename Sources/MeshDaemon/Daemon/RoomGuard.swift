@@ -3,7 +3,7 @@ internal import MeshAPI
 internal import MeshCore
 internal import Synchronization
 
-/// Watches what a node can run out of: room on the data folder's disk, and memory. When little is left of one no more messages are
+/// Watches what a node can run out of: room on the data directory's disk, and memory. When little is left of one no more messages are
 /// taken, so that those that wait can still be processed: a write that fails ends the process, and so does the kernel when there
 /// is no memory.
 final class RoomGuard: Sendable {
@@ -76,14 +76,14 @@ final class RoomGuard: Sendable {
         self.state.withLock { $0.memory.isShort || $0.disk.free < $0.disk.reserve / 2 ? .progress : .newWork }
     }
 
-    private static let memoryMend = "check what else runs on the machine, or add memory"
+    private static let memoryFix = "check what else runs on the machine, or add memory"
 
     /// What a sender is told while messages are not taken. Of two reasons the one that holds for all messages.
     var refusal: MeshError? {
         self.shortRooms.last.map { kind, room in
             MeshError(
                 .overloaded, "the \(kind) of this node is full: \(room.free.megabytes) are left",
-                hint: kind == .disk ? "free some space" : Self.memoryMend, retryAfter: .seconds(5))
+                hint: kind == .disk ? "free some space" : Self.memoryFix, retryAfter: .seconds(5))
         }
     }
 }

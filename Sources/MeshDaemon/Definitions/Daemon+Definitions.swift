@@ -13,7 +13,7 @@ extension Daemon {
 
     /// For `--definitions`: applies the directory once the node is in its mesh, and again when files change.
     func keepApplying(_ directory: String, to mesh: MeshDefinitions) async {
-        while self.state.phase != .ready || self.folder.isFounder {
+        while self.state.phase != .ready || self.directory.isFounder {
             guard (try? await Task.sleep(for: .milliseconds(50))) != nil else { return }
         }
         let logger = Logger(label: "apply")

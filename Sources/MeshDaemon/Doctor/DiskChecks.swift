@@ -6,21 +6,21 @@ internal import MeshTransport
 
 /// Whether a disk keeps what a node promises: room, speed, and a file system whose fsync means it.
 struct DiskChecks {
-    let folder: String
+    let directory: String
 
     /// Every acknowledgement waits for one.
     private static let slow = Duration.milliseconds(50)
     private static let tries = 8
 
     func findings() -> [Finding] {
-        guard let room = DiskRoom(of: self.folder) else {
-            return [Finding(.problem, "disk", self.folder, "cannot query its file system", mend: "check the mount")]
+        guard let room = DiskRoom(of: self.directory) else {
+            return [Finding(.problem, "disk", self.directory, "cannot query its file system", fix: "check the mount")]
         }
         guard !room.isReadOnly else {
             return [
                 Finding(
-                    .problem, "disk", self.folder, "the file system is read-only",
-                    mend: "disk errors often cause this: check dmesg, repair the disk, and mount it read-write")
+                    .problem, "disk", self.directory, "the file system is read-only",
+                    fix: "disk errors often cause this: check dmesg, repair the disk, and mount it read-write")
             ]
         }
         return [self.room(room), self.kind(), self.speed()].compactMap(\.self)
@@ -30,47 +30,49 @@ struct DiskChecks {
         let free = "\(room.free.megabytes) of \(room.total.megabytes) are free"
         if room.free < room.reserve {
             return Finding(
-                .problem, "disk", self.folder, "\(free): below \(room.reserve.megabytes) new messages are rejected",
-                mend: "free disk space, or move the data directory to a larger disk")
+                .problem, "disk", self.directory, "\(free): below \(room.reserve.megabytes) new messages are rejected",
+                fix: "free disk space, or move the data directory to a larger disk")
         }
         if room.free < room.reserve * 2 {
             return Finding(
-                .warning, "disk", self.folder, "\(free); below \(room.reserve.megabytes) new messages will be rejected",
-                mend: "free disk space soon")
+                .warning, "disk", self.directory,
+                "\(free); below \(room.reserve.megabytes) new messages will be rejected",
+                fix: "free disk space soon")
         }
-        return Finding(.fine, "disk", self.folder, free)
+        return Finding(.fine, "disk", self.directory, free)
     }
 
     private func kind() -> Finding? {
-        let mend = "put the data directory on a local disk"
+        let fix = "put the data directory on a local disk"
         switch self.fileSystem {
         case "tmpfs", "ramfs":
             return Finding(
-                .warning, "disk", self.folder, "it is in memory (tmpfs): a restart of the machine loses all messages",
-                mend: mend)
+                .warning, "disk", self.directory,
+                "it is in memory (tmpfs): a restart of the machine loses all messages",
+                fix: fix)
         case "nfs", "nfs4", "cifs", "smb3", "smbfs":
             return Finding(
-                .problem, "disk", self.folder,
+                .problem, "disk", self.directory,
                 "it is on a network file system (NFS or SMB): locks and fsync are unreliable",
-                mend: mend)
+                fix: fix)
         case "overlay":
             return Finding(
-                .warning, "disk", self.folder,
+                .warning, "disk", self.directory,
                 "it is the writable layer of a container: removing the container loses all messages",
-                mend: "mount a volume there")
+                fix: "mount a volume there")
         case let kind? where kind.hasPrefix("fuse") || kind == "9p" || kind == "virtiofs":
             return Finding(
-                .warning, "disk", self.folder,
+                .warning, "disk", self.directory,
                 "it is on \(kind): another program decides whether fsync reaches a disk",
-                mend: mend)
+                fix: fix)
         default: return nil
         }
     }
 
-    /// Of the mount that the folder lies on, found by its device; nil where it is not listed.
+    /// Of the mount that the directory lies on, found by its device; nil where it is not listed.
     private var fileSystem: String? {
         var status = stat()
-        guard unsafe stat(self.folder, &status) == 0,
+        guard unsafe stat(self.directory, &status) == 0,
             let bytes = (try? FileIO.read("/proc/self/mountinfo", limit: 4 << 20)).flatMap({ $0 })
         else { return nil }
         let device = UInt64(status.st_dev)
@@ -91,14 +93,14 @@ struct DiskChecks {
     }
 
     private func speed() -> Finding? {
-        let path = self.folder + "/.doctor.\(getpid())"
+        let path = self.directory + "/.doctor.\(getpid())"
         // One that a killed process left may lie there: in a container every daemon has the same number.
         let descriptor = unsafe open(path, O_WRONLY | O_CREAT | O_TRUNC | O_NOFOLLOW | O_CLOEXEC, 0o600)
         guard descriptor >= 0 else {
-            // Another user's folder: said elsewhere.
+            // Another user's directory: said elsewhere.
             guard errno == ENOSPC || errno == EDQUOT || errno == EROFS || errno == EIO else { return nil }
             let reason = unsafe String(cString: strerror(errno))
-            return Finding(.problem, "disk", self.folder, "cannot create a file: \(reason)", mend: "check the disk")
+            return Finding(.problem, "disk", self.directory, "cannot create a file: \(reason)", fix: "check the disk")
         }
         defer {
             close(descriptor)
@@ -112,8 +114,8 @@ struct DiskChecks {
             guard written == block.count, fsync(descriptor) == 0 else {
                 let reason = unsafe String(cString: strerror(errno))
                 return Finding(
-                    .problem, "disk", self.folder, "a write with fsync fails: \(reason)",
-                    mend: "check the disk and dmesg")
+                    .problem, "disk", self.directory, "a write with fsync fails: \(reason)",
+                    fix: "check the disk and dmesg")
             }
             times.append(.now() - begin)
         }
@@ -123,9 +125,9 @@ struct DiskChecks {
             "a write with fsync takes \(Human.milliseconds(median.inSeconds * 1000)) "
             + "(the slowest of \(times.count) \(Human.milliseconds(worst.inSeconds * 1000)))"
         return median < Self.slow
-            ? Finding(.fine, "disk", self.folder, text)
+            ? Finding(.fine, "disk", self.directory, text)
             : Finding(
-                .warning, "disk", self.folder, "\(text), and every acknowledgement waits for one",
-                mend: "use a faster disk, or one with a write cache that survives a power cut")
+                .warning, "disk", self.directory, "\(text), and every acknowledgement waits for one",
+                fix: "use a faster disk, or one with a write cache that survives a power cut")
     }
 }

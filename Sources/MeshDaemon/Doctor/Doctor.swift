@@ -11,9 +11,9 @@ package enum Doctor {
     /// For eight writes with fsync, also of a slow disk.
     private static let machineMax = Duration.seconds(20)
 
-    /// Without a daemon: the machine, the folder, the ports, the seeds.
+    /// Without a daemon: the machine, the directory, the ports, the seeds.
     package static func examine(_ configuration: NodeConfiguration) async -> DoctorView {
-        let machine = await self.machine(MachineChecks(folder: configuration.data))
+        let machine = await self.machine(MachineChecks(directory: configuration.data))
         return DoctorView(
             node: configuration.name, running: false,
             findings: self.usability(of: configuration.data) + machine
@@ -21,8 +21,8 @@ package enum Doctor {
     }
 
     private static func usability(of path: String) -> [Finding] {
-        guard let refusal = try? DataFolder(existing: path).refusal() else { return [] }
-        return [Finding(.problem, "folder", path, refusal.message, mend: refusal.hint)]
+        guard let refusal = try? DataDirectory(existing: path).refusal() else { return [] }
+        return [Finding(.problem, "folder", path, refusal.message, fix: refusal.hint)]
     }
 
     /// Of a running daemon: its machine, and the ways to the other members.
@@ -34,7 +34,7 @@ package enum Doctor {
         async let peers = self.peers(live, of: node)
         async let keys = node.keys()
         let machine = await self.machine(
-            MachineChecks(folder: node.facts.folder, openFiles: ProcessReading.openFiles ?? 0))
+            MachineChecks(directory: node.facts.directory, openFiles: ProcessReading.openFiles ?? 0))
         return DoctorView(
             node: node.facts.name, running: true,
             findings: machine + self.members(members, of: node) + (await peers)
@@ -45,8 +45,8 @@ package enum Doctor {
     private static func machine(_ checks: MachineChecks) async -> [Finding] {
         await onThread(within: self.machineMax) { checks.findings() } ?? [
             Finding(
-                .problem, "disk", checks.folder, "does not answer within \(self.machineMax)",
-                mend:
+                .problem, "disk", checks.directory, "does not answer within \(self.machineMax)",
+                fix:
                     """
                     a disk or network file system hangs: check dmesg and the mount; no message is \
                     acknowledged until then
@@ -82,21 +82,21 @@ package enum Doctor {
         let absent = NodeService.absent(among: members).map { member in
             Finding(
                 .warning, "members", "\(member.description.name) at \(member.description.endpoint)",
-                "is \(member.state.name)", mend: "meshnode status --why \(member.description.name) shows why")
+                "is \(member.state.name)", fix: "meshnode status --why \(member.description.name) shows why")
         }
         let phase = node.phase()
         guard phase == .joining else { return absent }
         return absent + [
             Finding(
                 .problem, "members", node.facts.name, "has not joined: no seed has answered yet",
-                mend: "check the --join addresses, that TCP and UDP reach them, and that their daemons are running")
+                fix: "check the --join addresses, that TCP and UDP reach them, and that their daemons are running")
         ]
     }
 
     /// Those that `status` shows too.
     private static func warnings(of node: NodeService, _ members: [Member]) -> [Finding] {
         [("members", node.refusalWarnings(of: members)), ("partitions", node.partitionWarnings)].flatMap { check, all in
-            all.map { Finding($0.isGrave ? .problem : .warning, check, node.facts.name, $0.text, mend: $0.mend) }
+            all.map { Finding($0.isGrave ? .problem : .warning, check, node.facts.name, $0.text, fix: $0.fix) }
         }
     }
 
@@ -116,7 +116,7 @@ package enum Doctor {
         return [
             Finding(
                 .warning, "members", missing.joined(separator: ", "), "no stream to this neighbour in the ring is open",
-                mend: "if this persists, allow TCP to it; without the stream, failures are detected later")
+                fix: "if this persists, allow TCP to it; without the stream, failures are detected later")
         ]
     }
 }

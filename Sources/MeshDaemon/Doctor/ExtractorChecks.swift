@@ -10,7 +10,7 @@ enum ExtractorChecks {
             }
             return Finding(
                 .warning, "documents", extractor.program,
-                "is not in PATH, so RAG and read_file cannot read \(extractor.format)", mend: extractor.installation)
+                "is not in PATH, so RAG and read_file cannot read \(extractor.format)", fix: extractor.installation)
         }
     }
 }

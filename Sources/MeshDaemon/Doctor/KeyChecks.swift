@@ -12,7 +12,7 @@ enum KeyChecks {
                 does not have the key that this node encrypts with (\(primary)): it cannot decrypt this \
                 node's traffic
                 """,
-                mend: """
+                fix: """
                     run meshnode keys install again; if the member was offline during a rotation, give it the new \
                     join token
                     """)
@@ -25,7 +25,7 @@ enum KeyChecks {
                 Finding(
                     .warning, "keys", others.prefix(5).joined(separator: ", "),
                     "encrypts with a different key than this node (\(primary)): a rotation is in progress",
-                    mend: "finish it: meshnode keys use \(primary)")
+                    fix: "finish it: meshnode keys use \(primary)")
             ]
         let findings = lacking + pending
         guard findings.isEmpty else { return findings }

@@ -7,67 +7,67 @@ typealias Finding = DoctorView.Finding
 
 /// What a node needs of its machine, before it runs and while it does. Blocks: the disk is measured.
 struct MachineChecks {
-    let folder: String
+    let directory: String
     /// Descriptors that this process holds; 0 where it is not the daemon.
     var openFiles = 0
 
     func findings() -> [Finding] {
-        let disk = DiskChecks(folder: self.existingFolder)
-        return self.folderFindings() + disk.findings() + self.limits() + self.clock() + ExtractorChecks.findings()
+        let disk = DiskChecks(directory: self.existingDirectory)
+        return self.directoryFindings() + disk.findings() + self.limits() + self.clock() + ExtractorChecks.findings()
     }
 
-    /// Before the first start: where the folder will be made.
-    private var existingFolder: String {
-        var path = self.folder
+    /// Before the first start: where the directory will be made.
+    private var existingDirectory: String {
+        var path = self.directory
         while !path.isEmpty, unsafe access(path, F_OK) != 0 { path = path.upToLastSlash }
         return path.isEmpty ? "/" : path
     }
 
-    // MARK: folder
+    // MARK: directory
 
-    private func folderFindings() -> [Finding] {
+    private func directoryFindings() -> [Finding] {
         var status = stat()
-        guard unsafe stat(self.folder, &status) == 0 else {
-            guard unsafe stat(self.existingFolder, &status) == 0, status.st_mode & S_IFMT == S_IFDIR,
-                unsafe access(self.existingFolder, W_OK | X_OK) == 0
+        guard unsafe stat(self.directory, &status) == 0 else {
+            guard unsafe stat(self.existingDirectory, &status) == 0, status.st_mode & S_IFMT == S_IFDIR,
+                unsafe access(self.existingDirectory, W_OK | X_OK) == 0
             else {
                 return [
                     Finding(
-                        .problem, "folder", self.folder,
-                        "it cannot be created in \(self.existingFolder)",
-                        mend: "create it as root and chown it to the daemon's user, or choose another with --data")
+                        .problem, "folder", self.directory,
+                        "it cannot be created in \(self.existingDirectory)",
+                        fix: "create it as root and chown it to the daemon's user, or choose another with --data")
                 ]
             }
-            return [Finding(.fine, "folder", self.folder, "does not exist yet; the first start creates it")]
+            return [Finding(.fine, "folder", self.directory, "does not exist yet; the first start creates it")]
         }
         var findings: [Finding] = []
-        if unsafe access(self.folder, R_OK | W_OK | X_OK) != 0 {
+        if unsafe access(self.directory, R_OK | W_OK | X_OK) != 0 {
             findings.append(
                 Finding(
-                    .problem, "folder", self.folder, "this user cannot write there",
-                    mend: "chown -R it to the user of the daemon"))
+                    .problem, "folder", self.directory, "this user cannot write there",
+                    fix: "chown -R it to the user of the daemon"))
         }
         // The container image's volume is sticky and open, so that any user id can start in it.
-        let isImageVolume = self.folder == "/data" && status.st_mode & 0o1777 == 0o1777
+        let isImageVolume = self.directory == "/data" && status.st_mode & 0o1777 == 0o1777
         if status.st_mode & 0o077 != 0, !isImageVolume {
             findings.append(
                 Finding(
-                    .warning, "folder", self.folder,
+                    .warning, "folder", self.directory,
                     "other users can access it (mode \(octal(status.st_mode)))",
-                    mend: "chmod 700 \(self.folder)"))
+                    fix: "chmod 700 \(self.directory)"))
         }
         findings += ["node.key", "keyring", "mesh.token", "admin.token", "api.sock"].compactMap(self.openToOthers)
         let fine = isImageVolume ? "only their owner can access its secrets" : "only its owner can access it"
-        return findings.isEmpty ? [Finding(.fine, "folder", self.folder, fine)] : findings
+        return findings.isEmpty ? [Finding(.fine, "folder", self.directory, fine)] : findings
     }
 
     private func openToOthers(_ name: String) -> Finding? {
-        let path = self.folder + "/" + name
+        let path = self.directory + "/" + name
         var status = stat()
         guard unsafe stat(path, &status) == 0, status.st_mode & 0o077 != 0 else { return nil }
         return Finding(
             .problem, "folder", path, "holds a secret, and other users can access it (mode \(octal(status.st_mode)))",
-            mend: "chmod 600 \(path), and rotate the keys if somebody may have read it")
+            fix: "chmod 600 \(path), and rotate the keys if somebody may have read it")
     }
 
     // MARK: limits
@@ -86,22 +86,22 @@ struct MachineChecks {
         guard unsafe getrlimit(__rlimit_resource_t(RLIMIT_NOFILE.rawValue), &files) == 0,
             unsafe getrlimit(Self.lockedMemory, &locked) == 0
         else { return [] }
-        let mend = "LimitNOFILE= in the unit, or ulimit -n"
+        let fix = "LimitNOFILE= in the unit, or ulimit -n"
         let filesFinding =
             if files.rlim_max < Self.openFilesMin {
                 Finding(
                     .problem, "limits", "open files",
                     "the limit is \(files.rlim_max), and at least \(Self.openFilesMin) are required",
-                    mend: "raise it: \(mend)")
+                    fix: "raise it: \(fix)")
             } else if UInt(self.openFiles) > files.rlim_cur / 10 * 8 {
                 Finding(
                     .problem, "limits", "open files", "\(self.openFiles) of \(files.rlim_cur) are in use",
-                    mend: "raise it: \(mend)")
+                    fix: "raise it: \(fix)")
             } else if files.rlim_max < Self.openFilesGood {
                 Finding(
                     .warning, "limits", "open files",
                     "a limit of \(files.rlim_max) is low for a node with many clients or members",
-                    mend: "allow \(Self.openFilesGood) or more: \(mend)")
+                    fix: "allow \(Self.openFilesGood) or more: \(fix)")
             } else {
                 Finding(.fine, "limits", "open files", "\(files.rlim_max) are allowed")
             }
@@ -110,7 +110,7 @@ struct MachineChecks {
             ? Finding(
                 .warning, "limits", "locked memory",
                 "the limit is \(locked.rlim_cur >> 10) KiB: keys may be written to swap",
-                mend: "allow 8 MiB: LimitMEMLOCK=8M in the unit, or ulimit -l")
+                fix: "allow 8 MiB: LimitMEMLOCK=8M in the unit, or ulimit -l")
             : Finding(.fine, "limits", "locked memory", "enough for the keys")
         return [filesFinding, lockedFinding]
     }
@@ -124,7 +124,7 @@ struct MachineChecks {
             return [
                 Finding(
                     .warning, "clock", "kernel", "the clock is not synchronised",
-                    mend: "run chrony or systemd-timesyncd; in a container or a guest, on its host")
+                    fix: "run chrony or systemd-timesyncd; in a container or a guest, on its host")
             ]
         case true: return [Finding(.fine, "clock", "kernel", "synchronised")]
         }

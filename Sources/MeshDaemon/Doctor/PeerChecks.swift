@@ -32,7 +32,7 @@ struct PeerChecks {
         let findings = silent.map {
             Finding(
                 .problem, "members", self.place($0), "does not answer over a stream",
-                mend: "allow TCP port \($0.endpoint.port) to it, and check whether it is overloaded: meshnode "
+                fix: "allow TCP port \($0.endpoint.port) to it, and check whether it is overloaded: meshnode "
                     + "status --why \($0.name)")
         }
         guard silent.isEmpty else { return findings }
@@ -52,7 +52,7 @@ struct PeerChecks {
             // Without its word only what came here is known.
             guard let there else {
                 return Finding(
-                    .warning, "udp", self.place(peer), "did not report which datagrams reached it", mend: "ask again")
+                    .warning, "udp", self.place(peer), "did not report which datagrams reached it", fix: "ask again")
             }
             let (own, its) = (self.own.endpoint.port, peer.endpoint.port)
             switch (there.contains(.small), here.contains(.small)) {
@@ -60,19 +60,19 @@ struct PeerChecks {
             case (false, false):
                 return Finding(
                     .problem, "udp", self.place(peer), "UDP is blocked both ways, while the stream (TCP) works",
-                    mend:
+                    fix:
                         "allow UDP port \(its) on \(peer.name) and UDP port \(own) on \(self.own.name), in the firewalls of "
                         + "both and between them")
             case (false, true):
                 return Finding(
                     .problem, "udp", self.place(peer),
                     "UDP from here does not reach it, while UDP from it and the stream (TCP) work",
-                    mend: "allow UDP port \(its) on \(peer.name) from \(self.own.endpoint.address)")
+                    fix: "allow UDP port \(its) on \(peer.name) from \(self.own.endpoint.address)")
             case (true, false):
                 return Finding(
                     .problem, "udp", self.place(peer),
                     "UDP from it does not reach this node, while its stream (TCP) works",
-                    mend: "allow UDP port \(own) on \(self.own.name) from \(peer.endpoint.address)")
+                    fix: "allow UDP port \(own) on \(self.own.name) from \(peer.endpoint.address)")
             }
         }
         guard findings.isEmpty, !self.answering.isEmpty else { return findings }
@@ -80,7 +80,7 @@ struct PeerChecks {
     }
 
     private func sizes() -> [Finding] {
-        let bytes = DatagramSizes.full.sealedBytes
+        let bytes = DatagramSizes.full.encryptedBytes
         let passing = self.answering.filter {
             $0.report.arrivedHere.contains(.small) && $0.report.arrivedThere?.contains(.small) == true
         }
@@ -95,7 +95,7 @@ struct PeerChecks {
                 datagrams of \(bytes) bytes do not arrive intact \(way), but small ones do: the path MTU is \
                 below \(bytes + 28)
                 """,
-                mend: "raise the MTU of the tunnel or VPN between them to \(bytes + 48) or more")
+                fix: "raise the MTU of the tunnel or VPN between them to \(bytes + 48) or more")
         }
         guard findings.isEmpty, !passing.isEmpty else { return findings }
         return [
@@ -118,13 +118,13 @@ struct PeerChecks {
                     Finding(
                         .problem, "ports", "\(dial.endpoint)",
                         "\(peer.name) is refused there: nothing listens, or a firewall rejects it",
-                        mend: "check --advertise, and where \(dial.endpoint) leads from \(peer.name)"))
+                        fix: "check --advertise, and where \(dial.endpoint) leads from \(peer.name)"))
             case .unreachable:
                 findings.append(
                     Finding(
                         .problem, "ports", "\(dial.endpoint)",
                         "\(peer.name) cannot open a connection to this node there",
-                        mend:
+                        fix:
                             "allow TCP port \(dial.endpoint.port) here from \(peer.endpoint.address); "
                             + "behind NAT, set --advertise to this node's external address"))
             }
@@ -149,14 +149,14 @@ struct PeerChecks {
                 Finding(
                     self.severity(median), "clock", self.own.name,
                     "this clock is \(self.text(median)) \(median > .zero ? "behind" : "ahead of") those of most members",
-                    mend: "synchronise it with chrony or systemd-timesyncd")
+                    fix: "synchronise it with chrony or systemd-timesyncd")
             ]
         }
         let findings = ahead.filter { $0.1.magnitude >= Self.skewMax }.map { peer, ahead in
             Finding(
                 self.severity(ahead), "clock", self.place(peer),
                 "its clock is \(self.text(ahead)) \(ahead > .zero ? "ahead of" : "behind") this one",
-                mend: "synchronise both with chrony or systemd-timesyncd")
+                fix: "synchronise both with chrony or systemd-timesyncd")
         }
         guard findings.isEmpty else { return findings }
         let worst = sorted.map(\.magnitude).max() ?? .zero
@@ -181,7 +181,7 @@ struct PeerChecks {
             return Finding(
                 .warning, "versions", names.prefix(5).joined(separator: ", ") + (names.count > 5 ? ", …" : ""),
                 "\(peers.count == 1 ? "runs" : "run") \(version), and this node \(self.own.version)",
-                mend: "finish the upgrade; a mesh should run two versions for a few hours at most")
+                fix: "finish the upgrade; a mesh should run two versions for a few hours at most")
         }
     }
 }

@@ -24,7 +24,7 @@ struct PortChecks {
                 }
             }
         } catch {
-            findings.append(Finding(.problem, "ports", bind.description, "\(error)", mend: "correct --bind or --http"))
+            findings.append(Finding(.problem, "ports", bind.description, "\(error)", fix: "correct --bind or --http"))
         }
         for seed in self.configuration.join { findings.append(await self.tryReaching(seed)) }
         return findings
@@ -41,15 +41,15 @@ struct PortChecks {
                 let holder = SocketHolder.of(port: endpoint.port, transport: transport)
                 return Finding(
                     .problem, "ports", place, "is taken by \(holder?.description ?? "another process")",
-                    mend: "stop that process, or choose another port with --bind or --http")
+                    fix: "stop that process, or choose another port with --bind or --http")
             case EADDRNOTAVAIL:
                 return Finding(
                     .problem, "ports", place, "is not an address of this machine",
-                    mend: "bind a local address or 0.0.0.0, and set the external address with --advertise")
+                    fix: "bind a local address or 0.0.0.0, and set the external address with --advertise")
             case EACCES:
-                return Finding(.problem, "ports", place, "may not be bound by this user", mend: "use a port above 1023")
+                return Finding(.problem, "ports", place, "may not be bound by this user", fix: "use a port above 1023")
             default:
-                return Finding(.problem, "ports", place, "cannot be bound: \(error)", mend: "choose another address")
+                return Finding(.problem, "ports", place, "cannot be bound: \(error)", fix: "choose another address")
             }
         }
     }
@@ -75,7 +75,7 @@ struct PortChecks {
         } catch {
             return Finding(
                 .problem, "ports", place, "cannot be reached over TCP: \(reason(of: error))",
-                mend: """
+                fix: """
                     check its address and that its daemon is running, and allow TCP and UDP port \(seed.port) to \
                     it
                     """)
@@ -106,10 +106,10 @@ struct SocketHolder: CustomStringConvertible {
         let tables = transport == "UDP" ? ["udp", "udp6"] : ["tcp", "tcp6"]
         let inodes = Set(tables.flatMap { Self.inodes(port: port, listing: text(of: "/proc/net/\($0)")) })
         guard !inodes.isEmpty else { return nil }
-        for pid in (folderEntries("/proc") ?? []).compactMap({ Int($0) }).sorted() {
+        for pid in (directoryEntries("/proc") ?? []).compactMap({ Int($0) }).sorted() {
             let descriptors = "/proc/\(pid)/fd"
             guard
-                (folderEntries(descriptors) ?? []).contains(where: { name in
+                (directoryEntries(descriptors) ?? []).contains(where: { name in
                     link(at: "\(descriptors)/\(name)").map { inodes.contains($0) } ?? false
                 })
             else { continue }

@@ -5,7 +5,7 @@ struct ControlGroups {
     private static let depthMax = 32
 
     private let read: (String) -> String?
-    /// Folders from the process's own group up to the mount, for version 2 and for controllers of version 1.
+    /// Directories from the process's own group up to the mount, for version 2 and for controllers of version 1.
     private var unified: [String] = []
     private var cpu: [String] = []
     private var memory: [String] = []
@@ -22,19 +22,20 @@ struct ControlGroups {
             }
         }
         for mount in (read("/proc/self/mountinfo") ?? "").split(separator: "\n").compactMap(Mount.init) {
-            if mount.type == "cgroup2" { self.unified = mount.folders(of: own[""]) }
+            if mount.type == "cgroup2" { self.unified = mount.directories(of: own[""]) }
             guard mount.type == "cgroup" else { continue }
-            if mount.options.contains("cpu") { self.cpu = mount.folders(of: own["cpu"]) }
-            if mount.options.contains("memory") { self.memory = mount.folders(of: own["memory"]) }
+            if mount.options.contains("cpu") { self.cpu = mount.directories(of: own["cpu"]) }
+            if mount.options.contains("memory") { self.memory = mount.directories(of: own["memory"]) }
         }
     }
 
     /// Hundredths of a processor that may be used at once; nil without a limit.
     var cpuHundredths: Int? {
         let limits = self.unified.compactMap { quota(self.read($0 + "/cpu.max")) }
-        let older = self.cpu.compactMap { folder in
+        let older = self.cpu.compactMap { directory in
             quota(
-                (self.read(folder + "/cpu.cfs_quota_us") ?? "") + " " + (self.read(folder + "/cpu.cfs_period_us") ?? "")
+                (self.read(directory + "/cpu.cfs_quota_us") ?? "") + " "
+                    + (self.read(directory + "/cpu.cfs_period_us") ?? "")
             )
         }
         return (limits + older).min()
@@ -52,13 +53,13 @@ struct ControlGroups {
     }
 
     private func limits(
-        in folders: [String], limit: String, usage: String, cache: [String]
+        in directories: [String], limit: String, usage: String, cache: [String]
     ) -> [(limit: UInt64, left: UInt64)] {
-        folders.compactMap { folder in
+        directories.compactMap { directory in
             // `max`, or in version 1 a number near 2^63, which the machine's own memory undercuts.
-            guard let limit = number(self.read("\(folder)/\(limit)")) else { return nil }
-            let used = number(self.read("\(folder)/\(usage)")) ?? 0
-            let statistics = self.read("\(folder)/memory.stat") ?? ""
+            guard let limit = number(self.read("\(directory)/\(limit)")) else { return nil }
+            let used = number(self.read("\(directory)/\(usage)")) ?? 0
+            let statistics = self.read("\(directory)/memory.stat") ?? ""
             let given = cache.reduce(0) { $0 &+ (field($1, in: statistics) ?? 0) }
             let held = used > given ? used - given : 0
             return (limit, limit > held ? limit - held : 0)
@@ -81,18 +82,18 @@ struct ControlGroups {
         }
 
         /// In a container the process may be told a path outside of what it sees: then the mount is all there is.
-        func folders(of path: String?) -> [String] {
+        func directories(of path: String?) -> [String] {
             guard let path else { return [] }
             let isWithin = self.root == "/" || path == self.root || path.hasPrefix(self.root + "/")
             let inside = isWithin ? path.dropFirst(self.root == "/" ? 0 : self.root.count) : ""
             var segments = inside.split(separator: "/").prefix(ControlGroups.depthMax)
             if segments.contains("..") { segments = [] }
-            var folders: [String] = []
+            var directories: [String] = []
             while !segments.isEmpty {
-                folders.append(self.point + "/" + segments.joined(separator: "/"))
+                directories.append(self.point + "/" + segments.joined(separator: "/"))
                 segments.removeLast()
             }
-            return folders + [String(self.point)]
+            return directories + [String(self.point)]
         }
     }
 }

@@ -28,13 +28,13 @@ final class HardwareProbe: Sendable {
 
     private let state = Mutex(State())
     private let started = Instant.now()
-    private let dataFolder: String
+    private let dataDirectory: String
     private let nvml: NVMLSetting
     /// A socket pair that ends the pause between readings.
     private let wake: (read: Int32, write: Int32)
 
-    init(dataFolder: String, nvml: NVMLSetting) {
-        self.dataFolder = dataFolder
+    init(dataDirectory: String, nvml: NVMLSetting) {
+        self.dataDirectory = dataDirectory
         self.nvml = nvml
         var ends: [Int32] = [-1, -1]
         // The array has room for both descriptors. Without them, `readAgain` waits for the next regular reading.
@@ -93,7 +93,7 @@ final class HardwareProbe: Sendable {
 
     private func read(_ gpus: GPUReader) {
         let requests = self.state.withLock { $0.requests }
-        let host = HostReading(dataFolder: self.dataFolder)
+        let host = HostReading(dataDirectory: self.dataDirectory)
         // Told before the driver is asked, which may take its time at first.
         self.state.withLock { if $0.reading == nil { $0.reading = Reading(host: host, gpus: nil, at: .now()) } }
         let answer = gpus.read()

@@ -10,7 +10,7 @@ struct HostReading: Hashable, Sendable {
     /// Hundredths of a processor: a control group may leave one and a half.
     var cpuHundredths: Int?
     var memory: Room?
-    /// Of the file system of the data folder.
+    /// Of the file system of the data directory.
     var disk: Room?
     /// What could not be read, and why.
     var failures: [String: String] = [:]
@@ -25,10 +25,10 @@ struct HostReading: Hashable, Sendable {
         #endif
     }()
 
-    init(dataFolder: String) {
+    init(dataDirectory: String) {
         self.init(read: fileText)
-        self.disk = room(below: dataFolder)
-        if self.disk == nil { self.failures["disk"] = "the file system of \(dataFolder) does not report its size" }
+        self.disk = room(below: dataDirectory)
+        if self.disk == nil { self.failures["disk"] = "the file system of \(dataDirectory) does not report its size" }
     }
 
     /// From files as `read` gives them.
@@ -98,7 +98,7 @@ private func kibibytes(_ name: String, in text: String) -> UInt64? {
     field(name, in: text).flatMap { $0 <= .max / 1024 ? $0 * 1024 : nil }
 }
 
-/// Of the folder, or of the nearest above it that exists: a probe can come before the first start.
+/// Of the directory, or of the nearest above it that exists: a probe can come before the first start.
 private func room(below path: String) -> HostReading.Room? {
     var path = path[...]
     while true {

@@ -8,8 +8,8 @@ package struct MachineReading: Encodable {
     /// What could not be read, and why.
     package var failures: [String: String]
 
-    package init(dataFolder: String, nvml: NVMLSetting) {
-        let host = HostReading(dataFolder: dataFolder)
+    package init(dataDirectory: String, nvml: NVMLSetting) {
+        let host = HostReading(dataDirectory: dataDirectory)
         let answer = GPUReader(nvml).read()
         let facts = host.facts + (answer?.reading?.facts ?? [])
         self.capabilities = Dictionary(facts.map { ($0.label.key, $0.label.value) }, uniquingKeysWith: { $1 })

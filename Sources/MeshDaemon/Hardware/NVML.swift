@@ -11,7 +11,7 @@ internal import Glibc
         var isLoss = false
     }
 
-    /// Where drivers put the library besides the loader's own folders: WSL, GKE, the GPU operator, NixOS.
+    /// Where drivers put the library besides the loader's own directories: WSL, GKE, the GPU operator, NixOS.
     static let places = [
         "libnvidia-ml.so.1", "/usr/lib/wsl/lib/libnvidia-ml.so.1", "/usr/local/nvidia/lib64/libnvidia-ml.so.1",
         "/run/nvidia/driver/usr/lib/x86_64-linux-gnu/libnvidia-ml.so.1", "/run/opengl-driver/lib/libnvidia-ml.so.1",

@@ -10,9 +10,12 @@ public struct RunWebhook: Codable, Equatable, Sendable {
     /// Tells `WebhookDelivery` which body to send.
     public var format: String
     /// In the stored form, the encrypted URL and headers.
-    var sealed: String?
+    var encrypted: String?
 
-    private enum CodingKeys: String, CodingKey { case id, url, headers, format, sealed }
+    private enum CodingKeys: String, CodingKey {
+        case id, url, headers, format
+        case encrypted = "sealed"
+    }
 
     public init(id: String, url: String, headers: [String: String], format: String) {
         self.id = id
@@ -42,7 +45,7 @@ extension AgentService {
 
     /// Replaces the webhook with the same id. If the run has already ended or needs input, it is notified at once.
     public func add(_ webhook: RunWebhook, to id: String) async throws {
-        let stored = try await webhook.sealed(in: self.engine.mesh)
+        let stored = try await webhook.encrypted(in: self.engine.mesh)
         _ = try await self.changeWebhooks(of: id, .webhooks(put: stored, remove: nil))
     }
 

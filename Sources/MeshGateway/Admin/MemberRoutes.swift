@@ -34,7 +34,7 @@ struct MemberRoutes: RouteGroup {
         }
 
         routes.add(.get, "/v1/settings", label: "settings", access: .observe) { _ in
-            .json(try await self.control.settings(SettingsWish()))
+            .json(try await self.control.settings(SettingsRequest()))
         }
         routes.add(
             .post, "/v1/settings", label: "settings", query: ["replicas", "replace_after_ms"], options: .uninterrupted
@@ -46,7 +46,7 @@ struct MemberRoutes: RouteGroup {
             return .json(["state": "founded"])
         }
         routes.add(.post, "/v1/leave", label: "leave", query: ["force", "timeout_ms"], options: .uninterrupted) {
-            try await self.control.leave(within: $0.patience(), isForced: $0.flag("force"))
+            try await self.control.leave(within: $0.waitLimit(), isForced: $0.flag("force"))
             return .json(["state": "leaving"], status: .accepted)
         }
     }
@@ -54,7 +54,7 @@ struct MemberRoutes: RouteGroup {
 
 extension RoutedRequest {
     /// How long what was asked for may take.
-    fileprivate func patience() throws(MeshError) -> Duration? {
+    fileprivate func waitLimit() throws(MeshError) -> Duration? {
         guard let text = self.query["timeout_ms"] else { return nil }
         guard let milliseconds = Int64(text), 1...Self.deadlineMax ~= milliseconds else {
             throw MeshError(.invalidArgument, "timeout_ms must be a whole number from 1 to \(Self.deadlineMax)")
@@ -63,7 +63,7 @@ extension RoutedRequest {
     }
 
     /// What shall be otherwise; the mesh itself says what it can be.
-    fileprivate func settings() throws(MeshError) -> SettingsWish {
+    fileprivate func settings() throws(MeshError) -> SettingsRequest {
         func number(_ name: String) throws(MeshError) -> Int64? {
             guard let text = self.query[name] else { return nil }
             guard let number = Int64(text), 1...(1 << 40) ~= number else {
@@ -76,7 +76,7 @@ extension RoutedRequest {
             throw MeshError(
                 .invalidArgument, "no setting was given", hint: "add ?replicas=3 or ?replace_after_ms=300000")
         }
-        return SettingsWish(
+        return SettingsRequest(
             replicas: replicas.map { Int(clamping: $0) }, replaceAfter: replaceAfter.map { .milliseconds($0) })
     }
 }

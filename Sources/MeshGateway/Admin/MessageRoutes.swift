@@ -57,7 +57,7 @@ extension RoutedRequest {
         message.idempotencyKey = try self.idempotencyKey()
         message.trace = self.trace
         message.timeout = try self.duration(.deadline, max: isCall ? Self.deadlineMax : Self.waitMax)
-        message.patience = try self.duration(.patience, max: Self.deadlineMax)
+        message.waitLimit = try self.duration(.waitLimit, max: Self.deadlineMax)
         message.delay = try self.duration(.delay, max: Self.waitMax)
         if let priority = self.headers[.priority] {
             guard let priority = Envelope.Priority(name: priority) else {

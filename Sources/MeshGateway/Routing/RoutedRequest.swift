@@ -7,7 +7,7 @@ internal import MeshSupport
 extension HTTPField.Name {
     static let messageID = Self("Meshnode-Message-Id") ?? .eTag
     static let deadline = Self("Meshnode-Deadline-Ms") ?? .eTag
-    static let patience = Self("Meshnode-Patience-Ms") ?? .eTag
+    static let waitLimit = Self("Meshnode-Patience-Ms") ?? .eTag
     static let delivery = Self("Meshnode-Delivery") ?? .eTag
     static let sender = Self("Meshnode-Sender") ?? .eTag
     static let delay = Self("Meshnode-Delay-Ms") ?? .eTag

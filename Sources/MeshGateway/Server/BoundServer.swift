@@ -61,7 +61,7 @@ extension HTTPGateway.Address {
             hint: "choose a data directory with a shorter path")
     }
 
-    /// What the system chose; for a socket also the mode: the folder keeps others out, the mode does it again.
+    /// What the system chose; for a socket also the mode: the directory keeps others out, the mode does it again.
     fileprivate func bound(by channel: any Channel) -> HTTPGateway.Address {
         switch self {
         case .unix(let path):
@@ -72,7 +72,7 @@ extension HTTPGateway.Address {
         }
     }
 
-    /// What happened and the mend, if listening there failed.
+    /// What happened and the fix, if listening there failed.
     func explained(_ error: any Error) -> any Error {
         switch error {
         case let error as IOError: self.failure(error.errnoCode)

@@ -27,7 +27,7 @@ extension Runtime {
         let obstacle = self.partitions.meta.obstacle.map(self.partitions.meta.told)
         throw MeshError(
             .unavailable, obstacle?.text ?? "the mesh has not confirmed yet that every member is upgraded",
-            hint: obstacle?.mend ?? "that needs a quorum; 'meshnode members' shows which nodes are down",
+            hint: obstacle?.fix ?? "that needs a quorum; 'meshnode members' shows which nodes are down",
             retryAfter: .seconds(1))
     }
 

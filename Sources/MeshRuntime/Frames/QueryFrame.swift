@@ -13,7 +13,7 @@ enum QueryFrame: Hashable, Sendable {
     /// What a member's replicas have on its disk.
     case digests
     /// For the leader of the meta group.
-    case wish(MetaWish)
+    case adminRequest(AdminRequest)
     case deadLetters(DeadLetterQuery)
     /// The member is being drained: how many of the actors that were placed there are left?
     case drain
@@ -37,9 +37,9 @@ enum QueryFrame: Hashable, Sendable {
             writer.write(4 as UInt8)
             writer.write(path)
         case .digests: writer.write(5 as UInt8)
-        case .wish(let wish):
+        case .adminRequest(let adminRequest):
             writer.write(6 as UInt8)
-            wish.write(to: &writer)
+            adminRequest.write(to: &writer)
         case .deadLetters(let query):
             writer.write(7 as UInt8)
             query.write(to: &writer)
@@ -66,7 +66,7 @@ enum QueryFrame: Hashable, Sendable {
         case 3: self = .partitions
         case 4: self = .actor(try reader.actorPath())
         case 5: self = .digests
-        case 6: self = .wish(try MetaWish.read(from: &reader))
+        case 6: self = .adminRequest(try AdminRequest.read(from: &reader))
         case 7: self = .deadLetters(try DeadLetterQuery.read(from: &reader))
         case 8: self = .drain
         case 9: self = .version

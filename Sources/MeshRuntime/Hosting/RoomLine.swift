@@ -11,14 +11,14 @@ struct RoomLine: Sendable {
         var askedBefore = Instant(nanoseconds: 0)
     }
 
-    private static let patience = Duration.seconds(5)
+    private static let waitLimit = Duration.seconds(5)
     private static let lengthMax = 4_096
 
     private var waiting: [Waiter] = []
 
     /// Whether one that asks may have one of the free rooms: not before those who came first. If not, it waits.
     mutating func admits(_ key: Residences.Key, free: Int, at now: Instant) -> Bool {
-        self.waiting.removeAll { $0.askedAt + Self.patience <= now }
+        self.waiting.removeAll { $0.askedAt + Self.waitLimit <= now }
         guard let place = self.waiting.firstIndex(where: { $0.key == key }) else {
             guard self.waiting.count >= free else { return true }
             if self.waiting.count < Self.lengthMax { self.waiting.append(Waiter(key: key, askedAt: now)) }
@@ -33,5 +33,5 @@ struct RoomLine: Sendable {
         return true
     }
 
-    func isWaiting(at now: Instant) -> Bool { self.waiting.contains { now < $0.askedAt + Self.patience } }
+    func isWaiting(at now: Instant) -> Bool { self.waiting.contains { now < $0.askedAt + Self.waitLimit } }
 }

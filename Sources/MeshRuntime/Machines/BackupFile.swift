@@ -14,7 +14,7 @@ struct BackupHeader: Sendable {
     /// One for each snapshot.
     var incarnations: [GroupIncarnation]
 
-    var sealed: [UInt8] {
+    var encrypted: [UInt8] {
         let body = self.bytes
         var writer = WireWriter(Self.magic)
         writer.write(Self.version)

@@ -102,7 +102,7 @@ private actor BackupReader: BackupSource {
     func next() async throws -> [UInt8]? {
         guard let place = self.place else {
             self.place = 0
-            return self.header.sealed
+            return self.header.encrypted
         }
         guard place < self.holders.count else { return nil }
         try await self.keepOpen(after: place)

@@ -10,7 +10,7 @@ public struct FoundingVote: Sendable {
         /// Now and then: who is here and alive, this node included.
         case look([NodeID])
         /// An operator wants this node to found, with the word of all these.
-        case wish([NodeID])
+        case adminRequest([NodeID])
         case asked(by: NodeID)
         /// The word is on the disk.
         case kept(NodeID)
@@ -57,7 +57,7 @@ public struct FoundingVote: Sendable {
     private var isKept: Bool
     private var isFounded = false
     public private(set) var isChosen = false
-    private var wished: [NodeID]?
+    private var requested: [NodeID]?
     private var alive: [NodeID] = []
     private var granted: Set<NodeID> = []
     private var refusals: [NodeID: NodeID] = [:]
@@ -74,8 +74,8 @@ public struct FoundingVote: Sendable {
         case .look(let alive):
             self.alive = alive.sorted()
             self.advance(into: &effects)
-        case .wish(let voters):
-            self.wished = voters.filter { $0 != self.local }
+        case .adminRequest(let voters):
+            self.requested = voters.filter { $0 != self.local }
             self.refusals = [:]
             self.advance(into: &effects)
         case .asked(let node): self.asked(by: node, into: &effects)
@@ -109,7 +109,7 @@ public struct FoundingVote: Sendable {
 
     /// Whom to ask, and how many of them must agree; nil if it is not this node's turn.
     private var electorate: (nodes: [NodeID], count: Int)? {
-        if let wished = self.wished { return (wished, wished.count) }
+        if let requested = self.requested { return (requested, requested.count) }
         // Once its word went to itself nobody else can have it: another with a lower id must not end the attempt.
         guard let founders = self.founders, self.alive.count >= founders,
             self.promise == self.local || (self.promise == nil && self.alive.first == self.local)
@@ -121,7 +121,7 @@ public struct FoundingVote: Sendable {
         guard !self.isFounded, !self.isChosen, let (nodes, count) = self.electorate else { return }
         guard let promise = self.promise else { return self.give(word: self.local, into: &effects) }
         guard promise == self.local, self.isKept else { return }
-        let words = self.wished == nil ? self.granted.count : nodes.count { self.granted.contains($0) }
+        let words = self.requested == nil ? self.granted.count : nodes.count { self.granted.contains($0) }
         guard words >= count else {
             effects += nodes.filter { !self.granted.contains($0) }.map { .ask($0) }
             return

@@ -27,7 +27,7 @@ extension MetaService {
     /// Why there are no partitions yet; nil if there are.
     var obstacle: FoundingVote.Obstacle? { self.isFounded ? nil : self.state.withLock { $0.vote.obstacle } }
 
-    func told(_ obstacle: FoundingVote.Obstacle) -> (text: String, mend: String) {
+    func told(_ obstacle: FoundingVote.Obstacle) -> (text: String, fix: String) {
         let names = self.state.withLock { state in
             Dictionary(state.members.map { ($0.id, $0.name) }) { first, _ in first }
         }
@@ -45,7 +45,7 @@ extension MetaService {
     }
 
     /// An operator wants this node to found: with the word of every member, and not without one that cannot be asked.
-    func wish(unmet: [String]) throws(MeshError) {
+    func adminRequest(unmet: [String]) throws(MeshError) {
         let others = self.state.withLock { $0.members.filter { $0.id != self.local } }
         let silent = (others.filter { !$0.isAlive }.map(\.name) + unmet).sorted()
         guard silent.isEmpty else {
@@ -54,7 +54,7 @@ extension MetaService {
                 "\(silent.joined(separator: ", ")) cannot be reached, and may have bootstrapped the mesh already",
                 hint: "start the nodes that are down and try again, or use --force if they are permanently gone")
         }
-        self.vote(.wish(others.map(\.id)))
+        self.vote(.adminRequest(others.map(\.id)))
     }
 
     func vote(_ input: FoundingVote.Input) {
@@ -76,7 +76,7 @@ extension MetaService {
 }
 
 extension FoundingVote.Obstacle {
-    func told(_ name: (NodeID) -> String) -> (text: String, mend: String) {
+    func told(_ name: (NodeID) -> String) -> (text: String, fix: String) {
         let force = "if it is permanently gone, run 'meshnode init --force' on one node"
         switch self {
         case .nobodyAsked:

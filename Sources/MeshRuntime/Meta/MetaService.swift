@@ -14,7 +14,7 @@ final class MetaService: ShardService {
         /// Groups are here, or were heard of.
         var isFounded = false
         /// Of operators, by the numbers of their proposals.
-        var wishes: [UInt64: @Sendable (ProposalEnding) -> Void] = [:]
+        var adminRequests: [UInt64: @Sendable (ProposalEnding) -> Void] = [:]
         /// Replicas whose damage is in the log.
         var toldDamaged: Set<GroupID> = []
         var isStopped = false
@@ -109,7 +109,7 @@ final class MetaService: ShardService {
         self.state.withLock { $0.controller.isLeaderless(at: now) }
     }
 
-    func mendOfShortness(wanted: Int) -> String {
+    func fixOfShortness(wanted: Int) -> String {
         let members = self.state.withLock { $0.members }
         guard members.count(where: \.isAlive) >= wanted else {
             return "run \(wanted) nodes or more: restart those that are down, or join new ones"
@@ -178,7 +178,7 @@ final class MetaService: ShardService {
         // A group that was rebuilt is forgotten, so that new damage is logged again.
         let told = self.state.withLock { exchange(&$0.toldDamaged, with: Set(damages.map(\.group))) }
         let fresh = damages.filter { !told.contains($0.group) }
-        for warning in fresh.warnings { self.logger.error("\(warning.text)", metadata: ["hint": "\(warning.mend)"]) }
+        for warning in fresh.warnings { self.logger.error("\(warning.text)", metadata: ["hint": "\(warning.fix)"]) }
     }
 
     private func step(_ input: PlacementController.Input) {

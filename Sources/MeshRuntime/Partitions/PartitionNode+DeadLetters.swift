@@ -19,7 +19,7 @@ extension PartitionNode {
         guard count > 0 else { return nil }
         return Warning(
             "the partitions on this node hold \(counted(count, "dead letter"))",
-            mend: "'meshnode deadletters' lists them, and replays or purges them")
+            fix: "'meshnode deadletters' lists them, and replays or purges them")
     }
 
     func sumOverReplicas(_ value: @Sendable (PartitionState) -> Int) -> Int {

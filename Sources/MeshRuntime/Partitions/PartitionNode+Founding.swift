@@ -5,7 +5,7 @@ internal import MeshCore
 // others.
 extension PartitionNode {
     /// For the word of the other members, when an operator wants this node to found.
-    private static let foundingPatience = Duration.seconds(20)
+    private static let foundingTimeout = Duration.seconds(20)
 
     /// Begins the groups of the mesh here, without asking anybody. Durable before the first group is, so that it goes on
     /// after a crash.
@@ -16,21 +16,21 @@ extension PartitionNode {
         try await self.createGroups([])
     }
 
-    /// As an operator's wish: with the word of every member, unless it is forced.
+    /// As an operator's request: with the word of every member, unless it is forced.
     public func found(isForced: Bool, unmet: [String] = []) async throws {
         let late = MeshError(
             .conflict, "the mesh is already bootstrapped", hint: "'meshnode partitions' lists its partitions")
         guard !self.meta.isFounded else { throw late }
         if isForced { return try await self.begin() }
-        try self.meta.wish(unmet: unmet)
-        let deadline = self.configuration.clock().now + Self.foundingPatience
+        try self.meta.adminRequest(unmet: unmet)
+        let deadline = self.configuration.clock().now + Self.foundingTimeout
         while !self.meta.hasGroups {
             if self.meta.isFounded, !self.meta.isChosen { throw late }
             let obstacle = self.meta.obstacle
             guard self.configuration.clock().now < deadline, obstacle?.isFinal != true else {
-                let (text, mend) =
+                let (text, fix) =
                     obstacle.map(self.meta.told) ?? ("the partitions are not created yet", "wait a moment")
-                throw MeshError(.unavailable, text, hint: mend, retryAfter: .seconds(1))
+                throw MeshError(.unavailable, text, hint: fix, retryAfter: .seconds(1))
             }
             try await Task.sleep(for: .milliseconds(20))
         }

@@ -10,7 +10,7 @@ extension PartitionNode {
     /// Turns may take longer; then others need not wait for them.
     private static let handoverTime = Duration.milliseconds(100)
     /// For another voter of the meta group to take it; if all are dead none will.
-    private static let metaPatience = Duration.seconds(2)
+    private static let metaTimeout = Duration.seconds(2)
     private static let metaPause = Duration.milliseconds(200)
     /// For the log to hear of turns that are broken off, where nobody takes them over.
     private static let releaseTime = Duration.milliseconds(300)
@@ -28,7 +28,7 @@ extension PartitionNode {
         var metaOfferAt = begun
         while self.configuration.clock().now < end {
             let now = self.configuration.clock().now
-            let isMetaDone = self.metaDriver.isDrained || now >= begun + Self.metaPatience
+            let isMetaDone = self.metaDriver.isDrained || now >= begun + Self.metaTimeout
             if !isMetaDone, now >= metaOfferAt {
                 self.metaDriver.drain()
                 metaOfferAt = now + Self.metaPause

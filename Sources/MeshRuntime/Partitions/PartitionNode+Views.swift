@@ -30,8 +30,8 @@ extension PartitionNode {
 
     private var meshWarnings: [Warning] {
         if let obstacle = self.meta.obstacle {
-            let (text, mend) = self.meta.told(obstacle)
-            return [Warning(text, mend: mend)]
+            let (text, fix) = self.meta.told(obstacle)
+            return [Warning(text, fix: fix)]
         }
         let wanted = self.meta.replicasWanted
         let now = self.configuration.clock().now
@@ -40,7 +40,7 @@ extension PartitionNode {
             warnings.append(
                 Warning(
                     "the meta group has no leader, so definitions and placement cannot change",
-                    mend: "start the members that are down; if they are gone for good, run 'meshnode recover'"))
+                    fix: "start the members that are down; if they are gone for good, run 'meshnode recover'"))
         }
         let leaderless = self.surroundings.leaderless
         let health = self.surroundings.lanes.reduce(into: PartitionHealth()) { sum, lane in
@@ -50,13 +50,13 @@ extension PartitionNode {
             warnings.append(
                 Warning(
                     "\(health.short) of the \(health.led) partitions led here have fewer than \(wanted) replicas"
-                        + health.risk, mend: self.meta.mendOfShortness(wanted: wanted)))
+                        + health.risk, fix: self.meta.fixOfShortness(wanted: wanted)))
         }
         if health.stranded > 0 {
             warnings.append(
                 Warning(
                     "\(health.stranded) partitions have their only copy here, and this disk has lost fsynced writes",
-                    mend:
+                    fix:
                         "no other node has the lost data: run 'meshnode recover' to continue without it, or restore a backup",
                     isGrave: true))
         }
@@ -64,7 +64,7 @@ extension PartitionNode {
             warnings.append(
                 Warning(
                     "\(health.leaderless) partitions with a replica here have no leader",
-                    mend: "start their nodes; if gone for good, run 'meshnode recover'", isGrave: true))
+                    fix: "start their nodes; if gone for good, run 'meshnode recover'", isGrave: true))
         }
         return warnings + self.drainWarnings
     }
@@ -75,7 +75,7 @@ extension PartitionNode {
             guard case .draining(let reason) = member.standing else { return nil }
             return Warning(
                 "\(member.name) is marked for a drain" + (reason.isEmpty ? "" : " (\(reason))"),
-                mend: "'meshnode drain --status \(member.name)' shows the progress, and --cancel stops it")
+                fix: "'meshnode drain --status \(member.name)' shows the progress, and --cancel stops it")
         }
     }
 

@@ -334,7 +334,7 @@ public final class PartitionNode: Sendable {
             }
             let request = MessageRequest(
                 requester: requester, letter: ask.letter, session: ask.session, delivery: ask.delivery,
-                isRetry: ask.isRetry, patience: ask.patience)
+                isRetry: ask.isRetry, waitLimit: ask.waitLimit)
             self.submit(.message(request), to: partition, of: requester)
         case .openSession(let partition): self.submit(.openSession(requester), to: partition, of: requester)
         case .relay(let relayed): self.relay(relayed, number: number, from: node)

@@ -67,7 +67,7 @@ final class PartitionSurroundings: Sendable {
     private let network: any PeerNetwork
     private let kinds: RegisteredKinds
     private let clock: @Sendable () -> Moment
-    /// To a door of this node.
+    /// To an API of this node.
     let answer: @Sendable (UInt64, Answer) -> Void
     /// Takes an event of a committed turn.
     let notify: @Sendable ([UInt8]) -> Void

@@ -16,22 +16,22 @@ extension [ReplicaDamage] {
             self.filter(\.isDiverged).warning(
                 "stopped to keep acknowledged writes that the mesh has lost, probably because a node was restored from "
                     + "an old copy of its disk",
-                mend: "stop this node and keep a copy of its data directory, then rejoin with an empty one"),
+                fix: "stop this node and keep a copy of its data directory, then rejoin with an empty one"),
             self.filter { !$0.isDiverged }.warning(
                 "damaged and stopped",
-                mend:
+                fix:
                     "the node rebuilds them while their other replicas have a quorum; without one, run 'meshnode recover'"
             ),
         ].compactMap(\.self)
     }
 
-    private func warning(_ condition: String, mend: String) -> Warning? {
+    private func warning(_ condition: String, fix: String) -> Warning? {
         guard let first = self.first else { return nil }
         let subject =
             self.count == 1
             ? "the replica of \(first.name) here is"
             : "the replicas of \(first.name) and \(self.count - 1) more here are"
-        return Warning("\(subject) \(condition) (\(first.error))", mend: mend, isGrave: true)
+        return Warning("\(subject) \(condition) (\(first.error))", fix: fix, isGrave: true)
     }
 }
 

@@ -349,7 +349,7 @@ extension PartitionRouter {
             self.fellSilent(attempt.node, at: moment.now)
         }
         switch attempt.purpose {
-        // Its sender has patience of its own; the answer counts if it comes.
+        // Its sender has timeout of its own; the answer counts if it comes.
         case .relay: break
         case .session(let partition):
             self.giveUp(attempt.node, asLeaderOf: partition)

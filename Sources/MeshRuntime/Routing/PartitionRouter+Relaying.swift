@@ -14,7 +14,7 @@ extension PartitionRouter {
 
     /// Under way; one more is sent back, and its sender asks somebody else.
     static let relaysMax = 1_024
-    /// Of the requester's patience, so that none stays for ever.
+    /// Of the requester's timeout, so that none stays for ever.
     static let relayTimeMax = Duration.seconds(300)
     private static let sessionTime = Duration.seconds(10)
 
@@ -23,13 +23,13 @@ extension PartitionRouter {
         into effects: inout [Effect]
     ) {
         let partition: Partition
-        let patience: Duration
+        let waitLimit: Duration
         var wantsOutcome = false
         switch frame {
         case .message(let ask, let destination):
-            (partition, patience) = (destination, ask.patience)
+            (partition, waitLimit) = (destination, ask.waitLimit)
             wantsOutcome = ask.letter.envelope.kind == .ask
-        case .openSession(let destination): (partition, patience) = (destination, Self.sessionTime)
+        case .openSession(let destination): (partition, waitLimit) = (destination, Self.sessionTime)
         case .answer, .delivery, .deliveryAnswer, .relay: return
         }
         guard let leader = self.leader(of: partition), leader != requester, leader != self.local,
@@ -38,7 +38,7 @@ extension PartitionRouter {
         self.relayCount += 1
         let relay = Relay(requester: requester, number: number, wantsOutcome: wantsOutcome)
         let attempt = self.begin(.relay(relay), at: leader, timeouts: 0, at: moment)
-        self.note(.relay(attempt), due: moment.now + min(patience + Self.grace, Self.relayTimeMax))
+        self.note(.relay(attempt), due: moment.now + min(waitLimit + Self.grace, Self.relayTimeMax))
         effects.append(.send(frame, number: attempt, to: leader))
     }
 

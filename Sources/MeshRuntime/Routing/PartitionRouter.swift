@@ -159,7 +159,7 @@ public struct PartitionRouter {
     static let doublingsMax = 4
     static let hopsMax = 3
     /// Not a word of a try for so long: ask whether somebody else leads. Doubled with each.
-    static let patience = Duration.seconds(2)
+    static let waitLimit = Duration.seconds(2)
     static let timeoutsMax = 6
     /// Whoever said nothing at all is not asked for the leader, and not taken for it on hearsay, for so long; doubled with each
     /// time until it is heard again.
@@ -285,7 +285,7 @@ public struct PartitionRouter {
         pending.asked = node
         pending.relay = nil
         pending.current = id
-        let patience = pending.request.deadline - moment.now
+        let waitLimit = pending.request.deadline - moment.now
         if node == self.local {
             effects.append(
                 .submit(
@@ -293,11 +293,11 @@ public struct PartitionRouter {
                         MessageRequest(
                             requester: Requester(node: nil, number: id), letter: pending.request.letter,
                             session: pending.place, delivery: pending.request.delivery, isRetry: pending.isRetry,
-                            patience: patience)), partition))
+                            waitLimit: waitLimit)), partition))
         } else {
             let ask = PartitionFrame.Ask(
                 pending.request.letter, session: pending.place, delivery: pending.request.delivery,
-                isRetry: pending.isRetry, patience: patience)
+                isRetry: pending.isRetry, waitLimit: waitLimit)
             let frame = PartitionFrame.message(ask, partition)
             effects.append(.send(relay == nil ? frame : .relay(frame), number: id, to: node))
         }
@@ -309,8 +309,8 @@ public struct PartitionRouter {
         self.lastTry &+= self.stride
         self.tries[self.lastTry] = Try(purpose: purpose, node: node, begun: moment.now, isRelayed: isRelayed)
         if node != self.local {
-            let patience = Self.patience * (1 << min(timeouts, Self.timeoutsMax))
-            self.note(.timeout(self.lastTry), due: moment.now + patience)
+            let waitLimit = Self.waitLimit * (1 << min(timeouts, Self.timeoutsMax))
+            self.note(.timeout(self.lastTry), due: moment.now + waitLimit)
         }
         return self.lastTry
     }

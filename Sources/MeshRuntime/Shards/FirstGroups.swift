@@ -18,7 +18,7 @@ public enum FirstGroups {
     /// first start that was cut short goes on where it was.
     ///
     /// - Parameters:
-    ///   - isFounder: this node was told to create a mesh, by nobody's token, and its data folder says so.
+    ///   - isFounder: this node was told to create a mesh, by nobody's token, and its data directory says so.
     ///   - known: what storage found at the start and what was created since, also what is damaged or was removed.
     public static func missing(isFounder: Bool, partitions: Int, known: Set<GroupID>) -> [GroupID] {
         guard isFounder, !known.contains(self.meta) else { return [] }

@@ -183,7 +183,7 @@ extension GroupReplica {
         case nil
         where Set(self.raft.replicas.voters.map(\.node)) == Set(self.wanted)
             && self.raft.replicas.learners.isEmpty:
-            // As wanted; a change of leader or of wishes looks again.
+            // As wanted; a change of leader or of requests looks again.
             self.planAt = .distantFuture
         case nil: break
         }

@@ -112,10 +112,10 @@ public struct HeartbeatHub: Sendable {
     }
 
     /// How long a shard may take over its part.
-    static let patience = Duration.milliseconds(30)
+    static let waitLimit = Duration.milliseconds(30)
     /// How long an answer waits for a shard. A late answer tells the leader that this node is slow; an incomplete one
     /// would tell it that its groups have no follower here.
-    private static let answerPatience = Duration.seconds(2)
+    private static let answerTimeout = Duration.seconds(2)
     /// Rounds under way and heartbeats not answered; of a peer that never answers the oldest go first.
     private static let roundsMax = 4_096
 
@@ -211,10 +211,10 @@ public struct HeartbeatHub: Sendable {
     private mutating func begin(
         _ node: NodeID, _ heartbeat: Heartbeat, of shards: [ShardID], answer: HeartbeatAnswer?, at moment: Moment
     ) {
-        let patience = answer == nil || shards.isEmpty ? Self.patience : Self.answerPatience
+        let waitLimit = answer == nil || shards.isEmpty ? Self.waitLimit : Self.answerTimeout
         self.rounds.append(
             Round(
-                node: node, stamp: heartbeat.stamp, deadline: moment.now + patience, waiting: shards,
+                node: node, stamp: heartbeat.stamp, deadline: moment.now + waitLimit, waiting: shards,
                 heartbeat: heartbeat, answer: answer))
         if self.rounds.count > Self.roundsMax { self.rounds.removeFirst() }
     }

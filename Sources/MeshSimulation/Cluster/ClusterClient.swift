@@ -1,7 +1,7 @@
 internal import MeshCore
 
 /// A client of the mesh: one operation at a time, at whatever node, asked again until its outcome is known, asking again
-/// could do it twice, or its patience is over.
+/// could do it twice, or its timeout is over.
 final class ClusterClient {
     /// What protects its operations from being done twice.
     enum Manner: Int, CaseIterable, Sendable {
@@ -51,7 +51,7 @@ final class ClusterClient {
 
 /// Something a client wants of one partition.
 final class ClusterOperation {
-    enum Wish: Sendable {
+    enum Intent: Sendable {
         case session
         case register(Int, RegisterModel.Operation)
         case queue(Int, QueueModel.Operation)
@@ -102,7 +102,7 @@ final class ClusterOperation {
     /// history harder to judge.
     static let generation = Duration.seconds(20)
 
-    let wish: Wish
+    let intent: Intent
     let partition: Partition
     let begun: VirtualTime
     /// nil to open a session.
@@ -118,15 +118,15 @@ final class ClusterOperation {
     /// Who is asked next, if somebody was named.
     var target: NodeID?
 
-    init(_ wish: Wish, partition: Partition, begun: VirtualTime) {
-        self.wish = wish
+    init(_ intent: Intent, partition: Partition, begun: VirtualTime) {
+        self.intent = intent
         self.partition = partition
         self.begun = begun
     }
 
     /// As the actor reads it.
-    static func body(of wish: Wish) -> [UInt8] {
-        switch wish {
+    static func body(of intent: Intent) -> [UInt8] {
+        switch intent {
         case .session: []
         case .register(_, .read): Array("{\"read\":true}".utf8)
         case .register(_, .write(let value, _)): Array("{\"write\":\(text(value))}".utf8)
@@ -140,12 +140,12 @@ final class ClusterOperation {
     }
 
     var kind: Envelope.Kind {
-        guard case .send(let stops) = self.wish else { return .ask }
+        guard case .send(let stops) = self.intent else { return .ask }
         return stops.count == 1 ? .tell : .batch
     }
 
     var surelyWrites: Bool {
-        switch self.wish {
+        switch self.intent {
         case .session, .add, .send, .register(_, .write), .queue(_, .push): true
         case .register, .queue: false
         }

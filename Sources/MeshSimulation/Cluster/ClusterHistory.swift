@@ -13,12 +13,12 @@ struct ClusterHistory: Sendable {
         self.history.operationCount += 1
         let call = Int64(operation.begun.nanoseconds)
         let answered = Int64(now.nanoseconds)
-        switch (operation.wish, end) {
+        switch (operation.intent, end) {
         case (.session, _): break
-        case (.register(let index, let wish), let end):
-            return self.record(wish, end, register: index, call: call, answered: answered)
-        case (.queue(let index, let wish), let end):
-            return self.record(wish, end, queue: index, call: call, answered: answered)
+        case (.register(let index, let intent), let end):
+            return self.record(intent, end, register: index, call: call, answered: answered)
+        case (.queue(let index, let intent), let end):
+            return self.record(intent, end, queue: index, call: call, answered: answered)
         case (.add(let index, let addend), let end):
             var addition = History.Addition(
                 addend: addend, sum: nil, call: call, end: nil, outcome: .unknown, line: self.lines)
@@ -43,17 +43,17 @@ struct ClusterHistory: Sendable {
     }
 
     private mutating func record(
-        _ wish: RegisterModel.Operation, _ end: ClusterOperation.End, register: Int, call: Int64, answered: Int64
+        _ intent: RegisterModel.Operation, _ end: ClusterOperation.End, register: Int, call: Int64, answered: Int64
     ) -> String? {
-        var timed = TimedOperation(wish, call: call, end: nil, line: self.lines)
-        switch (wish, end) {
+        var timed = TimedOperation(intent, call: call, end: nil, line: self.lines)
+        switch (intent, end) {
         case (_, .failed), (.read, .unknown): return nil
         case (_, .unknown): break
-        case (let wish, .done(let body)):
+        case (let intent, .done(let body)):
             guard let answer = BuiltInAnswer(body) else { return self.unreadable(body) }
             let value = ValueID(answer.value)
             timed.end = answered
-            switch wish {
+            switch intent {
             case .read: timed.operation = .read(value)
             case .write(let written, _): timed.operation = .write(written, answer: value)
             case .cas(let old, let new, _):
@@ -65,16 +65,16 @@ struct ClusterHistory: Sendable {
     }
 
     private mutating func record(
-        _ wish: QueueModel.Operation, _ end: ClusterOperation.End, queue: Int, call: Int64, answered: Int64
+        _ intent: QueueModel.Operation, _ end: ClusterOperation.End, queue: Int, call: Int64, answered: Int64
     ) -> String? {
-        var timed = TimedOperation(wish, call: call, end: nil, line: self.lines)
-        switch (wish, end) {
+        var timed = TimedOperation(intent, call: call, end: nil, line: self.lines)
+        switch (intent, end) {
         case (_, .failed): return nil
         case (_, .unknown): break
-        case (let wish, .done(let body)):
+        case (let intent, .done(let body)):
             guard let answer = BuiltInAnswer(body) else { return self.unreadable(body) }
             timed.end = answered
-            switch wish {
+            switch intent {
             case .push(let pushed, _): timed.operation = .push(pushed, answer: ValueID(answer.value))
             case .pop, .popNothing: timed.operation = answer.isNull ? .popNothing : .pop(ValueID(answer.value))
             }

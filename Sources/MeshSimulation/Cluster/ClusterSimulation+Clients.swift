@@ -10,7 +10,7 @@ extension ClusterSimulation {
     private static var routerSlack: Duration { .milliseconds(500) }
 
     /// After this an impatient client begins no further try: one that was lost is repeated once.
-    private static var patience: Duration { .seconds(4) }
+    private static var waitLimit: Duration { .seconds(4) }
 
     /// An open loop (Schroeder et al., NSDI 2006): operations arrive at their rate however the mesh fares, each with a client that
     /// has nothing else to do.
@@ -40,18 +40,18 @@ extension ClusterSimulation {
 
     /// Nil: the group rests.
     private mutating func draw(for client: Int) -> ClusterOperation? {
-        let wish = self.drawWish(for: client)
-        guard let object = wish.object else { return nil }
+        let intent = self.drawIntent(for: client)
+        guard let object = intent.object else { return nil }
         let (path, partition) = self.address(of: object)
         guard !self.isResting(partition) else { return nil }
         if self.clients[client].manner == .session, self.clients[client].sessions[partition] == nil {
             return ClusterOperation(.session, partition: partition, begun: self.now)
         }
-        let operation = ClusterOperation(wish, partition: partition, begun: self.now)
-        if case .send(let stops) = wish, let last = stops.last {
+        let operation = ClusterOperation(intent, partition: partition, begun: self.now)
+        if case .send(let stops) = intent, let last = stops.last {
             self.clients[client].sent[Int(last.origin)] = last.number
         }
-        var message = Message(id: MessageID(using: &self.random), body: ClusterOperation.body(of: wish))
+        var message = Message(id: MessageID(using: &self.random), body: ClusterOperation.body(of: intent))
         switch self.clients[client].manner {
         case .plain, .routed: break
         case .keyed, .stubborn: message.idempotency = Fingerprint(ofKey: "\(self.lastValue)", path: path)
@@ -71,7 +71,7 @@ extension ClusterSimulation {
         return address
     }
 
-    private mutating func drawWish(for client: Int) -> ClusterOperation.Wish {
+    private mutating func drawIntent(for client: Int) -> ClusterOperation.Intent {
         self.lastValue += 1
         let value = self.lastValue
         let generation = Int(self.now.nanoseconds) / Int(ClusterOperation.generation.nanoseconds)
@@ -147,7 +147,8 @@ extension ClusterSimulation {
         var frame = PartitionFrame.openSession(partition)
         if let letter = operation.letter {
             let ask = PartitionFrame.Ask(
-                letter, session: operation.request, delivery: .durable, isRetry: isRetry, patience: .milliseconds(2_500)
+                letter, session: operation.request, delivery: .durable, isRetry: isRetry,
+                waitLimit: .milliseconds(2_500)
             )
             frame = .message(ask, partition)
         }
@@ -177,7 +178,7 @@ extension ClusterSimulation {
         operation.letter = letter
         operation.hasTimeUntil = self.now + .nanoseconds(limit.nanoseconds / 2)
         self.attempts[operation.attempt] = Attempt(client: client, host: host, life: process.life)
-        let isRead = if case .register(_, .read) = operation.wish { true } else { false }
+        let isRead = if case .register(_, .read) = operation.intent { true } else { false }
         let request = PartitionRouter.Request(
             number: operation.attempt, partition: partition, letter: letter, delivery: .durable,
             deadline: moment.now + limit, isRead: isRead && letter.envelope.message.idempotency == nil)
@@ -193,7 +194,7 @@ extension ClusterSimulation {
         let isPatient = self.clients[client].isPatient
         // A crowd backs off.
         let time = self.now + (isPatient ? delay : delay * (1 << min(operation.tries, 5)))
-        guard isPatient || time < min(operation.begun + Self.patience, self.scenario.quietAt) else {
+        guard isPatient || time < min(operation.begun + Self.waitLimit, self.scenario.quietAt) else {
             return self.end(client, operation.isUncertain ? .unknown : .failed)
         }
         self.queue.schedule(.attempt(client, after: operation.attempt), at: time)
@@ -228,7 +229,7 @@ extension ClusterSimulation {
         }
         self.partitions.report(
             "routers answer by the deadline", at: self.now, host: asked.host,
-            "client \(client) waits for \(self.clients[client].operation.map { "\($0.wish)" } ?? "nothing")")
+            "client \(client) waits for \(self.clients[client].operation.map { "\($0.intent)" } ?? "nothing")")
     }
 
     // MARK: Answers of routers
@@ -281,7 +282,7 @@ extension ClusterSimulation {
             self.counters.sessions += 1
             self.end(client, .done([]))
         case .sessionExpired:
-            self.partitions.report("sessions are kept", at: self.now, "the session for \(operation.wish) is expired")
+            self.partitions.report("sessions are kept", at: self.now, "the session for \(operation.intent) is expired")
         case .outOfOrder(_, let expected):
             self.partitions.report(
                 "sessions know what was acknowledged", at: self.now,
@@ -328,7 +329,7 @@ extension ClusterSimulation {
         guard let operation = self.clients[client].operation else { return }
         self.clients[client].operation = nil
         self.attempts[operation.attempt] = nil
-        if case (.send, .unknown) = (operation.wish, end) { self.clients[client].name = self.newName() }
+        if case (.send, .unknown) = (operation.intent, end) { self.clients[client].name = self.newName() }
         if operation.request != nil { self.clients[client].sessions[operation.partition]?.next += 1 }
         self.note(operation, end, of: client)
         self.trace.record(self.now.nanoseconds, UInt64(client), operation.attempt)
@@ -343,11 +344,11 @@ extension ClusterSimulation {
             self.counters.unanswered += 1
             return
         }
-        switch operation.wish {
+        switch operation.intent {
         case .session: break
-        case .register(let index, let wish):
+        case .register(let index, let intent):
             if let answer = BuiltInAnswer(body) { self.clients[client].seen[index] = ValueID(answer.value) }
-            if case .read = wish { self.counters.reads += 1 } else { self.counters.writes += 1 }
+            if case .read = intent { self.counters.reads += 1 } else { self.counters.writes += 1 }
         case .queue, .add, .send: self.counters.writes += 1
         }
     }

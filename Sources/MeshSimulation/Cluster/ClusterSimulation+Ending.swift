@@ -68,8 +68,8 @@ extension ClusterSimulation {
     private typealias Complaint = (host: Int?, text: String)
 
     /// Lets time go on until there is nothing to complain of.
-    private mutating func expect(_ name: String, within patience: Duration, _ complaint: (Self) -> Complaint?) {
-        let end = self.now + patience
+    private mutating func expect(_ name: String, within waitLimit: Duration, _ complaint: (Self) -> Complaint?) {
+        let end = self.now + waitLimit
         while self.violation == nil, let (host, text) = complaint(self) {
             guard self.now < end else { return self.partitions.report(name, at: self.now, host: host, text) }
             self.run(until: self.now + .milliseconds(100))
@@ -134,7 +134,7 @@ extension ClusterSimulation {
             self.partitions.report(
                 "liveness of clients", at: self.now,
                 "client \(client) asks \(operation.partition.group) since \(operation.begun), \(operation.tries) times, for "
-                    + "\(operation.wish)")
+                    + "\(operation.intent)")
         }
     }
 }

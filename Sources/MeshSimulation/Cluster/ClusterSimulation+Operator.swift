@@ -25,15 +25,15 @@ extension ClusterSimulation {
                 // In half of the runs the node that joins under the same name has to take over by itself.
                 guard self.scenario.seed & 4 == 0 || self.now >= self.scenario.healAt else { continue }
                 self.counters.evictions += 1
-                self.wish(.evict(member.id, reason: "its disk is gone"), of: leader)
+                self.request(.evict(member.id, reason: "its disk is gone"), of: leader)
             } else if member.isDraining, self.now >= self.scenario.healAt || self.random.below(8) == 0 {
-                self.wish(.cancelDrain(member.id), of: leader)
+                self.request(.cancelDrain(member.id), of: leader)
             }
         }
         if self.plan.kinds.contains(.reconfigure), meta.settings.replaceAfter != Self.replaceAfter,
             self.plan.diskLoss == nil
         {
-            self.wish(.setReplaceAfter(Self.replaceAfter), of: leader)
+            self.request(.setReplaceAfter(Self.replaceAfter), of: leader)
         }
     }
 
@@ -42,17 +42,17 @@ extension ClusterSimulation {
         guard self.mayMoveReplicas, let (leader, meta) = self.metaLeader,
             let node = meta.members.filter({ !$0.isEvicted }).randomElement(using: &self.random)?.id
         else { return }
-        guard self.random.below(6) != 0 else { return self.wish(.drain(node, reason: "as simulated"), of: leader) }
+        guard self.random.below(6) != 0 else { return self.request(.drain(node, reason: "as simulated"), of: leader) }
         let others = meta.placement.indices.filter { !meta.placement[$0].replicas.contains(node) }
         guard let index = others.randomElement(using: &self.random) else { return }
         var replicas = meta.placement[index].replicas
         replicas[self.random.below(replicas.count)] = node
         let change = PlacementChange(partition: Partition(index: UInt16(index)), replicas: replicas, reason: .balance)
-        self.wish(.place([change], expects: meta.version), of: leader)
+        self.request(.place([change], expects: meta.version), of: leader)
     }
 
     /// A group that has just given up a replica for another does not survive the loss of a disk: not shortly before that, and not
-    /// until it is mended.
+    /// until it is fixed.
     private var mayMoveReplicas: Bool {
         guard let loss = self.plan.diskLoss, loss <= self.now + .seconds(60) else { return true }
         return loss < self.now && self.hosts.allSatisfy { $0.process != nil }
@@ -62,7 +62,7 @@ extension ClusterSimulation {
             }
     }
 
-    private mutating func wish(_ command: MetaCommand, of leader: ClusterProcess) {
+    private mutating func request(_ command: MetaCommand, of leader: ClusterProcess) {
         self.narrate(leader.place, FirstGroups.meta, "is asked to \(command)")
         self.submit(meta: leader.controller.request([command], at: self.wall).input, on: leader.place)
     }

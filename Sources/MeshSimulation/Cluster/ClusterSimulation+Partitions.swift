@@ -51,16 +51,16 @@ extension ClusterSimulation {
 
     mutating func tell(
         _ frame: PartitionFrame, number: UInt64, to node: NodeID, from host: Int,
-        within patience: Duration = .seconds(3_600)
+        within waitLimit: Duration = .seconds(3_600)
     ) {
         self.tell(
             .partition(frame.encoded(at: self.moment(on: host).wall), number: number), to: node, from: host,
-            within: patience)
+            within: waitLimit)
     }
 
     /// Over a stream, so nothing comes twice; what is lost is lost with its connection. Faults reorder it all the same, as no stream does.
     mutating func tell(
-        _ message: NodeMessage, to node: NodeID, from host: Int, within patience: Duration = .seconds(3_600)
+        _ message: NodeMessage, to node: NodeID, from host: Int, within waitLimit: Duration = .seconds(3_600)
     ) {
         guard let process = self.hosts[host].process, let target = self.places[node] else { return }
         guard target != host else {
@@ -71,7 +71,7 @@ extension ClusterSimulation {
         // No handshake succeeds with a node that runs on an old copy of its disk.
         guard !self.checks.isRolledBack(host), !self.checks.isRolledBack(target),
             let time = self.arrival(from: host, to: target),
-            time <= self.now + patience
+            time <= self.now + waitLimit
         else { return }
         self.queue.schedule(.message(to: target, message, for: node, from: process.id), at: time)
     }

@@ -4,7 +4,7 @@ internal import MeshRuntime
 /// The production routers of a node, one for each shard: whoever has something for one steps it at once, as in the daemon.
 extension ClusterSimulation {
     /// Streams do not keep what is on its way for longer: they break.
-    private static var streamPatience: Duration { .seconds(5) }
+    private static var streamTimeout: Duration { .seconds(5) }
 
     mutating func route(_ input: PartitionRouter.Input, of partition: Partition, on host: Int) {
         guard let process = self.hosts[host].process else { return }
@@ -55,7 +55,7 @@ extension ClusterSimulation {
         case .send(let frame, let number, let node):
             if case .delivery = frame { self.counters.deliveries += 1 }
             guard self.places[node] != nil else { return number }
-            self.tell(frame, number: number, to: node, from: host, within: Self.streamPatience)
+            self.tell(frame, number: number, to: node, from: host, within: Self.streamTimeout)
         case .accepted(let number, _): self.accepted(number, on: host)
         case .ended(let number, let id, let outcome): self.ended(number, id, outcome, on: host)
         }
@@ -120,7 +120,7 @@ extension ClusterSimulation {
             if isLate, self.now >= self.scenario.quietAt { return }
             let request = MessageRequest(
                 requester: requester, letter: ask.letter, session: ask.session, delivery: ask.delivery,
-                isRetry: ask.isRetry, patience: ask.patience)
+                isRetry: ask.isRetry, waitLimit: ask.waitLimit)
             self.submit(.message(request), to: partition.group, on: host)
         case .openSession(let partition):
             self.submit(.openSession(requester), to: partition.group, on: host)

@@ -24,7 +24,7 @@ public enum FaultKind: String, CaseIterable, Hashable, Sendable {
     /// Everybody is killed and started again.
     case massrestart
     case leave
-    /// Killed and started with an empty data folder: another identity at the same address.
+    /// Killed and started with an empty data directory: another identity at the same address.
     case wipe
     /// Clocks run up to 1 % fast or slow.
     case drift

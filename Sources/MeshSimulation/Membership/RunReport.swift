@@ -31,7 +31,7 @@ public struct RunReport: Sendable {
         self.isHealthyRun = simulation.truth.isHealthyRun
     }
 
-    /// Datagrams and stream frames, before sealing.
+    /// Datagrams and stream frames, before encryption.
     public var bytesPerMemberAndSecond: Int {
         let seconds = max(1, Int(self.virtualTime / .seconds(1)))
         return (self.counters.datagramBytes + self.counters.frameBytes) / self.scenario.members / seconds

@@ -1,6 +1,6 @@
 internal import CSodium
 
-/// Nonces of 24 bytes that never repeat: 16 bytes of a keyed hash (SipHash-2-4) of what is sealed, and a counter. The hash's
+/// Nonces of 24 bytes that never repeat: 16 bytes of a keyed hash (SipHash-2-4) of what is encrypted, and a counter. The hash's
 /// key is random and drawn anew every 1,024 packets.
 ///
 /// The counter keeps packets of one key apart. Under two keys the hashes are as good as two random numbers of 128 bits, which
@@ -21,14 +21,14 @@ public struct NonceSource: ~Copyable {
     public init() { startSodium() }
 
     /// The same state once more, as an image of a machine that is resumed twice has it. For tests: otherwise it is not
-    /// copyable, so that no two sealers can draw the same nonces.
+    /// copyable, so that no two ciphers can draw the same nonces.
     public borrowing func resumed() -> NonceSource {
         var copy = NonceSource()
         (copy.key, copy.counter) = (self.key, self.counter)
         return copy
     }
 
-    public mutating func fill(_ out: UnsafeMutablePointer<UInt8>, sealing body: UnsafePointer<UInt8>, count: Int) {
+    public mutating func fill(_ out: UnsafeMutablePointer<UInt8>, encryption body: UnsafePointer<UInt8>, count: Int) {
         if self.counter % Self.packetsPerKey == 0 { unsafe randombytes_buf(&self.key, Self.keyBytes) }
         _ = unsafe crypto_shorthash_siphashx24(out, body, UInt64(count), self.key)
         unsafe UnsafeMutableRawPointer(out + Self.hashBytes).storeBytes(of: self.counter.bigEndian, as: UInt64.self)

@@ -7,14 +7,14 @@ public struct DatagramSizes: OptionSet, Hashable, Sendable {
 
     /// Passes wherever datagrams pass at all.
     public static let small = DatagramSizes(rawValue: 1)
-    /// As large as a sealed datagram gets.
+    /// As large as an encrypted datagram gets.
     public static let full = DatagramSizes(rawValue: 2)
 
     static let each: [DatagramSizes] = [.small, .full]
     static let all: DatagramSizes = [.small, .full]
 
-    /// Sealed, of one that has a single size.
-    public var sealedBytes: Int { self == .full ? DatagramSealer.sealedBytesMax : 64 }
+    /// Encrypted, of one that has a single size.
+    public var encryptedBytes: Int { self == .full ? DatagramCipher.encryptedBytesMax : 64 }
 }
 
 /// How it went to connect to a member where it says that it is.

@@ -160,7 +160,7 @@ final class Gossip: ChannelInboundHandler {
     private func send(_ range: Range<Int>, to target: Endpoint) {
         guard self.outgoing.canReach(target) else { return self.dropped.increment() }
         if self.outgoing.isFull { self.flush() }
-        self.engine.seal(range) { packet in self.outgoing.append(packet, to: target) }
+        self.engine.encrypt(range) { packet in self.outgoing.append(packet, to: target) }
     }
 
     /// One system call for all packets of a batch.
@@ -178,7 +178,8 @@ final class Gossip: ChannelInboundHandler {
         guard !self.isStopped, self.outgoing.canReach(target) else { return }
         self.flush()
         for size in DatagramSizes.each {
-            self.engine.sealProbe(number, bytes: size.sealedBytes) { packet in self.outgoing.append(packet, to: target)
+            self.engine.encryptProbe(number, bytes: size.encryptedBytes) { packet in
+                self.outgoing.append(packet, to: target)
             }
         }
         self.onSocket { setFragmentation(of: $0, isAllowed: false) }

@@ -7,7 +7,7 @@ internal import MeshCore
 /// moment, or one member's strange address, is a lost packet and no more.
 struct OutgoingDatagrams: ~Copyable {
     private let isIPv4: Bool
-    private let bytes = Scratch(count: Int(meshnode_datagrams_max) * DatagramSealer.sealedBytesMax)
+    private let bytes = Scratch(count: Int(meshnode_datagrams_max) * DatagramCipher.encryptedBytesMax)
     private var datagrams: [meshnode_datagram] = []
 
     init(isIPv4: Bool) {
@@ -22,10 +22,10 @@ struct OutgoingDatagrams: ~Copyable {
     /// Whether the socket's family has the address.
     func canReach(_ endpoint: Endpoint) -> Bool { !self.isIPv4 || endpoint.ipv4 != nil }
 
-    /// `packet` is no longer than a sealed datagram, and the batch is not full.
+    /// `packet` is no longer than an encrypted datagram, and the batch is not full.
     mutating func append(_ packet: RawSpan, to endpoint: Endpoint) {
-        precondition(!self.isFull && packet.byteCount <= DatagramSealer.sealedBytesMax, "\(packet.byteCount) bytes")
-        let offset = self.datagrams.count * DatagramSealer.sealedBytesMax
+        precondition(!self.isFull && packet.byteCount <= DatagramCipher.encryptedBytesMax, "\(packet.byteCount) bytes")
+        let offset = self.datagrams.count * DatagramCipher.encryptedBytesMax
         unsafe packet.withUnsafeBytes { source in
             guard let start = source.baseAddress else { return }
             unsafe UnsafeMutableRawPointer(self.bytes.start + offset).copyMemory(from: start, byteCount: source.count)

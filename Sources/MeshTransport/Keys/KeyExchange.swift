@@ -9,7 +9,7 @@ actor KeyExchange {
     struct Ports: Sendable {
         /// Makes keys durable.
         var save: @Sendable (MeshKeys) throws -> Void
-        /// Seals and opens with them from now on.
+        /// Encrypts and opens with them from now on.
         var apply: @Sendable (MeshKeys) -> Void
         /// Queues a frame for a member's stream, a dead member's too; false if there is no such member.
         var send: @Sendable (PeerFrame, NodeID) -> Bool
@@ -198,7 +198,7 @@ actor KeyExchange {
             case .alive, .suspect:
                 live += 1
                 if let summary, summary != own { different.append(holder.id) }
-            // What this node seals it cannot read, so that no ping ever brings it back.
+            // What this node encrypts it cannot read, so that no ping ever brings it back.
             case .dead: if !(summary?.keys.contains(own.primary) ?? false) { away.append(holder.id) }
             case .left: break
             }

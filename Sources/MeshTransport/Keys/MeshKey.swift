@@ -5,7 +5,7 @@ public import MeshCore
 public struct MeshKey: Sendable {
     public let id: KeyID
     public let secret: SecretBytes
-    /// Seals datagrams (XChaCha20-Poly1305).
+    /// Encrypts datagrams (XChaCha20-Poly1305).
     public let datagram: SecretBytes
     /// Pre-shared key of the Noise handshake.
     public let stream: SecretBytes
@@ -23,7 +23,7 @@ public struct MeshKey: Sendable {
         self.preface = Self.derive(3, from: secret)
     }
 
-    /// Purpose 4 is that of `SealingKey`.
+    /// Purpose 4 is that of `EncryptionKey`.
     static func derive(_ purpose: UInt64, from secret: SecretBytes) -> SecretBytes {
         unsafe SecretBytes(count: 32) { out in
             unsafe secret.withUnsafeBytes {

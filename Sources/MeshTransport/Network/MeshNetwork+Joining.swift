@@ -11,7 +11,7 @@ extension MeshNetwork {
 
     /// Tries the seeds, every address of each, until one has told who is in the mesh or a member came by itself; waits
     /// longer after each round, for as long as it takes. Throws when a seed answers that it wants nothing of this node,
-    /// which no retry mends, and when the task is cancelled.
+    /// which no retry fixes, and when the task is cancelled.
     public func join(seeds: [HostAndPort]) async throws {
         var wait = Self.retryMin
         while true {
@@ -93,7 +93,7 @@ extension MeshNetwork {
 
     private enum Knock {
         case met(NodeID)
-        /// What each address said; `refusal` if one of them wants nothing of this node, which no retry mends.
+        /// What each address said; `refusal` if one of them wants nothing of this node, which no retry fixes.
         case missed([String], refusal: TransportError?)
     }
 

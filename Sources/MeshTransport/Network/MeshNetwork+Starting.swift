@@ -13,7 +13,7 @@ extension MeshNetwork {
         let binding = try await Binding.bind(
             self.configuration.bind, datagramLoop: gossipLoop, streamLoop: streamLoop
         ) { channel in
-            // Before the streams exist, and when there are too many unknown ones, the door is shut.
+            // Before the streams exist, and when there are too many unknown ones, connections are refused.
             guard let connection = streamsBox.value?.accept(from: channel.remoteAddress) else { throw ChannelError.eof }
             do { try channel.pipeline.syncOperations.addHandler(connection) } catch {
                 // Gone before it was looked at: nobody else would take it off the list of the unknown.

@@ -4,10 +4,10 @@ internal import NIOCore
 internal import NIOPosix
 internal import Synchronization
 
-/// This node's side of the mesh: sealed gossip, sealed streams, and who is there.
+/// This node's side of the mesh: encrypted gossip, encrypted streams, and who is there.
 ///
 /// `start` binds and begins to answer, `run` lives as long as the node, `join` finds the others. Gossip has one event
-/// loop and streams have another, so that sealing a megabyte does not delay a heartbeat.
+/// loop and streams have another, so that encryption a megabyte does not delay a heartbeat.
 public final class MeshNetwork: PeerNetwork, MemberDirectory {
     public struct Configuration: Sendable {
         public var identity: NodeIdentity

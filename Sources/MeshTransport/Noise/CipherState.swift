@@ -16,7 +16,8 @@ public struct CipherState: Sendable {
     var hasKey: Bool { self.key != nil }
 
     /// Encrypts `count` bytes in place; the tag follows them, for which there is room.
-    public mutating func seal(_ bytes: UnsafeMutablePointer<UInt8>, count: Int, authenticating header: [UInt8] = []) {
+    public mutating func encrypt(_ bytes: UnsafeMutablePointer<UInt8>, count: Int, authenticating header: [UInt8] = [])
+    {
         guard let key = self.key else { return }
         let nonce = self.nextNonce()
         unsafe key.withUnsafeBytes { key in
@@ -25,7 +26,7 @@ public struct CipherState: Sendable {
         }
     }
 
-    /// Decrypts in place `count` bytes, the last 16 of which are the tag. False if they are not what was sealed.
+    /// Decrypts in place `count` bytes, the last 16 of which are the tag. False if they are not what was encrypted.
     public mutating func open(_ bytes: UnsafeMutablePointer<UInt8>, count: Int, authenticating header: [UInt8] = [])
         -> Bool
     {

@@ -35,7 +35,7 @@ struct SymmetricState: Sendable {
             bytes += [UInt8](repeating: 0, count: CipherState.tagBytes)
             unsafe bytes.withUnsafeMutableBufferPointer { buffer in
                 guard let start = buffer.baseAddress else { return }
-                unsafe self.cipher.seal(start, count: plaintext.count, authenticating: self.hash)
+                unsafe self.cipher.encrypt(start, count: plaintext.count, authenticating: self.hash)
             }
         }
         self.mixHash(bytes)

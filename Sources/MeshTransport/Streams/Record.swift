@@ -9,7 +9,7 @@ public enum RecordKind: UInt8, Sendable {
     case bulk = 1
     /// The responder's answer to the handshake: one byte, 0 or why not.
     case verdict = 2
-    /// The sender's next record is sealed with the next key.
+    /// The sender's next record is encrypted with the next key.
     case rekey = 3
     /// One byte: 1 if the sender wants this stream kept though it is idle.
     case keepalive = 4
@@ -17,8 +17,8 @@ public enum RecordKind: UInt8, Sendable {
     case goodbye = 5
 }
 
-/// Seals records: u16 length, then the ciphertext of kind and content.
-public struct RecordSealer: Sendable {
+/// Encrypts records: u16 length, then the ciphertext of kind and content.
+public struct RecordCipher: Sendable {
     /// Small enough that a control record waits less than a millisecond behind a bulk one on a gigabit link.
     public static let contentBytesMax = 32 << 10
     /// Long before the bounds of ChaCha20-Poly1305, and often enough that a stolen key tells little.
@@ -39,14 +39,16 @@ public struct RecordSealer: Sendable {
         _ kind: RecordKind, to out: inout ByteBuffer, at now: Instant, content fill: (inout ByteBuffer) -> Void
     ) {
         if self.bytes >= Self.rekeyBytes || now - self.keyedAt >= Self.rekeyAfter {
-            self.seal(.rekey, to: &out) { _ in }
+            self.encrypt(.rekey, to: &out) { _ in }
             self.cipher.rekey()
             (self.bytes, self.keyedAt) = (0, now)
         }
-        self.seal(kind, to: &out, content: fill)
+        self.encrypt(kind, to: &out, content: fill)
     }
 
-    private mutating func seal(_ kind: RecordKind, to out: inout ByteBuffer, content fill: (inout ByteBuffer) -> Void) {
+    private mutating func encrypt(
+        _ kind: RecordKind, to out: inout ByteBuffer, content fill: (inout ByteBuffer) -> Void
+    ) {
         let lengthIndex = out.writerIndex
         out.writeInteger(0 as UInt16)
         let start = out.writerIndex
@@ -58,7 +60,7 @@ public struct RecordSealer: Sendable {
         let offset = start - out.readerIndex
         unsafe out.withUnsafeMutableReadableBytes { bytes in
             guard let base = bytes.baseAddress else { return }
-            unsafe self.cipher.seal((base + offset).assumingMemoryBound(to: UInt8.self), count: count)
+            unsafe self.cipher.encrypt((base + offset).assumingMemoryBound(to: UInt8.self), count: count)
         }
         out.setInteger(UInt16(count + CipherState.tagBytes), at: lengthIndex)
         self.bytes += count

@@ -120,14 +120,14 @@ final class StreamConnection: ChannelInboundHandler {
     func handlerAdded(context: ChannelHandlerContext) {
         self.context = context
         // A connection that this node opens has the time that connecting takes.
-        let patience = self.isInitiator ? Self.handshakeTimeout : Self.strangerTimeout
-        self.expect(within: patience, on: context)
+        let waitLimit = self.isInitiator ? Self.handshakeTimeout : Self.strangerTimeout
+        self.expect(within: waitLimit, on: context)
         if context.channel.isActive { self.begin() }
     }
 
-    private func expect(within patience: TimeAmount, on context: ChannelHandlerContext) {
+    private func expect(within waitLimit: TimeAmount, on context: ChannelHandlerContext) {
         self.timeout?.cancel()
-        self.timeout = context.eventLoop.assumeIsolated().scheduleTask(in: patience) {
+        self.timeout = context.eventLoop.assumeIsolated().scheduleTask(in: waitLimit) {
             self.close(.refused(.timedOut))
         }
     }

@@ -80,7 +80,7 @@ private struct Preface {
     static let version: UInt8 = 1
     static let bytes = 1 + 1 + 4 + 16
 
-    static func seal(_ message: [UInt8], key: MeshKey, cluster: ClusterID) -> [UInt8] {
+    static func encrypt(_ message: [UInt8], key: MeshKey, cluster: ClusterID) -> [UInt8] {
         let head = self.head(key.id)
         return head + self.tag(head, message, key, cluster) + message
     }
@@ -138,7 +138,7 @@ public struct InitiatorHandshake: Sendable {
 
     public mutating func first() throws(StreamRefusal) -> [UInt8] {
         let message = try noiseStep { () throws(NoiseError) in try self.noise.write(payload: []) }
-        return Preface.seal(message, key: self.key, cluster: self.context.cluster)
+        return Preface.encrypt(message, key: self.key, cluster: self.context.cluster)
     }
 
     /// The answer to the first packet: the third packet to send, and who answered. The peer is worth nothing until its

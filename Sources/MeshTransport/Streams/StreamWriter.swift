@@ -17,20 +17,20 @@ final class StreamWriter: Sendable {
         case unfinished
     }
 
-    /// So much is sealed at once, or a record more: control waits behind it, and behind what the socket has.
+    /// So much is encrypted at once, or a record more: control waits behind it, and behind what the socket has.
     private static let burstBytes = 64 << 10
     /// Who sends again so soon leaves it to the event loop, which sends in one go what several have to say.
     private static let quiet = Duration.microseconds(100)
 
     private final class State {
-        var sealer: RecordSealer
+        var cipher: RecordCipher
         var control = FrameSplitter()
         var bulk = FrameSplitter()
         let compressor = LZ4()
         /// A duplicate: the event loop may close its own while another thread writes, and then that number is another file's.
         /// Negative where all is left to the event loop.
         var descriptor: Int32
-        /// Sealed, and not taken by the socket.
+        /// Encrypted, and not taken by the socket.
         var unsent = ByteBuffer()
         /// The socket was full: the event loop has more to write, or is about to.
         var isBehind = false
@@ -40,7 +40,7 @@ final class StreamWriter: Sendable {
         var lastUsed: Instant
 
         init(_ cipher: CipherState, descriptor: Int32, at now: Instant) {
-            self.sealer = RecordSealer(cipher, at: now)
+            self.cipher = RecordCipher(cipher, at: now)
             self.descriptor = descriptor
             (self.lastSent, self.lastUsed) = (now, now)
         }
@@ -89,7 +89,7 @@ final class StreamWriter: Sendable {
         guard !state.isClosed else { return .unfinished }
         guard !state.isBehind else { return .done }
         outboxes.beginTaking(for: node)
-        while state.unsent.readableBytes < Self.burstBytes, self.seal(from: outboxes, for: node, at: now, state) {}
+        while state.unsent.readableBytes < Self.burstBytes, self.encrypt(from: outboxes, for: node, at: now, state) {}
         let count = state.unsent.readableBytes
         guard count > 0 else { return .done }
         state.lastUsed = now
@@ -98,16 +98,16 @@ final class StreamWriter: Sendable {
     }
 
     /// Appends a record of frames, if there are any.
-    private func seal(from outboxes: Outboxes, for node: NodeID, at now: Instant, _ state: State) -> Bool {
+    private func encrypt(from outboxes: Outboxes, for node: NodeID, at now: Instant, _ state: State) -> Bool {
         let isControl = !state.control.isEmpty || outboxes.hasFrames(.control, for: node)
         guard isControl || !state.bulk.isEmpty || outboxes.hasFrames(.bulk, for: node) else { return false }
-        state.sealer.append(isControl ? .control : .bulk, to: &state.unsent, at: now) { out in
+        state.cipher.append(isControl ? .control : .bulk, to: &state.unsent, at: now) { out in
             if isControl {
-                state.control.fill(&out, limit: RecordSealer.contentBytesMax, with: state.compressor) {
+                state.control.fill(&out, limit: RecordCipher.contentBytesMax, with: state.compressor) {
                     outboxes.take(.control, for: node)
                 }
             } else {
-                state.bulk.fill(&out, limit: RecordSealer.contentBytesMax, with: state.compressor) {
+                state.bulk.fill(&out, limit: RecordCipher.contentBytesMax, with: state.compressor) {
                     outboxes.take(.bulk, for: node)
                 }
             }
@@ -120,7 +120,7 @@ final class StreamWriter: Sendable {
         let now = Instant.now()
         self.state.withLock { state in
             guard !state.isClosed else { return }
-            state.sealer.append(kind, to: &state.unsent, at: now, content: content)
+            state.cipher.append(kind, to: &state.unsent, at: now, content: content)
             if !state.isBehind { self.transmit(at: now, state) }
             // Whoever hears it hears nothing more; frames wait for the next stream.
             if kind == .goodbye { state.isClosed = true }

@@ -80,7 +80,7 @@ final class Streams: StreamOwner {
     private var kept: Set<NodeID> = []
     private var redials: [NodeID: Redial] = [:]
     private var lost: [NodeID: Lost] = [:]
-    private var doorway = Doorway()
+    private var handshakeLimiter = HandshakeLimiter()
     private var lockedOutLog = LogLimiter<NodeID>(interval: .seconds(60))
     private var isClosing = false
 
@@ -114,7 +114,7 @@ final class Streams: StreamOwner {
         let now = Instant.now()
         guard !self.isClosing, let source = address.flatMap({ Endpoint($0) }) else { return nil }
         let connection = StreamConnection(respondingFor: self)
-        switch self.doorway.enter(connection, from: source, at: now) {
+        switch self.handshakeLimiter.enter(connection, from: source, at: now) {
         case .admitted: break
         case .displacing(let stranger): stranger.close(.refused(.busy))
         case .refused:
@@ -331,7 +331,7 @@ final class Streams: StreamOwner {
         guard let (id, hello) = connection.peer else { return }
         let previous = self.open.updateValue(connection, forKey: id)
         self.outboxes.attach(connection.writer, for: id)
-        self.doorway.leave(connection)
+        self.handshakeLimiter.leave(connection)
         self.redials[id] = nil
         self.lost[id] = nil
         self.events.lockedOut(id, nil)
@@ -376,7 +376,7 @@ final class Streams: StreamOwner {
 
     func ended(_ connection: StreamConnection, because end: StreamEnd) {
         let key = ObjectIdentifier(connection)
-        self.doorway.leave(connection)
+        self.handshakeLimiter.leave(connection)
         // Two honest nodes that connect to each other at once are nothing to warn of.
         if case .refused(let refusal) = end, !connection.isInitiator || connection.isOpen, refusal != .duplicate {
             self.refusals.count(.stream(refusal), at: .now(), connection.remoteAddress)

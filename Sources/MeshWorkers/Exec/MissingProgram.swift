@@ -1,14 +1,14 @@
 internal import FoundationEssentials
 internal import MeshAPI
 
-/// Why a program cannot be started: the system says "not found" of several mistakes that are mended differently.
+/// Why a program cannot be started: the system says "not found" of several mistakes that are fixed differently.
 enum MissingProgram {
     case absent(String)
-    case folder(String)
+    case directory(String)
     case notExecutable(String)
     case interpreter(String, of: String)
 
-    /// A name is looked up in PATH; what has a slash is a path, from the program's folder on if it is relative.
+    /// A name is looked up in PATH; what has a slash is a path, from the program's directory on if it is relative.
     init(_ program: String, directory: String?, path: String?) {
         let candidates =
             program.contains("/")
@@ -19,10 +19,10 @@ enum MissingProgram {
             self = .absent(program)
             return
         }
-        var isFolder = false
-        _ = files.fileExists(atPath: found, isDirectory: &isFolder)
-        if isFolder {
-            self = .folder(found)
+        var isDirectory = false
+        _ = files.fileExists(atPath: found, isDirectory: &isDirectory)
+        if isDirectory {
+            self = .directory(found)
         } else if !files.isExecutableFile(atPath: found) {
             self = .notExecutable(found)
         } else {
@@ -38,7 +38,7 @@ enum MissingProgram {
                 hint:
                     "install it on the node where the actor runs ('meshnode explain PATH' names that), or name it by "
                     + "its absolute path in spec.handler.exec.command")
-        case .folder(let path):
+        case .directory(let path):
             HandlerStartError(
                 "'\(path)' is a directory, not a program", hint: "name the program in spec.handler.exec.command")
         case .notExecutable(let path):

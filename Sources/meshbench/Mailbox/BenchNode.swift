@@ -21,12 +21,12 @@ struct BenchNode: Sendable {
     private let storage: RocksStorage
     private let loops: BenchLoops
 
-    init(folder: String, partitions: Int) throws {
+    init(directory: String, partitions: Int) throws {
         let cluster = ClusterID.random()
         let logger = Logger(label: "bench") { _ in SwiftLogNoOpLogHandler() }
         let settings = RuntimeConfiguration()
         self.storage = try RocksStorage(
-            directory: folder, node: self.identity.id, mayLend: System.coreCount > 1)
+            directory: directory, node: self.identity.id, mayLend: System.coreCount > 1)
         self.loops = BenchLoops(shards: 1)
         self.placement = Placement(cluster: cluster, partitions: partitions)
         self.network = MeshNetwork(

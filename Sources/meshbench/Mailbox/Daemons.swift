@@ -5,18 +5,18 @@ internal import MeshCore
 struct Daemons: Sendable {
     private let processes: [pid_t]
 
-    init(_ count: Int, _ program: String, joining address: Endpoint, token: String, in folder: String) throws {
+    init(_ count: Int, _ program: String, joining address: Endpoint, token: String, in directory: String) throws {
         var processes: [pid_t] = []
         for number in 0..<count {
             processes.append(
                 try Self.start(
                     program,
                     [
-                        "start", "--data", "\(folder)/daemon\(number)", "--name", "daemon\(number)", "--bind",
+                        "start", "--data", "\(directory)/daemon\(number)", "--name", "daemon\(number)", "--bind",
                         "127.0.0.1:0", "--http", "none", "--join", "\(address)",
                     ],
                     environment: ["MESHNODE_TOKEN=\(token)"],
-                    output: "\(folder)/daemon\(number).log"))
+                    output: "\(directory)/daemon\(number).log"))
         }
         self.processes = processes
     }
@@ -71,7 +71,7 @@ private func withTerminatedStrings<Result>(
     return unsafe body(pointers)
 }
 
-/// A program in the folder of this one.
+/// A program in the directory of this one.
 func besideThisProgram(_ name: String) -> String {
     guard let path = unsafe realpath("/proc/self/exe", nil) else { return name }
     defer { unsafe free(path) }
@@ -79,14 +79,14 @@ func besideThisProgram(_ name: String) -> String {
     return own.prefix(upTo: own.lastIndex(of: "/") ?? own.startIndex) + "/" + name
 }
 
-/// A folder of its own, removed with all that is in it.
-struct BenchFolder: Sendable {
+/// A directory of its own, removed with all that is in it.
+struct BenchDirectory: Sendable {
     let path: String
 
     init(in directory: String) throws {
         let path = "\(directory)/meshbench-\(getpid())"
         guard unsafe mkdir(path, 0o700) == 0 else {
-            throw BenchError("cannot make the folder \(path): error \(errno)")
+            throw BenchError("cannot make the directory \(path): error \(errno)")
         }
         self.path = path
     }
@@ -94,7 +94,7 @@ struct BenchFolder: Sendable {
     func remove() { Self.remove(self.path) }
 
     private static func remove(_ path: String) {
-        // A file, or a folder that is empty.
+        // A file, or a directory that is empty.
         guard unsafe Glibc.remove(path) != 0, errno == ENOTEMPTY, let handle = unsafe opendir(path) else { return }
         while let entry = unsafe readdir(handle) {
             let name = unsafe withUnsafePointer(to: &entry.pointee.d_name) { name in

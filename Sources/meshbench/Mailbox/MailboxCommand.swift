@@ -23,7 +23,7 @@ struct MailboxCommand: AsyncParsableCommand {
             node leads are used. scripts/bench mailbox compares it with the limits of the machine and with other systems.
             """)
 
-    @Option(help: "A folder to work in, on the disk to measure; what it made there is removed.") var directory = "."
+    @Option(help: "A directory to work in, on the disk to measure; what it made there is removed.") var directory = "."
     @Option(help: "enqueue, turn or read.") var work = Work.enqueue
     @Option(help: "1 or 3.") var replicas = 1
     @Option(help: "Messages in flight.") var clients = 1
@@ -46,13 +46,13 @@ struct MailboxCommand: AsyncParsableCommand {
     }
 
     func run() async throws {
-        let folder = try BenchFolder(in: self.directory)
-        defer { folder.remove() }
-        let node = try BenchNode(folder: folder.path + "/bench", partitions: self.partitions)
+        let directory = try BenchDirectory(in: self.directory)
+        defer { directory.remove() }
+        let node = try BenchNode(directory: directory.path + "/bench", partitions: self.partitions)
         try await node.run { address in
             let daemon = self.meshnode ?? besideThisProgram("meshnode")
             let others = try Daemons(
-                self.replicas - 1, daemon, joining: address, token: node.network.token.text, in: folder.path)
+                self.replicas - 1, daemon, joining: address, token: node.network.token.text, in: directory.path)
             defer { others.end() }
             try await node.awaitReplicas(self.replicas, of: others)
             let load = MailboxLoad(

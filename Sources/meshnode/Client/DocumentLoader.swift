@@ -143,7 +143,7 @@ struct DocumentLoader {
         guard size ?? 0 <= DocumentFormat.bytesMax else {
             throw refusal(.tooLarge, "it has more than \(DocumentFormat.bytesMax >> 20) MiB", hint: "split it")
         }
-        let bytes = try readInput(path, limit: DocumentFormat.bytesMax, mend: "split it")
+        let bytes = try readInput(path, limit: DocumentFormat.bytesMax, fix: "split it")
         guard DocumentFormat(name: path, bytes: bytes) != nil else {
             throw refusal(.invalidArgument, "it is not text", hint: "the supported types are \(DocumentFormat.names)")
         }

@@ -17,7 +17,7 @@ struct MessageCourier {
     }
 
     /// A node that says nothing for so long is passed over, if there is another one; doubled with each round.
-    private static let patience = Duration.seconds(2)
+    private static let waitLimit = Duration.seconds(2)
     private static let roundsMax = 6
     private static let pauses: ClosedRange<Duration> = .milliseconds(100) ... .seconds(2)
     /// What a node may need beyond the deadline it was given, to say that the deadline has passed.
@@ -82,10 +82,10 @@ struct MessageCourier {
         headers.append((self.expires ? Self.life : "Meshnode-Patience-Ms", milliseconds))
         var limit = rest + Self.answerTime
         if self.addresses.count > 1, self.isRepeatable {
-            limit = min(limit, Self.patience * (1 << min(round, Self.roundsMax)))
+            limit = min(limit, Self.waitLimit * (1 << min(round, Self.roundsMax)))
         }
         return try await NodeAPI(address).request(
-            self.method, path, headers: headers, body: self.body, timeout: limit, mend: "increase --timeout")
+            self.method, path, headers: headers, body: self.body, timeout: limit, fix: "increase --timeout")
     }
 
     private func mayTryAgain(after failure: CommandFailure) -> Bool {
@@ -97,7 +97,7 @@ struct MessageCourier {
         }
         switch failure.code {
         case .unavailable?, .overloaded?: return true
-        // A node has less patience than a sender may have.
+        // A node has less timeout than a sender may have.
         case .deadlineExceeded?: return !self.isMortal
         case nil: return failure.status == .unreachable || failure.isLost
         default: return false

@@ -10,16 +10,16 @@ extension NodeAPI {
     static let timeoutDefault = Duration.seconds(15)
     static let downloadSilenceMax = Duration.seconds(120)
 
-    static let mendOfSilence =
+    static let fixOfSilence =
         "the node hangs or its machine is overloaded; check its log and 'top' there, then try again"
 
-    /// The answer to a success; anything else is thrown. `mend` is what can be done if none comes in time.
+    /// The answer to a success; anything else is thrown. `fix` is what can be done if none comes in time.
     func request(
         _ method: String, _ path: String, headers: [(String, String)] = [], body: [UInt8]? = nil,
-        timeout: Duration = NodeAPI.timeoutDefault, mend: String = NodeAPI.mendOfSilence
+        timeout: Duration = NodeAPI.timeoutDefault, fix: String = NodeAPI.fixOfSilence
     ) async throws -> Answer {
         do { return try await self.send(Request(method, path, headers: headers, body: body), timeout: timeout) } catch {
-            throw self.failure(error, mend: mend, mayHaveActed: method != "GET")
+            throw self.failure(error, fix: fix, mayHaveActed: method != "GET")
         }
     }
 
@@ -125,7 +125,7 @@ extension NodeAPI {
         return failure
     }
 
-    private func failure(_ error: any Error, mend: String = NodeAPI.mendOfSilence, mayHaveActed: Bool = false)
+    private func failure(_ error: any Error, fix: String = NodeAPI.fixOfSilence, mayHaveActed: Bool = false)
         -> any Error
     {
         if error is CommandFailure || error is CancellationError { return error }
@@ -141,7 +141,7 @@ extension NodeAPI {
         case .silent(let timeout):
             var failure = CommandFailure(
                 "\(self.address.description) did not answer within \(Human.milliseconds(timeout.inSeconds * 1_000))",
-                hint: mend, status: .timedOut)
+                hint: fix, status: .timedOut)
             failure.isLost = mayHaveActed
             return failure
         case .tls(_, let isUntrusted):

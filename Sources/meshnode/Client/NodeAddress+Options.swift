@@ -38,15 +38,15 @@ extension NodeAddress {
         }
     }
 
-    /// `--node` (or MESHNODE_NODE) beats the socket in the data folder. A dev mesh is used only if nothing is named.
+    /// `--node` (or MESHNODE_NODE) beats the socket in the data directory. A dev mesh is used only if nothing is named.
     init(node: String?, data: String?, tokenFile: String?, environment: [String: String]) throws {
-        let folder = data ?? environment["MESHNODE_DATA"] ?? defaultDataFolder(home: environment["HOME"])
+        let directory = data ?? environment["MESHNODE_DATA"] ?? defaultDataDirectory(home: environment["HOME"])
         if let node = node ?? environment["MESHNODE_NODE"], !node.isEmpty {
             let (address, isTLS) = try Self.parse(node)
             let url = (isTLS ? "https://" : "http://") + address.description
             self.init(
                 .host(address.host, port: Int(address.port), isTLS: isTLS), description: url,
-                token: try Self.token(tokenFile, of: url, folder: folder, environment: environment),
+                token: try Self.token(tokenFile, of: url, directory: directory, environment: environment),
                 trustRoots: isTLS ? try Self.certificates(in: environment["MESHNODE_CA_FILE"] ?? "") : nil)
             return
         }
@@ -56,7 +56,7 @@ extension NodeAddress {
         let isNamed = data != nil || environment["MESHNODE_DATA"] != nil
         let devNode = isNamed ? nil : DevRegistry(environment: environment).fallbackNode
         // `dev --data` keeps each node in a directory of its own.
-        let sockets = [devNode?.directory ?? folder, folder + "/" + DevNode.names[0]].map { $0 + "/api.sock" }
+        let sockets = [devNode?.directory ?? directory, directory + "/" + DevNode.names[0]].map { $0 + "/api.sock" }
         let socket = sockets.first { FileManager.default.fileExists(atPath: $0) } ?? sockets[0]
         guard socket.utf8.count <= HTTPGateway.Address.pathBytesMax else {
             throw CommandFailure("the path \(socket) is too long for a socket", hint: "use --node URL", status: .usage)
@@ -89,10 +89,10 @@ extension NodeAddress {
         }
     }
 
-    /// Named, then in the environment, then the folder's own where the URL is that of the folder's node: a token must
+    /// Named, then in the environment, then the directory's own where the URL is that of the directory's node: a token must
     /// not go to whoever listens at some other address. None is no mistake yet.
     private static func token(
-        _ file: String?, of url: String, folder: String, environment: [String: String]
+        _ file: String?, of url: String, directory: String, environment: [String: String]
     ) throws -> String? {
         var text: String?
         if let file {
@@ -101,8 +101,8 @@ extension NodeAddress {
             text = key
         } else if let given = environment["MESHNODE_ADMIN_TOKEN"] {
             text = given
-        } else if self.isNode(of: folder, at: url),
-            let bytes = try? FileIO.read(folder + "/admin.token", limit: 4_096)
+        } else if self.isNode(of: directory, at: url),
+            let bytes = try? FileIO.read(directory + "/admin.token", limit: 4_096)
         {
             text = String(decoding: bytes, as: UTF8.self)
         }
@@ -113,10 +113,10 @@ extension NodeAddress {
         return token.isEmpty ? nil : token
     }
 
-    /// Whether the node of this folder bound this address, or this port for every address of the machine.
-    private static func isNode(of folder: String, at url: String) -> Bool {
+    /// Whether the node of this directory bound this address, or this port for every address of the machine.
+    private static func isNode(of directory: String, at url: String) -> Bool {
         struct Bound: Decodable { var http: String? }
-        guard let bytes = try? FileIO.read(folder + "/addresses.json", limit: 64 << 10),
+        guard let bytes = try? FileIO.read(directory + "/addresses.json", limit: 64 << 10),
             let http = (try? JSONDecoder().decode(Bound.self, from: Data(bytes)))?.http,
             let bound = try? HostPort(parsing: String(http.split(separator: "/").last ?? "")),
             let asked = try? HostPort(parsing: String(url.split(separator: "/").last ?? ""))

@@ -11,7 +11,7 @@ struct APIKeyCommand: AsyncParsableCommand {
         subcommands: [APIKeyCreateCommand.self, APIKeyListCommand.self, APIKeyRevokeCommand.self])
 }
 
-struct APIKeyCreateCommand: FolderCommand {
+struct APIKeyCreateCommand: DataDirectoryCommand {
     static let configuration = CommandConfiguration(
         commandName: "create", abstract: "Create a key, and print its secret once.",
         discussion: """
@@ -34,7 +34,7 @@ struct APIKeyCreateCommand: FolderCommand {
     @Flag(help: "Replace the secret and all settings of an existing key, and keep its runs and sessions.") var replace =
         false
     @OptionGroup var client: ClientOptions
-    @OptionGroup var folder: FolderOptions
+    @OptionGroup var directory: DataDirectoryOptions
 
     func run() async throws {
         guard let role = Caller.Role(rawValue: self.role) else {
@@ -78,13 +78,13 @@ struct APIKeyCreateCommand: FolderCommand {
     }
 }
 
-struct APIKeyListCommand: FolderCommand {
+struct APIKeyListCommand: DataDirectoryCommand {
     static let configuration = CommandConfiguration(commandName: "list", abstract: "List the keys, without secrets.")
 
     private struct List: Decodable, Sendable { var keys: [APIKeyView] }
 
     @OptionGroup var client: ClientOptions
-    @OptionGroup var folder: FolderOptions
+    @OptionGroup var directory: DataDirectoryOptions
 
     func run() async throws {
         let (list, bytes) = try await self.withNode { try await $0.decoded(List.self, "/v1/apikeys") }
@@ -115,13 +115,13 @@ struct APIKeyListCommand: FolderCommand {
     }
 }
 
-struct APIKeyRevokeCommand: FolderCommand {
+struct APIKeyRevokeCommand: DataDirectoryCommand {
     static let configuration = CommandConfiguration(
         commandName: "revoke", abstract: "Revoke a key, and close its open connections.")
 
     @Argument(help: "The key's name.") var name: String
     @OptionGroup var client: ClientOptions
-    @OptionGroup var folder: FolderOptions
+    @OptionGroup var directory: DataDirectoryOptions
 
     func run() async throws {
         let (key, bytes) = try await self.withNode {

@@ -48,7 +48,7 @@ struct AgentOptions: ParsableArguments {
     private static func files(at paths: [String]) throws -> [JSONValue] {
         var room = RunFile.bytesMax
         return try paths.map { path in
-            let bytes = try readInput(path, limit: room, mend: "a run takes at most \(RunFile.limits)")
+            let bytes = try readInput(path, limit: room, fix: "a run takes at most \(RunFile.limits)")
             room -= bytes.count
             let name: JSONValue = path == "-" ? .null : .string(String(path.split(separator: "/").last ?? ""))
             return ["name": name, "data": .string(Data(bytes).base64EncodedString())]
@@ -56,7 +56,7 @@ struct AgentOptions: ParsableArguments {
     }
 }
 
-struct RunCommand: FolderCommand {
+struct RunCommand: DataDirectoryCommand {
     static let configuration = CommandConfiguration(
         commandName: "run", abstract: "Run an agent and stream its answer.",
         discussion: """
@@ -66,7 +66,7 @@ struct RunCommand: FolderCommand {
             """)
 
     @OptionGroup var client: ClientOptions
-    @OptionGroup var folder: FolderOptions
+    @OptionGroup var directory: DataDirectoryOptions
     @OptionGroup var call: AgentOptions
     @Argument(help: "The input as text; - reads it from standard input.") var text: String?
     @Option(help: ArgumentHelp("The input as JSON, instead of text.", valueName: "JSON")) var input: String?
@@ -128,7 +128,7 @@ struct RunCommand: FolderCommand {
     }
 }
 
-struct ChatCommand: FolderCommand {
+struct ChatCommand: DataDirectoryCommand {
     static let configuration = CommandConfiguration(
         commandName: "chat", abstract: "Hold a conversation with an agent.",
         discussion: """
@@ -142,7 +142,7 @@ struct ChatCommand: FolderCommand {
             """)
 
     @OptionGroup var client: ClientOptions
-    @OptionGroup var folder: FolderOptions
+    @OptionGroup var directory: DataDirectoryOptions
     @OptionGroup var call: AgentOptions
     @Flag(help: "Neither read nor write the file of earlier messages.") var noHistory = false
 
@@ -176,14 +176,14 @@ struct ChatCommand: FolderCommand {
     }
 }
 
-struct AgentsCommand: FolderCommand {
+struct AgentsCommand: DataDirectoryCommand {
     static let configuration = CommandConfiguration(
         commandName: "agents", abstract: "List the agents, or print the contract of one.")
 
     struct List: Decodable, Sendable { var agents: [AgentContract] }
 
     @OptionGroup var client: ClientOptions
-    @OptionGroup var folder: FolderOptions
+    @OptionGroup var directory: DataDirectoryOptions
     @Argument(help: "The name of an agent.", completion: .agents) var name: String?
     @Option(help: ArgumentHelp("Only the agents of this namespace.", valueName: "NAME")) var namespace: String?
     @Option(help: ArgumentHelp("Only the agents with this label; may be given several times.", valueName: "K=V"))

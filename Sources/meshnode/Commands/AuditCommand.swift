@@ -2,13 +2,13 @@ internal import ArgumentParser
 internal import MeshAPI
 internal import MeshAgents
 
-struct AuditCommand: FolderCommand {
+struct AuditCommand: DataDirectoryCommand {
     static let configuration = CommandConfiguration(
         commandName: "audit", abstract: "List who answered questions, and who changed definitions, keys and members.",
         discussion: "The newest entry comes first. A time is a duration before now, a date in UTC or an RFC 3339 time.")
 
     @OptionGroup var client: ClientOptions
-    @OptionGroup var folder: FolderOptions
+    @OptionGroup var directory: DataDirectoryOptions
     @Option(
         help: ArgumentHelp(
             "Only this action, or all of a kind: question, definition, apikey, user, key, member, mesh.",

@@ -5,13 +5,13 @@ internal import MeshCore
 internal import MeshDaemon
 internal import MeshSupport
 
-struct CapabilitiesCommand: FolderCommand {
+struct CapabilitiesCommand: DataDirectoryCommand {
     static let configuration = CommandConfiguration(
         commandName: "capabilities", abstract: "Show the hardware and configured capabilities of the members.",
         discussion: "With --probe, no node is contacted. The output is what a node on this machine would advertise.")
 
     @OptionGroup var client: ClientOptions
-    @OptionGroup var folder: FolderOptions
+    @OptionGroup var directory: DataDirectoryOptions
     @Argument(help: "Show only this member, with every key.") var member: String?
     @Flag(help: "Inspect this machine; no daemon is needed.") var probe = false
     @Option(help: ArgumentHelp("With --probe: the same as for 'start'.", valueName: "auto|none|PATH")) var nvml: String?
@@ -46,8 +46,8 @@ struct CapabilitiesCommand: FolderCommand {
         let environment = ProcessInfo.processInfo.environment
         let setting = try NVMLSetting(parsing: self.nvml ?? environment["MESHNODE_NVML"] ?? "auto")
         let probed = MachineReading(
-            dataFolder: self.namedFolder ?? environment["MESHNODE_DATA"]
-                ?? defaultDataFolder(home: environment["HOME"]), nvml: setting)
+            dataDirectory: self.namedDirectory ?? environment["MESHNODE_DATA"]
+                ?? defaultDataDirectory(home: environment["HOME"]), nvml: setting)
         try self.output.show(probed) {
             printLine(CapabilitiesText.all(probed.capabilities, width: Terminal.width))
             for (what, reason) in probed.failures.sorted(by: { $0.key < $1.key }) {

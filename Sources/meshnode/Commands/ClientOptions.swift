@@ -16,7 +16,7 @@ struct ClientOptions: ParsableArguments {
     @Option(
         name: .customLong("data-dir"),
         help: ArgumentHelp("Data directory of a node on this machine (or MESHNODE_DATA).", valueName: "DIR"))
-    var dataFolder: String?
+    var dataDirectory: String?
 
     @Option(
         help: ArgumentHelp(
@@ -31,30 +31,30 @@ struct ClientOptions: ParsableArguments {
     @OptionGroup var output: OutputOptions
 }
 
-/// `--data` where it names the folder; `send` and `call` have another `--data`.
-struct FolderOptions: ParsableArguments {
+/// `--data` where it names the directory; `send` and `call` have another `--data`.
+struct DataDirectoryOptions: ParsableArguments {
     @Option(name: .customLong("data"), help: ArgumentHelp("The same as --data-dir.", valueName: "DIR"))
-    var dataFolder: String?
+    var dataDirectory: String?
 }
 
 /// A command that asks a node.
 protocol ClientCommand: AsyncParsableCommand {
     var client: ClientOptions { get }
-    /// The data folder that was named, if one was.
-    var namedFolder: String? { get }
+    /// The data directory that was named, if one was.
+    var namedDirectory: String? { get }
 }
 
-/// One that may name the folder with `--data` too; all but `send` and `call`, whose `--data` is the body.
-protocol FolderCommand: ClientCommand {
-    var folder: FolderOptions { get }
+/// One that may name the directory with `--data` too; all but `send` and `call`, whose `--data` is the body.
+protocol DataDirectoryCommand: ClientCommand {
+    var directory: DataDirectoryOptions { get }
 }
 
-extension FolderCommand {
-    var namedFolder: String? { self.folder.dataFolder ?? self.client.dataFolder }
+extension DataDirectoryCommand {
+    var namedDirectory: String? { self.directory.dataDirectory ?? self.client.dataDirectory }
 }
 
 extension ClientCommand {
-    var namedFolder: String? { self.client.dataFolder }
+    var namedDirectory: String? { self.client.dataDirectory }
 
     var output: OutputOptions { self.client.output }
 
@@ -70,7 +70,7 @@ extension ClientCommand {
         var environment = ProcessInfo.processInfo.environment
         if let file = self.client.caFile { environment["MESHNODE_CA_FILE"] = file }
         return try NodeAddress.all(
-            node: self.client.node, data: self.namedFolder, tokenFile: self.client.tokenFile,
+            node: self.client.node, data: self.namedDirectory, tokenFile: self.client.tokenFile,
             environment: environment)
     }
 }

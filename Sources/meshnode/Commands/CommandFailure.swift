@@ -26,7 +26,7 @@ public enum ExitStatus: Int32, Sendable, CaseIterable {
     }
 }
 
-/// One clear line, the mend, and the status to end with.
+/// One clear line, the fix, and the status to end with.
 struct CommandFailure: Error, Sendable {
     var message: String
     var hint: String
@@ -73,7 +73,7 @@ extension Meshnode {
             printLine(text)
             return .success
         case .validationFailure:
-            warn(raw: UsageText.mended(text))
+            warn(raw: UsageText.fixed(text))
             return .usage
         default: return self.say(CommandFailure(plainText(of: error)))
         }

@@ -2,14 +2,14 @@ internal import ArgumentParser
 internal import MeshAPI
 internal import MeshAgents
 
-struct CostCommand: FolderCommand {
+struct CostCommand: DataDirectoryCommand {
     static let configuration = CommandConfiguration(
         commandName: "cost", abstract: "Sum the tokens and cost of the mesh's runs by agent, model and key.",
         discussion: "A time is a duration before now, a date in UTC or an RFC 3339 time: 7d, 2026-11-21, "
             + "2026-11-21T12:00:00Z. The period is widened to whole hours.")
 
     @OptionGroup var client: ClientOptions
-    @OptionGroup var folder: FolderOptions
+    @OptionGroup var directory: DataDirectoryOptions
     @Option(help: ArgumentHelp("The start of the period; by default 30 days before its end.", valueName: "TIME"))
     var since: String?
     @Option(help: ArgumentHelp("The end of the period; by default now.", valueName: "TIME")) var until: String?

@@ -14,34 +14,34 @@ struct DataCommand: ParsableCommand {
 
 /// Where the data are. The lock is held while they are read: a daemon that started meanwhile would change them.
 struct DataOptions: ParsableArguments {
-    @OptionGroup var folder: FolderOptions
+    @OptionGroup var directory: DataDirectoryOptions
     @Option(
         name: .customLong("data-dir"), help: ArgumentHelp("The data directory (or MESHNODE_DATA).", valueName: "DIR"))
-    var dataFolder: String?
+    var dataDirectory: String?
 
     func inspect<Result>(_ body: (DataInspection) throws -> Result) throws -> Result {
         let environment = ProcessInfo.processInfo.environment
         let path =
-            self.folder.dataFolder ?? self.dataFolder ?? environment["MESHNODE_DATA"]
-            ?? defaultDataFolder(home: environment["HOME"])
-        let folder = try DataFolder(existing: path)
-        guard folder.hasDatabase else {
+            self.directory.dataDirectory ?? self.dataDirectory ?? environment["MESHNODE_DATA"]
+            ?? defaultDataDirectory(home: environment["HOME"])
+        let directory = try DataDirectory(existing: path)
+        guard directory.hasDatabase else {
             throw CommandFailure(
                 "there is no database in \(path)", hint: "give the data directory of a node with --data",
                 status: .notFound
             )
         }
-        let lock = try Self.lock(folder)
+        let lock = try Self.lock(directory)
         defer { withExtendedLifetime(lock) {} }
-        do { return try body(try DataInspection(directory: folder.database)) } catch let error as StorageError {
+        do { return try body(try DataInspection(directory: directory.database)) } catch let error as StorageError {
             throw CommandFailure("\(error)")
         }
     }
 
-    private static func lock(_ folder: DataFolder) throws -> FolderLock {
-        do { return try folder.lock() } catch let error as MeshError where error.code == .conflict {
+    private static func lock(_ directory: DataDirectory) throws -> DirectoryLock {
+        do { return try directory.lock() } catch let error as MeshError where error.code == .conflict {
             throw CommandFailure(
-                "a daemon is running on \(folder.path)",
+                "a daemon is running on \(directory.path)",
                 hint: "stop it first: its files would change while they are read")
         }
     }

@@ -18,12 +18,12 @@ struct DeadLettersCommand: AsyncParsableCommand {
         ], defaultSubcommand: DeadLettersListCommand.self)
 }
 
-struct DeadLettersListCommand: FolderCommand {
+struct DeadLettersListCommand: DataDirectoryCommand {
     static let configuration = CommandConfiguration(
         commandName: "list", abstract: "List dead letters by partition, oldest first, one page at a time.")
 
     @OptionGroup var client: ClientOptions
-    @OptionGroup var folder: FolderOptions
+    @OptionGroup var directory: DataDirectoryOptions
     @Argument(help: "Only paths with this prefix, such as /text/.") var prefix = ""
     @Option(help: ArgumentHelp("Start after this id.", valueName: "ID")) var after: String?
     @Option(help: ArgumentHelp("Maximum number to list, up to 256.", valueName: "N")) var limit = 100
@@ -61,11 +61,11 @@ struct DeadLettersListCommand: FolderCommand {
     }
 }
 
-struct DeadLettersShowCommand: FolderCommand {
+struct DeadLettersShowCommand: DataDirectoryCommand {
     static let configuration = CommandConfiguration(commandName: "show", abstract: "Show a dead letter with its body.")
 
     @OptionGroup var client: ClientOptions
-    @OptionGroup var folder: FolderOptions
+    @OptionGroup var directory: DataDirectoryOptions
     @Argument(help: "An id from 'list', such as 17-3.") var id: String
 
     func run() async throws {
@@ -95,7 +95,7 @@ private struct SelectionBody: Encodable {
 }
 
 /// Something that is done to dead letters, each named or all of some paths.
-protocol DeadLetterActCommand: FolderCommand {
+protocol DeadLetterActCommand: DataDirectoryCommand {
     var ids: [String] { get }
     var prefix: String? { get }
     static var action: String { get }
@@ -145,7 +145,7 @@ struct DeadLettersReplayCommand: DeadLetterActCommand {
     static let verb = "replayed"
 
     @OptionGroup var client: ClientOptions
-    @OptionGroup var folder: FolderOptions
+    @OptionGroup var directory: DataDirectoryOptions
     @Argument(help: "Ids from 'list'.") var ids: [String] = []
     @Option(help: ArgumentHelp("Select all paths with this prefix; / selects everything.", valueName: "PATH"))
     var prefix: String?
@@ -159,7 +159,7 @@ struct DeadLettersPurgeCommand: DeadLetterActCommand {
     static let verb = "purged"
 
     @OptionGroup var client: ClientOptions
-    @OptionGroup var folder: FolderOptions
+    @OptionGroup var directory: DataDirectoryOptions
     @Argument(help: "Ids from 'list'.") var ids: [String] = []
     @Option(help: ArgumentHelp("Select all paths with this prefix; / selects everything.", valueName: "PATH"))
     var prefix: String?

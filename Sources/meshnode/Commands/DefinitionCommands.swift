@@ -9,12 +9,12 @@ internal import MeshSupport
 
 struct DefinitionList: Codable { var definitions: [DefinitionView] }
 
-struct ApplyCommand: FolderCommand {
+struct ApplyCommand: DataDirectoryCommand {
     static let configuration = CommandConfiguration(
         commandName: "apply", abstract: "Create or update definitions from YAML or JSON, atomically.")
 
     @OptionGroup var client: ClientOptions
-    @OptionGroup var folder: FolderOptions
+    @OptionGroup var directory: DataDirectoryOptions
     @Option(
         name: [.short, .customLong("file")],
         help: ArgumentHelp(

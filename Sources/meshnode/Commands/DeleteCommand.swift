@@ -5,7 +5,7 @@ internal import MeshCore
 internal import MeshDaemon
 internal import MeshSupport
 
-struct DeleteCommand: FolderCommand {
+struct DeleteCommand: DataDirectoryCommand {
     static let configuration = CommandConfiguration(
         commandName: "delete", abstract: "Delete definitions.",
         discussion: """
@@ -16,7 +16,7 @@ struct DeleteCommand: FolderCommand {
             """)
 
     @OptionGroup var client: ClientOptions
-    @OptionGroup var folder: FolderOptions
+    @OptionGroup var directory: DataDirectoryOptions
     @OptionGroup var kind: KindOption
     @Argument(help: ArgumentHelp("A name, or a kind and names.", valueName: "name"), completion: .definitions)
     var words: [String] = []

@@ -4,7 +4,7 @@ internal import MeshAPI
 internal import MeshDaemon
 internal import MeshDocuments
 
-struct DoctorCommand: FolderCommand {
+struct DoctorCommand: DataDirectoryCommand {
     static let configuration = CommandConfiguration(
         commandName: "doctor",
         abstract: "Diagnose a node, its machine and its network paths to other members.",
@@ -14,10 +14,10 @@ struct DoctorCommand: FolderCommand {
             seeds. Exits with 1 if there is a problem, and with 0 if there are only warnings.
             """)
 
-    private static let patience = Duration.seconds(60)
+    private static let waitLimit = Duration.seconds(60)
 
     @OptionGroup var client: ClientOptions
-    @OptionGroup var folder: FolderOptions
+    @OptionGroup var directory: DataDirectoryOptions
     @Option(help: ArgumentHelp("Ports to check if no daemon is running.", valueName: "HOST:PORT")) var bind: String?
     @Option(help: ArgumentHelp("Likewise.", valueName: "HOST:PORT|none")) var http: String?
     @Option(help: ArgumentHelp("Seeds to check if no daemon is running.", valueName: "HOST:PORT[,...]")) var join:
@@ -35,7 +35,7 @@ struct DoctorCommand: FolderCommand {
     private func examined() async throws -> (DoctorView, [UInt8]?) {
         do {
             return try await self.withNode { node in
-                let (view, bytes) = try await node.decoded(DoctorView.self, "/v1/doctor", timeout: Self.patience)
+                let (view, bytes) = try await node.decoded(DoctorView.self, "/v1/doctor", timeout: Self.waitLimit)
                 return (view, bytes)
             }
         } catch let failure as CommandFailure where failure.status == .unreachable && self.client.node == nil {
@@ -47,7 +47,7 @@ struct DoctorCommand: FolderCommand {
     private func configuration() throws -> NodeConfiguration {
         let environment = ProcessInfo.processInfo.environment
         var flags: [String: [String]] = [:]
-        flags["data"] = self.namedFolder.map { [$0] }
+        flags["data"] = self.namedDirectory.map { [$0] }
         flags["bind"] = self.bind.map { [$0] }
         flags["http"] = self.http.map { [$0] }
         if !self.join.isEmpty { flags["join"] = self.join }

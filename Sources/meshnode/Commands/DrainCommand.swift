@@ -6,7 +6,7 @@ internal import MeshCore
 internal import MeshDocuments
 internal import MeshSupport
 
-struct DrainCommand: FolderCommand {
+struct DrainCommand: DataDirectoryCommand {
     static let configuration = CommandConfiguration(
         commandName: "drain",
         abstract: "Move leadership, replicas and actors off a node for maintenance.",
@@ -20,7 +20,7 @@ struct DrainCommand: FolderCommand {
     private static let interval = Duration.milliseconds(250)
 
     @OptionGroup var client: ClientOptions
-    @OptionGroup var folder: FolderOptions
+    @OptionGroup var directory: DataDirectoryOptions
     @Argument(help: "Name, id or id prefix of a member.") var member: String?
     @Flag(help: "Cancel the drain, so that the node takes work again.") var cancel = false
     @Flag(help: "Only show the progress.") var status = false
@@ -33,8 +33,8 @@ struct DrainCommand: FolderCommand {
     }
 
     func run() async throws {
-        let patience: Duration
-        do { patience = try Duration(parsing: self.timeout) } catch {
+        let waitLimit: Duration
+        do { waitLimit = try Duration(parsing: self.timeout) } catch {
             throw CommandFailure("--timeout: \(error)", status: .usage)
         }
         try await self.withNode { node in
@@ -45,7 +45,7 @@ struct DrainCommand: FolderCommand {
                 ? ("GET", "") : self.cancel ? ("DELETE", "") : ("POST", "?reason=\(percentEncoded(self.reason))")
             var (view, bytes) = try await node.decoded(DrainView.self, path + query, method: method)
             if method == "POST", !self.noWait {
-                let deadline = ContinuousClock.now + patience
+                let deadline = ContinuousClock.now + waitLimit
                 while view.state == "draining" {
                     guard ContinuousClock.now < deadline else {
                         throw CommandFailure(

@@ -11,12 +11,12 @@ struct EventCommand: AsyncParsableCommand {
         defaultSubcommand: EventFollowCommand.self, aliases: ["events"])
 }
 
-struct EventSendCommand: FolderCommand {
+struct EventSendCommand: DataDirectoryCommand {
     static let configuration = CommandConfiguration(
         commandName: "send", abstract: "Send a named event of up to 512 bytes to every member, once.")
 
     @OptionGroup var client: ClientOptions
-    @OptionGroup var folder: FolderOptions
+    @OptionGroup var directory: DataDirectoryOptions
     @Argument(help: "The event's name, up to 64 bytes.") var name: String
     @Argument(help: "Text; - reads standard input, which may be any bytes.") var payload = ""
 
@@ -57,12 +57,12 @@ struct EventOptions: ParsableArguments {
     }
 }
 
-struct EventListCommand: FolderCommand {
+struct EventListCommand: DataDirectoryCommand {
     static let configuration = CommandConfiguration(
         commandName: "list", abstract: "Print the node's most recent events.")
 
     @OptionGroup var client: ClientOptions
-    @OptionGroup var folder: FolderOptions
+    @OptionGroup var directory: DataDirectoryOptions
     @OptionGroup var events: EventOptions
     @Option(help: ArgumentHelp("Maximum number of events.", valueName: "N")) var lines = 100
 
@@ -84,7 +84,7 @@ struct EventListCommand: FolderCommand {
     }
 }
 
-struct EventFollowCommand: FolderCommand {
+struct EventFollowCommand: DataDirectoryCommand {
     static let configuration = CommandConfiguration(
         commandName: "follow", abstract: "Print events as they arrive, one per line, until interrupted.",
         discussion: """
@@ -93,7 +93,7 @@ struct EventFollowCommand: FolderCommand {
             """, aliases: ["watch"])
 
     @OptionGroup var client: ClientOptions
-    @OptionGroup var folder: FolderOptions
+    @OptionGroup var directory: DataDirectoryOptions
     @OptionGroup var events: EventOptions
 
     func run() async throws {

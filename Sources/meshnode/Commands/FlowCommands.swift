@@ -33,7 +33,7 @@ struct FlowFiles: ParsableArguments {
     }
 }
 
-struct FlowValidateCommand: FolderCommand {
+struct FlowValidateCommand: DataDirectoryCommand {
     static let configuration = CommandConfiguration(
         commandName: "validate",
         abstract: "Check flows for missing agents, contracts that do not fit, and endless loops.",
@@ -41,7 +41,7 @@ struct FlowValidateCommand: FolderCommand {
     )
 
     @OptionGroup var client: ClientOptions
-    @OptionGroup var folder: FolderOptions
+    @OptionGroup var directory: DataDirectoryOptions
     @OptionGroup var files: FlowFiles
 
     func run() async throws {

@@ -7,7 +7,7 @@ struct KindOption: ParsableArguments {
     var kind: String?
 }
 
-struct GetCommand: FolderCommand {
+struct GetCommand: DataDirectoryCommand {
     static let configuration = CommandConfiguration(
         commandName: "get", abstract: "List the definitions, or print some as they were applied.",
         discussion: """
@@ -16,7 +16,7 @@ struct GetCommand: FolderCommand {
             """)
 
     @OptionGroup var client: ClientOptions
-    @OptionGroup var folder: FolderOptions
+    @OptionGroup var directory: DataDirectoryOptions
     @OptionGroup var kind: KindOption
     @Argument(help: ArgumentHelp("A name, a kind, or a kind and names.", valueName: "name"), completion: .definitions)
     var words: [String] = []

@@ -29,12 +29,12 @@ struct KeyFilterOptions: ParsableArguments {
     @Option(help: ArgumentHelp("Only the keys that start with this.", valueName: "TEXT")) var prefix: String?
 }
 
-struct KVListCommand: FolderCommand {
+struct KVListCommand: DataDirectoryCommand {
     static let configuration = CommandConfiguration(
         commandName: "list", abstract: "List keys in order, with their values.")
 
     @OptionGroup var client: ClientOptions
-    @OptionGroup var folder: FolderOptions
+    @OptionGroup var directory: DataDirectoryOptions
     @OptionGroup var scope: KeyScopeOptions
     @OptionGroup var filter: KeyFilterOptions
     @Option(help: ArgumentHelp("How many keys, at most 1000.", valueName: "N")) var limit = 100
@@ -69,13 +69,13 @@ struct KVListCommand: FolderCommand {
     }
 }
 
-struct KVGetCommand: FolderCommand {
+struct KVGetCommand: DataDirectoryCommand {
     static let configuration = CommandConfiguration(
         commandName: "get", abstract: "Print a key's value as it is.",
         discussion: "With -o json or yaml, print its entry as 'kv list' does.")
 
     @OptionGroup var client: ClientOptions
-    @OptionGroup var folder: FolderOptions
+    @OptionGroup var directory: DataDirectoryOptions
     @OptionGroup var scope: KeyScopeOptions
     @Argument(help: "The key.") var key: String
 
@@ -92,11 +92,11 @@ struct KVGetCommand: FolderCommand {
     }
 }
 
-struct KVPutCommand: FolderCommand {
+struct KVPutCommand: DataDirectoryCommand {
     static let configuration = CommandConfiguration(commandName: "put", abstract: "Set a key's value.")
 
     @OptionGroup var client: ClientOptions
-    @OptionGroup var folder: FolderOptions
+    @OptionGroup var directory: DataDirectoryOptions
     @OptionGroup var scope: KeyScopeOptions
     @Argument(help: "The key.") var key: String
     @Argument(help: "The value, or - to read it from standard input.") var value: String
@@ -114,11 +114,11 @@ struct KVPutCommand: FolderCommand {
     }
 }
 
-struct KVDeleteCommand: FolderCommand {
+struct KVDeleteCommand: DataDirectoryCommand {
     static let configuration = CommandConfiguration(commandName: "delete", abstract: "Delete a key, if it exists.")
 
     @OptionGroup var client: ClientOptions
-    @OptionGroup var folder: FolderOptions
+    @OptionGroup var directory: DataDirectoryOptions
     @OptionGroup var scope: KeyScopeOptions
     @Argument(help: "The key.") var key: String
     @Option(help: ArgumentHelp("Only if the key has this revision.", valueName: "N")) var revision: Int?
@@ -130,13 +130,13 @@ struct KVDeleteCommand: FolderCommand {
     }
 }
 
-struct KVWatchCommand: FolderCommand {
+struct KVWatchCommand: DataDirectoryCommand {
     static let configuration = CommandConfiguration(
         commandName: "watch", abstract: "Print the current values, and then each change.",
         discussion: "With -o json, each entry is one line; that of a deleted key has no size.")
 
     @OptionGroup var client: ClientOptions
-    @OptionGroup var folder: FolderOptions
+    @OptionGroup var directory: DataDirectoryOptions
     @OptionGroup var scope: KeyScopeOptions
     @OptionGroup var filter: KeyFilterOptions
 

@@ -14,12 +14,12 @@ struct KeysCommand: AsyncParsableCommand {
         subcommands: [KeysListCommand.self, KeysInstallCommand.self, KeysUseCommand.self, KeysRemoveCommand.self])
 }
 
-struct KeysListCommand: FolderCommand {
+struct KeysListCommand: DataDirectoryCommand {
     static let configuration = CommandConfiguration(
         commandName: "list", abstract: "List the key ids and the members that have each key.")
 
     @OptionGroup var client: ClientOptions
-    @OptionGroup var folder: FolderOptions
+    @OptionGroup var directory: DataDirectoryOptions
 
     func run() async throws {
         try await self.withNode { node in
@@ -31,7 +31,7 @@ struct KeysListCommand: FolderCommand {
     }
 }
 
-struct KeyPatience: ParsableArguments {
+struct KeyWaitOptions: ParsableArguments {
     @Option(help: ArgumentHelp("How long to wait for live members; default 30s.", valueName: "DURATION"))
     var timeout: String?
 
@@ -43,8 +43,8 @@ struct KeyPatience: ParsableArguments {
 }
 
 /// A step of a rotation: changes the keys at one node, then waits until every live member has followed.
-protocol KeyStepCommand: FolderCommand {
-    var patience: KeyPatience { get }
+protocol KeyStepCommand: DataDirectoryCommand {
+    var waitLimit: KeyWaitOptions { get }
     /// Method and path of the request that takes the step.
     var step: (method: String, path: String) { get }
     /// Whether a member has taken the step; `key` is the one it is about.
@@ -56,7 +56,7 @@ protocol KeyStepCommand: FolderCommand {
 extension KeyStepCommand {
     func run() async throws {
         try await self.withNode { node in
-            let timeout = try self.patience.checked()
+            let timeout = try self.waitLimit.checked()
             var view = try await node.decoded(KeysView.self, self.step.path, method: self.step.method).value
             guard let key = view.key else { throw CommandFailure("the response does not contain the key") }
             let deadline = ContinuousClock.now + timeout
@@ -102,8 +102,8 @@ struct KeysInstallCommand: KeyStepCommand {
         discussion: "If a key was installed but not used yet, the command continues with that key.")
 
     @OptionGroup var client: ClientOptions
-    @OptionGroup var folder: FolderOptions
-    @OptionGroup var patience: KeyPatience
+    @OptionGroup var directory: DataDirectoryOptions
+    @OptionGroup var waitLimit: KeyWaitOptions
 
     var step: (method: String, path: String) { ("POST", "/v1/keys") }
     var verb: String { "installed" }
@@ -116,11 +116,11 @@ struct KeysUseCommand: KeyStepCommand {
         discussion: "Refused while a live member does not have the key.")
 
     @OptionGroup var client: ClientOptions
-    @OptionGroup var folder: FolderOptions
+    @OptionGroup var directory: DataDirectoryOptions
     @Argument(help: "The key's id, or a prefix of it.") var key: String
     @Flag(help: "Switch even if live members lack the key. They cannot decrypt traffic until they get it.")
     var force = false
-    @OptionGroup var patience: KeyPatience
+    @OptionGroup var waitLimit: KeyWaitOptions
 
     var step: (method: String, path: String) {
         ("POST", "/v1/keys/\(percentEncoded(self.key))/use\(self.force ? "?force=true" : "")")
@@ -135,11 +135,11 @@ struct KeysRemoveCommand: KeyStepCommand {
         discussion: "Refused unless every member, reachable or not, is known to have another key of the mesh.")
 
     @OptionGroup var client: ClientOptions
-    @OptionGroup var folder: FolderOptions
+    @OptionGroup var directory: DataDirectoryOptions
     @Argument(help: "The key's id, or a prefix of it.") var key: String
     @Flag(help: "Remove even if members have no other key. They are locked out until they get a new token.")
     var force = false
-    @OptionGroup var patience: KeyPatience
+    @OptionGroup var waitLimit: KeyWaitOptions
 
     var step: (method: String, path: String) {
         ("DELETE", "/v1/keys/\(percentEncoded(self.key))\(self.force ? "?force=true" : "")")

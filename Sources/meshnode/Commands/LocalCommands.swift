@@ -13,10 +13,10 @@ struct TokenCommand: ParsableCommand {
             list the others with --join. With --nodes N, the mesh bootstraps itself once N nodes have joined.
             """)
 
-    @OptionGroup var folder: FolderOptions
+    @OptionGroup var directory: DataDirectoryOptions
     @Option(
         name: .customLong("data-dir"), help: ArgumentHelp("The data directory (or MESHNODE_DATA).", valueName: "DIR"))
-    var dataFolder: String?
+    var dataDirectory: String?
     @Flag(help: "Generate a token for a new mesh; no file is read or written.") var new = false
     @Option(help: ArgumentHelp("With --new: number of nodes that bootstrap the mesh, 2 to 255.", valueName: "N"))
     var nodes: Int?
@@ -29,13 +29,13 @@ struct TokenCommand: ParsableCommand {
                 throw ValidationError("--nodes is \(nodes); it must be from 2 to 255")
             }
         }
-        guard !self.new || (self.folder.dataFolder == nil && self.dataFolder == nil) else {
+        guard !self.new || (self.directory.dataDirectory == nil && self.dataDirectory == nil) else {
             throw ValidationError("--new does not read a data directory: omit --data")
         }
     }
 
     func run() throws {
-        let token = self.new ? self.newToken() : try self.tokenOfFolder()
+        let token = self.new ? self.newToken() : try self.tokenOfDirectory()
         try self.output.show(["token": token]) { printLine(token) }
     }
 
@@ -45,12 +45,12 @@ struct TokenCommand: ParsableCommand {
         return token.text
     }
 
-    private func tokenOfFolder() throws -> String {
+    private func tokenOfDirectory() throws -> String {
         let environment = ProcessInfo.processInfo.environment
         let path =
-            self.folder.dataFolder ?? self.dataFolder ?? environment["MESHNODE_DATA"]
-            ?? defaultDataFolder(home: environment["HOME"])
-        guard let token = try DataFolder(existing: path).meshToken() else {
+            self.directory.dataDirectory ?? self.dataDirectory ?? environment["MESHNODE_DATA"]
+            ?? defaultDataDirectory(home: environment["HOME"])
+        guard let token = try DataDirectory(existing: path).meshToken() else {
             throw CommandFailure(
                 "there is no mesh in \(path)", hint: "create or join one with 'meshnode start'", status: .notFound)
         }

@@ -7,7 +7,7 @@ internal import MeshCore
 internal import MeshDocuments
 internal import MeshSupport
 
-struct LogsCommand: FolderCommand {
+struct LogsCommand: DataDirectoryCommand {
     static let configuration = CommandConfiguration(
         commandName: "logs", abstract: "Print the last log lines of this node, of another member, or of all.",
         discussion: """
@@ -17,7 +17,7 @@ struct LogsCommand: FolderCommand {
             """)
 
     @OptionGroup var client: ClientOptions
-    @OptionGroup var folder: FolderOptions
+    @OptionGroup var directory: DataDirectoryOptions
     @Argument(
         help: "Name, id or unique id prefix of a member; default the node that is contacted.",
         completion: .members)

@@ -4,7 +4,7 @@ internal import MeshAPI
 internal import MeshClient
 internal import MeshDaemon
 
-struct MCPCommand: FolderCommand {
+struct MCPCommand: DataDirectoryCommand {
     static let configuration = CommandConfiguration(
         commandName: "mcp", abstract: "Serve the mesh's agents as MCP tools on standard input and output.",
         discussion: """
@@ -13,7 +13,7 @@ struct MCPCommand: FolderCommand {
             """)
 
     @OptionGroup var client: ClientOptions
-    @OptionGroup var folder: FolderOptions
+    @OptionGroup var directory: DataDirectoryOptions
 
     func run() async throws {
         var command = self
@@ -29,7 +29,7 @@ struct MCPCommand: FolderCommand {
             environment.removeValue(forKey: "MESHNODE_API_KEY")?.isEmpty == false || self.client.tokenFile != nil
         guard hasKey, (self.client.node ?? environment["MESHNODE_NODE"] ?? "").isEmpty,
             case .socket(let socket) = try NodeAddress(
-                node: "", data: self.namedFolder, tokenFile: nil, environment: environment
+                node: "", data: self.namedDirectory, tokenFile: nil, environment: environment
             ).place
         else { return nil }
         let file = URL(filePath: socket).deletingLastPathComponent().appending(path: "addresses.json").path

@@ -50,7 +50,7 @@ struct MessageOptions: ParsableArguments {
         }
         guard let file = self.file ?? self.standardInput else { return [] }
         let bytes = try readInput(
-            file, limit: Self.bodyBytesMax, mend: "split it, or send a reference to the data instead")
+            file, limit: Self.bodyBytesMax, fix: "split it, or send a reference to the data instead")
         // JSON with a byte order mark or in UTF-16 is sent as plain UTF-8. Anything else is sent unchanged.
         guard let text = try? Array(TextEncoding.decode(bytes).utf8), isJSON(text) else { return bytes }
         return text
@@ -84,7 +84,7 @@ struct MessageOptions: ParsableArguments {
     }
 
     /// With a deadline the message itself expires: a call that nobody waits for need not run, but a sent message waits
-    /// as long as it must, however short its sender's patience.
+    /// as long as it must, however short its sender's timeout.
     func courier(
         _ addresses: [NodeAddress], _ body: [UInt8], timeout: Duration, expires: Bool,
         headers: [(String, String)] = []

@@ -3,7 +3,7 @@ internal import MeshAPI
 internal import MeshModels
 internal import MeshSupport
 
-struct ModelsCheckCommand: FolderCommand {
+struct ModelsCheckCommand: DataDirectoryCommand {
     static let configuration = CommandConfiguration(
         commandName: "check",
         abstract: "Make one small call with a tool to each model of an agent, and explain failures.",
@@ -13,7 +13,7 @@ struct ModelsCheckCommand: FolderCommand {
             """)
 
     @OptionGroup var client: ClientOptions
-    @OptionGroup var folder: FolderOptions
+    @OptionGroup var directory: DataDirectoryOptions
     @Argument(help: "The name of the agent.") var agent: String
 
     private struct Checks: Decodable { var models: [ModelCheck] }

@@ -10,12 +10,12 @@ struct ModelsCommand: AsyncParsableCommand {
         defaultSubcommand: ModelsListCommand.self)
 }
 
-struct ModelsListCommand: FolderCommand {
+struct ModelsListCommand: DataDirectoryCommand {
     static let configuration = CommandConfiguration(
         commandName: "list", abstract: "List the models and workers with their replicas, queue and speed.")
 
     @OptionGroup var client: ClientOptions
-    @OptionGroup var folder: FolderOptions
+    @OptionGroup var directory: DataDirectoryOptions
 
     private struct List: Decodable { var deployments: [ServingView] }
 
@@ -51,12 +51,12 @@ struct ModelsListCommand: FolderCommand {
     }
 }
 
-struct ModelsExplainCommand: FolderCommand {
+struct ModelsExplainCommand: DataDirectoryCommand {
     static let configuration = CommandConfiguration(
         commandName: "explain", abstract: "Say why a model or a worker runs where it does, or why it cannot run.")
 
     @OptionGroup var client: ClientOptions
-    @OptionGroup var folder: FolderOptions
+    @OptionGroup var directory: DataDirectoryOptions
     @Argument(help: "The name of the model or worker.") var name: String
 
     func run() async throws {

@@ -2,12 +2,12 @@ internal import ArgumentParser
 internal import MeshAPI
 internal import MeshClient
 
-struct PartitionsCommand: FolderCommand {
+struct PartitionsCommand: DataDirectoryCommand {
     static let configuration = CommandConfiguration(
         commandName: "partitions", abstract: "List the partitions, their leaders and replicas.")
 
     @OptionGroup var client: ClientOptions
-    @OptionGroup var folder: FolderOptions
+    @OptionGroup var directory: DataDirectoryOptions
     @Flag(help: "Only partitions that are under-replicated or have no leader.") var lacking = false
     @Flag(
         help:
@@ -87,12 +87,12 @@ struct PartitionsCommand: FolderCommand {
     }
 }
 
-struct ExplainCommand: FolderCommand {
+struct ExplainCommand: DataDirectoryCommand {
     static let configuration = CommandConfiguration(
         commandName: "explain", abstract: "Show where an actor runs, and why.")
 
     @OptionGroup var client: ClientOptions
-    @OptionGroup var folder: FolderOptions
+    @OptionGroup var directory: DataDirectoryOptions
     @Argument(help: "The actor's path.") var path: String
 
     func run() async throws {
@@ -146,7 +146,7 @@ extension ExplainCommand {
     }
 }
 
-struct InitCommand: FolderCommand {
+struct InitCommand: DataDirectoryCommand {
     static let configuration = CommandConfiguration(
         commandName: "init",
         abstract: "Bootstrap a mesh that was started from 'token --new'. Run once, on any node.",
@@ -156,7 +156,7 @@ struct InitCommand: FolderCommand {
             """)
 
     @OptionGroup var client: ClientOptions
-    @OptionGroup var folder: FolderOptions
+    @OptionGroup var directory: DataDirectoryOptions
     @Flag(help: "Bootstrap without unreachable members; only if they are permanently gone.") var force =
         false
 

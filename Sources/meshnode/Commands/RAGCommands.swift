@@ -13,7 +13,7 @@ struct RAGCommand: AsyncParsableCommand {
         ])
 }
 
-struct RAGIngestCommand: FolderCommand {
+struct RAGIngestCommand: DataDirectoryCommand {
     static let configuration = CommandConfiguration(
         commandName: "ingest", abstract: "Add files to a pipeline, or replace them.",
         discussion: """
@@ -24,7 +24,7 @@ struct RAGIngestCommand: FolderCommand {
             """)
 
     @OptionGroup var client: ClientOptions
-    @OptionGroup var folder: FolderOptions
+    @OptionGroup var directory: DataDirectoryOptions
     @Argument(help: "The name of the pipeline.") var pipeline: String
     @Argument(help: "Files and directories.", completion: .file()) var paths: [String]
 
@@ -45,14 +45,14 @@ struct RAGIngestCommand: FolderCommand {
     }
 }
 
-struct RAGSyncCommand: FolderCommand {
+struct RAGSyncCommand: DataDirectoryCommand {
     static let configuration = CommandConfiguration(
         commandName: "sync", abstract: "Ingest a directory, and remove the documents of its deleted files.",
         usage: "meshnode rag sync [<options>] [<pipeline>] <directory>",
         discussion: "Only files that have changed are embedded again. Documents from elsewhere stay.")
 
     @OptionGroup var client: ClientOptions
-    @OptionGroup var folder: FolderOptions
+    @OptionGroup var directory: DataDirectoryOptions
     @Argument(help: "The pipeline, unless there is only one, and the directory.", completion: .directory)
     var arguments: [String]
 
@@ -94,7 +94,7 @@ struct RAGSyncCommand: FolderCommand {
     }
 }
 
-struct RAGListCommand: FolderCommand {
+struct RAGListCommand: DataDirectoryCommand {
     static let configuration = CommandConfiguration(commandName: "list", abstract: "List the documents of pipelines.")
 
     private struct Row: Encodable {
@@ -105,7 +105,7 @@ struct RAGListCommand: FolderCommand {
     }
 
     @OptionGroup var client: ClientOptions
-    @OptionGroup var folder: FolderOptions
+    @OptionGroup var directory: DataDirectoryOptions
     @Argument(help: "The name of a pipeline; default all.") var pipeline: String?
 
     func run() async throws {
@@ -127,13 +127,13 @@ struct RAGListCommand: FolderCommand {
     }
 }
 
-struct RAGQueryCommand: FolderCommand {
+struct RAGQueryCommand: DataDirectoryCommand {
     static let configuration = CommandConfiguration(
         commandName: "query", abstract: "Print the passages that are nearest to a question, with their sources.",
         usage: "meshnode rag query [<options>] [<pipeline>] <question>")
 
     @OptionGroup var client: ClientOptions
-    @OptionGroup var folder: FolderOptions
+    @OptionGroup var directory: DataDirectoryOptions
     @Argument(help: "The pipeline, unless there is only one, and the question.") var arguments: [String]
     @Option(help: ArgumentHelp("How many passages, instead of the pipeline's top_k.", valueName: "N")) var limit: Int?
 
@@ -173,13 +173,13 @@ struct RAGQueryCommand: FolderCommand {
     }
 }
 
-struct RAGRemoveCommand: FolderCommand {
+struct RAGRemoveCommand: DataDirectoryCommand {
     static let configuration = CommandConfiguration(
         commandName: "remove", abstract: "Remove documents from a pipeline.",
         discussion: "The command fails if there is nothing to remove.")
 
     @OptionGroup var client: ClientOptions
-    @OptionGroup var folder: FolderOptions
+    @OptionGroup var directory: DataDirectoryOptions
     @Argument(help: "The name of the pipeline.") var pipeline: String
     @Argument(help: "A file, a directory, or a source as 'rag list' prints it.") var source: String?
     @Flag(help: "Remove all documents.") var all = false

@@ -8,7 +8,7 @@ internal import MeshSupport
 /// Longer than the node's own limit for a recovery.
 private let recoveryTimeout = Duration.seconds(120)
 
-struct EvictCommand: FolderCommand {
+struct EvictCommand: DataDirectoryCommand {
     static let configuration = CommandConfiguration(
         commandName: "evict", abstract: "Remove a member that is gone for good, and keep it out.",
         discussion: """
@@ -18,7 +18,7 @@ struct EvictCommand: FolderCommand {
             """)
 
     @OptionGroup var client: ClientOptions
-    @OptionGroup var folder: FolderOptions
+    @OptionGroup var directory: DataDirectoryOptions
     @Argument(help: "Name, id or id prefix of a member.") var member: String
 
     func run() async throws {
@@ -31,7 +31,7 @@ struct EvictCommand: FolderCommand {
     }
 }
 
-struct RecoverCommand: FolderCommand {
+struct RecoverCommand: DataDirectoryCommand {
     static let configuration = CommandConfiguration(
         commandName: "recover", abstract: "Continue from the running members after a quorum is lost for good.",
         discussion: """
@@ -41,7 +41,7 @@ struct RecoverCommand: FolderCommand {
             """)
 
     @OptionGroup var client: ClientOptions
-    @OptionGroup var folder: FolderOptions
+    @OptionGroup var directory: DataDirectoryOptions
     @Flag(help: "Recover, although acknowledged writes may be lost.") var acceptLoss = false
 
     func run() async throws {
@@ -57,7 +57,7 @@ struct RecoverCommand: FolderCommand {
     }
 }
 
-struct BackupCommand: FolderCommand {
+struct BackupCommand: DataDirectoryCommand {
     static let configuration = CommandConfiguration(
         commandName: "backup", abstract: "Write a consistent backup of the whole mesh to a file.",
         discussion: "Writes pause for a moment. The file holds all messages, states and definitions, unencrypted.")
@@ -68,7 +68,7 @@ struct BackupCommand: FolderCommand {
     }
 
     @OptionGroup var client: ClientOptions
-    @OptionGroup var folder: FolderOptions
+    @OptionGroup var directory: DataDirectoryOptions
     @Argument(help: "The file to write. An existing one is replaced once the backup is complete.", completion: .file())
     var file: String
 
@@ -100,8 +100,8 @@ struct RestoreCommand: AsyncParsableCommand {
 
     func run() async throws {
         let environment = ProcessInfo.processInfo.environment
-        let path = self.data ?? environment["MESHNODE_DATA"] ?? defaultDataFolder(home: environment["HOME"])
-        let takenAt = try await DataFolder(creating: path).restore(from: self.file)
+        let path = self.data ?? environment["MESHNODE_DATA"] ?? defaultDataDirectory(home: environment["HOME"])
+        let takenAt = try await DataDirectory(creating: path).restore(from: self.file)
         try self.output.show(["data": path, "taken_at": takenAt]) {
             printLine("restored the backup of \(takenAt); 'meshnode start --data \(path)' starts the mesh")
         }

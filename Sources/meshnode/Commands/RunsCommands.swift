@@ -14,11 +14,11 @@ struct RunsCommand: AsyncParsableCommand {
         ], defaultSubcommand: RunsListCommand.self)
 }
 
-struct RunsListCommand: FolderCommand {
+struct RunsListCommand: DataDirectoryCommand {
     static let configuration = CommandConfiguration(commandName: "list", abstract: "List runs, the newest first.")
 
     @OptionGroup var client: ClientOptions
-    @OptionGroup var folder: FolderOptions
+    @OptionGroup var directory: DataDirectoryOptions
     @OptionGroup(title: "Filter") var filter: RunFilterOptions
     @Option(help: ArgumentHelp("How many runs, at most 500.", valueName: "N")) var limit = 20
     @Option(help: ArgumentHelp("Continue where an earlier listing ended.", valueName: "CURSOR")) var after: String?
@@ -48,13 +48,13 @@ struct RunsListCommand: FolderCommand {
     }
 }
 
-struct RunsShowCommand: FolderCommand {
+struct RunsShowCommand: DataDirectoryCommand {
     static let configuration = CommandConfiguration(
         commandName: "show", abstract: "Show a run with its steps as a waterfall, and what it waits for.")
     private static let childrenMax = 100
 
     @OptionGroup var client: ClientOptions
-    @OptionGroup var folder: FolderOptions
+    @OptionGroup var directory: DataDirectoryOptions
     @Argument(help: "The id of the run.", transform: runID) var id: String
     @Option(help: ArgumentHelp("Show this step, with all of its input and output.", valueName: "KEY")) var step: String?
 
@@ -105,7 +105,7 @@ struct RunsShowCommand: FolderCommand {
     }
 }
 
-struct RunsWatchCommand: FolderCommand {
+struct RunsWatchCommand: DataDirectoryCommand {
     static let configuration = CommandConfiguration(
         commandName: "watch", abstract: "Stream a run's answer from its start until the run ends.",
         discussion: """
@@ -114,7 +114,7 @@ struct RunsWatchCommand: FolderCommand {
             """)
 
     @OptionGroup var client: ClientOptions
-    @OptionGroup var folder: FolderOptions
+    @OptionGroup var directory: DataDirectoryOptions
     @Argument(help: "The id of the run.", transform: runID) var id: String
 
     func run() async throws {
@@ -138,12 +138,12 @@ struct RunsWatchCommand: FolderCommand {
     }
 }
 
-struct RunsCancelCommand: FolderCommand {
+struct RunsCancelCommand: DataDirectoryCommand {
     static let configuration = CommandConfiguration(
         commandName: "cancel", abstract: "Cancel a run and its children, or all open runs that match a filter.")
 
     @OptionGroup var client: ClientOptions
-    @OptionGroup var folder: FolderOptions
+    @OptionGroup var directory: DataDirectoryOptions
     @OptionGroup var selection: RunSelection
 
     func run() async throws {
@@ -170,12 +170,12 @@ struct RunsCancelCommand: FolderCommand {
     }
 }
 
-struct RunsDeleteCommand: FolderCommand {
+struct RunsDeleteCommand: DataDirectoryCommand {
     static let configuration = CommandConfiguration(
         commandName: "delete", abstract: "Delete a run that has ended, with its children, or all that match a filter.")
 
     @OptionGroup var client: ClientOptions
-    @OptionGroup var folder: FolderOptions
+    @OptionGroup var directory: DataDirectoryOptions
     @OptionGroup var selection: RunSelection
 
     func run() async throws {

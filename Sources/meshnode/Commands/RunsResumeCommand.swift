@@ -3,13 +3,13 @@ internal import FoundationEssentials
 internal import MeshAPI
 internal import MeshAgents
 
-struct RunsResumeCommand: FolderCommand {
+struct RunsResumeCommand: DataDirectoryCommand {
     static let configuration = CommandConfiguration(
         commandName: "resume", abstract: "Answer the question of a run, so that it continues.",
         discussion: "'meshnode runs list --status input_required' lists the runs that wait for an answer.")
 
     @OptionGroup var client: ClientOptions
-    @OptionGroup var folder: FolderOptions
+    @OptionGroup var directory: DataDirectoryOptions
     @Argument(help: "The id of the run.", transform: runID) var id: String
     @Argument(help: "The answer: text, yes or no, or JSON, as the question expects.") var text: String?
     @Option(help: ArgumentHelp("The answer as JSON, instead of text.", valueName: "JSON")) var input: String?

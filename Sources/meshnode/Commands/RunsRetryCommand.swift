@@ -4,7 +4,7 @@ internal import MeshAgents
 internal import MeshClient
 internal import MeshRuns
 
-struct RunsRetryCommand: FolderCommand {
+struct RunsRetryCommand: DataDirectoryCommand {
     static let configuration = CommandConfiguration(
         commandName: "retry", abstract: "Retry failed, canceled or stalled runs, or fork a run from a step.",
         discussion: """
@@ -14,7 +14,7 @@ struct RunsRetryCommand: FolderCommand {
             """)
 
     @OptionGroup var client: ClientOptions
-    @OptionGroup var folder: FolderOptions
+    @OptionGroup var directory: DataDirectoryOptions
     @OptionGroup var selection: RunSelection
     @Option(help: ArgumentHelp("Fork any run: execute this step and all later ones again.", valueName: "STEP"))
     var from: String?

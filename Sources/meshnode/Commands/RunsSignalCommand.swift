@@ -2,12 +2,12 @@ internal import ArgumentParser
 internal import MeshAPI
 internal import MeshAgents
 
-struct RunsSignalCommand: FolderCommand {
+struct RunsSignalCommand: DataDirectoryCommand {
     static let configuration = CommandConfiguration(
         commandName: "signal", abstract: "Send a signal to a run, which keeps it until its code receives it.")
 
     @OptionGroup var client: ClientOptions
-    @OptionGroup var folder: FolderOptions
+    @OptionGroup var directory: DataDirectoryOptions
     @Argument(help: "The id of the run.", transform: runID) var id: String
     @Argument(help: "The name of the signal.") var name: String
     @Argument(help: "JSON, or else text; - reads it from standard input. Default null.") var input: String?

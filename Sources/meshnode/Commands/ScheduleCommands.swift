@@ -40,7 +40,7 @@ extension ScheduleClient {
     }
 }
 
-struct ScheduleListCommand: FolderCommand, ScheduleClient {
+struct ScheduleListCommand: DataDirectoryCommand, ScheduleClient {
     static let configuration = CommandConfiguration(commandName: "list", abstract: "List the schedules that are set.")
 
     private static let prefix = "/meshnode/schedule/"
@@ -48,7 +48,7 @@ struct ScheduleListCommand: FolderCommand, ScheduleClient {
     private static let countMax = 1_000
 
     @OptionGroup var client: ClientOptions
-    @OptionGroup var folder: FolderOptions
+    @OptionGroup var directory: DataDirectoryOptions
 
     func run() async throws {
         let caller = try? await self.withNode { try await $0.decoded(JSONValue.self, "/v1/whoami").value }
@@ -87,11 +87,11 @@ struct ScheduleListCommand: FolderCommand, ScheduleClient {
     }
 }
 
-struct ScheduleShowCommand: FolderCommand, ScheduleClient {
+struct ScheduleShowCommand: DataDirectoryCommand, ScheduleClient {
     static let configuration = CommandConfiguration(commandName: "show", abstract: "Show a schedule.")
 
     @OptionGroup var client: ClientOptions
-    @OptionGroup var folder: FolderOptions
+    @OptionGroup var directory: DataDirectoryOptions
     @Argument(help: "Its name.") var name: String
 
     func run() async throws {
@@ -101,12 +101,12 @@ struct ScheduleShowCommand: FolderCommand, ScheduleClient {
     }
 }
 
-struct ScheduleCancelCommand: FolderCommand, ScheduleClient {
+struct ScheduleCancelCommand: DataDirectoryCommand, ScheduleClient {
     static let configuration = CommandConfiguration(
         commandName: "cancel", abstract: "Cancel a schedule; runs and messages that it has started or sent go on.")
 
     @OptionGroup var client: ClientOptions
-    @OptionGroup var folder: FolderOptions
+    @OptionGroup var directory: DataDirectoryOptions
     @Argument(help: "Its name.") var name: String
 
     func run() async throws {

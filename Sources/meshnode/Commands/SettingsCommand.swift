@@ -2,7 +2,7 @@ internal import ArgumentParser
 internal import MeshAPI
 internal import MeshCore
 
-struct SettingsCommand: FolderCommand {
+struct SettingsCommand: DataDirectoryCommand {
     static let configuration = CommandConfiguration(
         commandName: "settings", abstract: "Show or change mesh-wide settings.",
         discussion: """
@@ -11,7 +11,7 @@ struct SettingsCommand: FolderCommand {
             """)
 
     @OptionGroup var client: ClientOptions
-    @OptionGroup var folder: FolderOptions
+    @OptionGroup var directory: DataDirectoryOptions
     @Option(help: ArgumentHelp("Number of copies of every message, each on a different node.", valueName: "1|3|5"))
     var replicas: Int?
     @Option(

@@ -11,12 +11,12 @@ struct StateCommand: AsyncParsableCommand {
         defaultSubcommand: StateShowCommand.self)
 }
 
-struct StateShowCommand: FolderCommand {
+struct StateShowCommand: DataDirectoryCommand {
     static let configuration = CommandConfiguration(
         commandName: "show", abstract: "Print an actor's state, its timers and the start of its mailbox.")
 
     @OptionGroup var client: ClientOptions
-    @OptionGroup var folder: FolderOptions
+    @OptionGroup var directory: DataDirectoryOptions
     @Argument(help: "The actor's path.") var path: String
 
     func run() async throws {
@@ -51,13 +51,13 @@ struct StateShowCommand: FolderCommand {
     }
 }
 
-struct StateExportCommand: FolderCommand {
+struct StateExportCommand: DataDirectoryCommand {
     static let configuration = CommandConfiguration(
         commandName: "export", abstract: "Print all data of actors, one JSON record per line.",
         discussion: "Actors keep running, so the export is not a snapshot of one moment.")
 
     @OptionGroup var client: ClientOptions
-    @OptionGroup var folder: FolderOptions
+    @OptionGroup var directory: DataDirectoryOptions
     @OptionGroup var actors: ActorSelection
 
     func run() async throws {
@@ -74,13 +74,13 @@ struct StateExportCommand: FolderCommand {
     }
 }
 
-struct StateDeleteCommand: FolderCommand {
+struct StateDeleteCommand: DataDirectoryCommand {
     static let configuration = CommandConfiguration(
         commandName: "delete", abstract: "Delete the state, timers and waiting messages of actors.",
         discussion: "A turn in progress is cut off, and waiting callers get an error. Dead letters stay.")
 
     @OptionGroup var client: ClientOptions
-    @OptionGroup var folder: FolderOptions
+    @OptionGroup var directory: DataDirectoryOptions
     @OptionGroup var actors: ActorSelection
 
     func run() async throws {
@@ -116,7 +116,7 @@ struct ActorSelection: ParsableArguments {
     }
 }
 
-struct RestartCommand: FolderCommand {
+struct RestartCommand: DataDirectoryCommand {
     static let configuration = CommandConfiguration(
         commandName: "restart",
         abstract: "Restart the handlers of an Actor definition, for example after a code change.",
@@ -124,7 +124,7 @@ struct RestartCommand: FolderCommand {
     )
 
     @OptionGroup var client: ClientOptions
-    @OptionGroup var folder: FolderOptions
+    @OptionGroup var directory: DataDirectoryOptions
     @Argument(help: "The name of the definition.", completion: .definitions) var name: String
 
     func run() async throws {

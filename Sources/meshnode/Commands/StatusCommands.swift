@@ -5,12 +5,12 @@ internal import MeshCore
 internal import MeshDocuments
 internal import MeshSupport
 
-struct StatusCommand: FolderCommand {
+struct StatusCommand: DataDirectoryCommand {
     static let configuration = CommandConfiguration(
         commandName: "status", abstract: "Show the mesh, this node, and every member.")
 
     @OptionGroup var client: ClientOptions
-    @OptionGroup var folder: FolderOptions
+    @OptionGroup var directory: DataDirectoryOptions
     @Flag(help: "Refresh every second until interrupted.") var watch = false
     @Flag(help: "Also show each member's CPUs, memory and GPUs.") var wide = false
     @Option(
@@ -78,11 +78,11 @@ struct StatusCommand: FolderCommand {
     }
 }
 
-struct MembersCommand: FolderCommand {
+struct MembersCommand: DataDirectoryCommand {
     static let configuration = CommandConfiguration(commandName: "members", abstract: "List the members of the mesh.")
 
     @OptionGroup var client: ClientOptions
-    @OptionGroup var folder: FolderOptions
+    @OptionGroup var directory: DataDirectoryOptions
 
     @Flag(help: "Also show each member's CPUs, memory and GPUs.") var wide = false
 
@@ -100,12 +100,12 @@ struct MembersCommand: FolderCommand {
     }
 }
 
-struct ActorsCommand: FolderCommand {
+struct ActorsCommand: DataDirectoryCommand {
     static let configuration = CommandConfiguration(
         commandName: "actors", abstract: "List actors that have a mailbox or an activation.")
 
     @OptionGroup var client: ClientOptions
-    @OptionGroup var folder: FolderOptions
+    @OptionGroup var directory: DataDirectoryOptions
     @Argument(help: "Only paths with this prefix, such as /text/.") var prefix = ""
 
     func run() async throws {
@@ -146,7 +146,7 @@ func warn(ofLeaderless count: Int) {
             + "--lacking' shows why")
 }
 
-struct LeaveCommand: FolderCommand {
+struct LeaveCommand: DataDirectoryCommand {
     static let configuration = CommandConfiguration(
         commandName: "leave", abstract: "Remove the node from the mesh and stop its daemon.",
         discussion: """
@@ -155,24 +155,24 @@ struct LeaveCommand: FolderCommand {
             """)
 
     /// For turns under way, once nothing holds the node back.
-    private static let patience = Duration.seconds(60)
+    private static let waitLimit = Duration.seconds(60)
 
     @OptionGroup var client: ClientOptions
-    @OptionGroup var folder: FolderOptions
+    @OptionGroup var directory: DataDirectoryOptions
     @Flag(help: "Leave immediately; the other members may lose quorum.") var force = false
     @Option(
         help: ArgumentHelp("How long to wait for leadership and replicas to move, up to 1h.", valueName: "DURATION"))
     var timeout = "2m"
 
     func run() async throws {
-        let patience: Duration
-        do { patience = try Duration(parsing: self.timeout) } catch {
+        let waitLimit: Duration
+        do { waitLimit = try Duration(parsing: self.timeout) } catch {
             throw CommandFailure("--timeout: \(error)", status: .usage)
         }
         try await self.withNode { node in
             _ = try await node.request(
-                "POST", "/v1/leave?force=\(self.force)&timeout_ms=\(patience.nanoseconds / 1_000_000)",
-                timeout: patience + NodeAPI.timeoutDefault)
+                "POST", "/v1/leave?force=\(self.force)&timeout_ms=\(waitLimit.nanoseconds / 1_000_000)",
+                timeout: waitLimit + NodeAPI.timeoutDefault)
             try await self.waitForEnd(of: node)
             try self.output.show(["state": "left"]) {
                 printLine("left the mesh")
@@ -182,7 +182,7 @@ struct LeaveCommand: FolderCommand {
 
     /// The daemon lets turns in flight end and tells the members before it goes.
     private func waitForEnd(of node: NodeAPI) async throws {
-        let deadline = ContinuousClock.now + Self.patience
+        let deadline = ContinuousClock.now + Self.waitLimit
         while ContinuousClock.now < deadline {
             do { _ = try await node.request("GET", "/healthz") } catch let failure as CommandFailure {
                 // A connection that broke in the middle of the end counts as well: nobody is there.
@@ -192,7 +192,7 @@ struct LeaveCommand: FolderCommand {
             try await Task.sleep(for: .milliseconds(100))
         }
         throw CommandFailure(
-            "the node is leaving, but is still running after \(Self.patience)",
+            "the node is leaving, but is still running after \(Self.waitLimit)",
             hint: "its log shows what it is waiting for",
             status: .timedOut)
     }

@@ -1,14 +1,14 @@
 internal import ArgumentParser
 internal import MeshCore
 
-/// What the argument parser says of a mistake, in the shape of every other error, and with a mend where it knows none.
+/// What the argument parser says of a mistake, in the shape of every other error, and with a fix where it knows none.
 public enum UsageText {
-    public static func mended(_ text: String) -> String {
+    public static func fixed(_ text: String) -> String {
         var lines = text.split(separator: "\n").map(String.init)
         guard let first = lines.first, first.hasPrefix("Error: ") else { return text }
         lines[0] = "meshnode: " + first.dropFirst("Error: ".count)
         if let word = self.unexpected(in: first) {
-            lines.insert("  " + self.mend(of: word, in: lines), at: 1)
+            lines.insert("  " + self.fix(of: word, in: lines), at: 1)
         }
         if let option = first.split(separator: "Unknown option '").dropFirst().first, Double(option.dropLast()) != nil {
             lines.insert("  write -- before a negative number, and after all flags: -- \(option.dropLast())", at: 1)
@@ -23,7 +23,7 @@ public enum UsageText {
         return parts.count > 2 ? String(parts[1]) : nil
     }
 
-    private static func mend(of word: String, in lines: [String]) -> String {
+    private static func fix(of word: String, in lines: [String]) -> String {
         let usage = lines.first { $0.hasPrefix("Usage: meshnode") }?.split(separator: " ").map(String.init) ?? []
         let command = usage.dropFirst(2).first ?? ""
         let group = Meshnode.configuration.subcommands.first { $0.configuration.commandName == command }

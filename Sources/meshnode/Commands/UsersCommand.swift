@@ -8,13 +8,13 @@ struct UsersCommand: AsyncParsableCommand {
         commandName: "users", abstract: "Erase the data of end users.", subcommands: [UsersEraseCommand.self])
 }
 
-struct UsersEraseCommand: FolderCommand {
+struct UsersEraseCommand: DataDirectoryCommand {
     static let configuration = CommandConfiguration(
         commandName: "erase", abstract: "Erase an end user's runs, sessions, files and memory.",
         discussion: "Open runs are canceled. If the command fails or is interrupted, repeat it.")
 
     @OptionGroup var client: ClientOptions
-    @OptionGroup var folder: FolderOptions
+    @OptionGroup var directory: DataDirectoryOptions
     @Argument(help: "The 'user' of the runs, or a channel's sender.") var user: String
     @Option(help: ArgumentHelp("The API key that acts for the user; by default the caller.", valueName: "NAME"))
     var owner: String?

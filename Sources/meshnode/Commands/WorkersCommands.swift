@@ -10,12 +10,12 @@ struct WorkersCommand: AsyncParsableCommand {
         defaultSubcommand: WorkersListCommand.self)
 }
 
-struct WorkersListCommand: FolderCommand {
+struct WorkersListCommand: DataDirectoryCommand {
     static let configuration = CommandConfiguration(
         commandName: "list", abstract: "List the attached workers, and each version with its open and stalled runs.")
 
     @OptionGroup var client: ClientOptions
-    @OptionGroup var folder: FolderOptions
+    @OptionGroup var directory: DataDirectoryOptions
 
     func run() async throws {
         try await self.withNode { node in
@@ -38,24 +38,24 @@ struct WorkersListCommand: FolderCommand {
     }
 }
 
-struct WorkersPinCommand: FolderCommand {
+struct WorkersPinCommand: DataDirectoryCommand {
     static let configuration = CommandConfiguration(
         commandName: "pin", abstract: "Give an agent's new runs to one version, while a worker of it is attached.")
 
     @OptionGroup var client: ClientOptions
-    @OptionGroup var folder: FolderOptions
+    @OptionGroup var directory: DataDirectoryOptions
     @Argument(help: "The name of the agent.", completion: .agents) var agent: String
     @Argument(help: ArgumentHelp("A version that the agent's code declares.", valueName: "VERSION")) var name: String
 
     func run() async throws { try await self.pin(self.agent, to: .string(self.name)) }
 }
 
-struct WorkersUnpinCommand: FolderCommand {
+struct WorkersUnpinCommand: DataDirectoryCommand {
     static let configuration = CommandConfiguration(
         commandName: "unpin", abstract: "Give an agent's new runs to its newest attached version again.")
 
     @OptionGroup var client: ClientOptions
-    @OptionGroup var folder: FolderOptions
+    @OptionGroup var directory: DataDirectoryOptions
     @Argument(help: "The name of the agent.", completion: .agents) var agent: String
 
     func run() async throws { try await self.pin(self.agent, to: .null) }

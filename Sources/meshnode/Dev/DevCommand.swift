@@ -63,7 +63,7 @@ struct DevCommand: AsyncParsableCommand {
         withExtendedLifetime(lock) {}
     }
 
-    private static func lock(_ data: String) throws -> FolderLock {
+    private static func lock(_ data: String) throws -> DirectoryLock {
         guard
             DevNode.all(in: data).allSatisfy({
                 "\($0.directory)/api.sock".utf8.count <= HTTPGateway.Address.pathBytesMax
@@ -73,7 +73,9 @@ struct DevCommand: AsyncParsableCommand {
                 "the path \(data) is too long for the nodes' sockets", hint: "name a shorter one with --data",
                 status: .usage)
         }
-        do { return try DataFolder(creating: data).lock() } catch let error as MeshError where error.code == .conflict {
+        do { return try DataDirectory(creating: data).lock() } catch let error as MeshError
+            where error.code == .conflict
+        {
             throw CommandFailure(
                 "a mesh is already running in \(data)",
                 hint: "stop it with Ctrl-C, or name another directory with --data")
@@ -87,7 +89,7 @@ struct DevCommand: AsyncParsableCommand {
         for node in all where FileManager.default.fileExists(atPath: node.directory + "/lock") {
             while true {
                 do {
-                    _ = try DataFolder(existing: node.directory).lock()
+                    _ = try DataDirectory(existing: node.directory).lock()
                     break
                 } catch let error as MeshError where error.code == .conflict && ContinuousClock.now < deadline {
                     try await Task.sleep(for: .milliseconds(50))

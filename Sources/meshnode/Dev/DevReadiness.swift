@@ -14,7 +14,7 @@ final class DevReadiness: Sendable {
     }
 
     /// How long workers may take before they are named.
-    private static let patience = Duration.seconds(10)
+    private static let waitLimit = Duration.seconds(10)
 
     private let mesh: DevMesh
     private let workers: DevWorkers
@@ -34,7 +34,7 @@ final class DevReadiness: Sendable {
             guard let verdict = await self.verdict(isReady: said == .ready), verdict != said else { continue }
             switch verdict {
             case .waiting(let names):
-                guard .now - began > Self.patience, !hasBeenReady else { continue }
+                guard .now - began > Self.waitLimit, !hasBeenReady else { continue }
                 printLine(printable("Waiting for \(names.joined(separator: "; ")) to serve its agents"))
             case .failed(let names):
                 let text = "Not ready: \(names.joined(separator: "; ")) failed. Fix the error above, and save."

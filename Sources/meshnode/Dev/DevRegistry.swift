@@ -19,7 +19,7 @@ struct DevRegistry {
 
     func register(_ data: String, for project: String) throws {
         guard let root = self.root else { return }
-        _ = try DataFolder(creating: root + "/running")
+        _ = try DataDirectory(creating: root + "/running")
         self.unregister(project)
         try FileManager.default.createSymbolicLink(
             atPath: "\(root)/running/\(Self.key(of: project))", withDestinationPath: data)
@@ -35,7 +35,7 @@ struct DevRegistry {
     var fallbackNode: DevNode? {
         guard let running = self.root.map({ $0 + "/running/" }),
             let keys = try? FileManager.default.contentsOfDirectory(atPath: running),
-            unsafe access(defaultDataFolder(home: self.home) + "/api.sock", F_OK) != 0, errno == ENOENT
+            unsafe access(defaultDataDirectory(home: self.home) + "/api.sock", F_OK) != 0, errno == ENOENT
         else { return nil }
         let parts = FileManager.default.currentDirectoryPath.split(separator: "/")
         let enclosing = parts.indices.reversed().map { Self.key(of: "/" + parts[...$0].joined(separator: "/")) }

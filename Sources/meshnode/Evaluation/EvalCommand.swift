@@ -6,7 +6,7 @@ internal import MeshAgents
 internal import MeshCore
 internal import MeshDocuments
 
-struct EvalCommand: FolderCommand {
+struct EvalCommand: DataDirectoryCommand {
     static let configuration = CommandConfiguration(
         commandName: "eval", abstract: "Run an agent over a file of cases, and check its answers.",
         discussion: """
@@ -17,7 +17,7 @@ struct EvalCommand: FolderCommand {
             """)
 
     @OptionGroup var client: ClientOptions
-    @OptionGroup var folder: FolderOptions
+    @OptionGroup var directory: DataDirectoryOptions
     @Argument(
         help: "The name of an agent or flow, NAME@VERSION of its workers, or a YAML file that need not be applied.",
         completion: .agents)
@@ -111,7 +111,7 @@ struct EvalCommand: FolderCommand {
             throw CommandFailure(
                 "there is no file \(self.file)", hint: "the agent comes first, and then the cases", status: .usage)
         }
-        let bytes = try readInput(self.file, limit: CaseFile.bytesMax, mend: "split the file")
+        let bytes = try readInput(self.file, limit: CaseFile.bytesMax, fix: "split the file")
         do { return try CaseFile(bytes, name: self.file).cases } catch {
             throw CommandFailure(error.all.map { "\(self.fileName): \($0)" }.joined(separator: "\n  "), status: .usage)
         }

@@ -5,7 +5,7 @@ internal import MeshClient
 internal import MeshCore
 internal import MeshSupport
 
-struct RunsCasesCommand: FolderCommand {
+struct RunsCasesCommand: DataDirectoryCommand {
     static let configuration = CommandConfiguration(
         commandName: "cases", abstract: "Print stored runs as cases for 'meshnode eval', with their tools' results.",
         discussion: "Prints JSON Lines, so that '>> cases.jsonl' adds them to a file. '-o yaml' prints a list in YAML.")
@@ -14,7 +14,7 @@ struct RunsCasesCommand: FolderCommand {
     private static let pageSize = 10
 
     @OptionGroup var client: ClientOptions
-    @OptionGroup var folder: FolderOptions
+    @OptionGroup var directory: DataDirectoryOptions
     @Argument(help: ArgumentHelp("The ids of the runs; or else give a filter.", valueName: "ID"), transform: runID)
     var ids: [String] = []
     @OptionGroup(title: "Filter") var filter: RunFilterOptions

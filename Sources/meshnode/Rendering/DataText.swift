@@ -3,14 +3,14 @@ public import MeshStorage
 
 /// What `data` prints for people.
 public enum DataText {
-    /// The findings, worst first, each with its mend below.
+    /// The findings, worst first, each with its fix below.
     public static func verification(_ report: DataReport, color: Bool) -> String {
         var lines = [self.summary(report, color: color)]
         for severity in [DataReport.Severity.damage, .loss, .note] {
             for finding in report.findings where finding.severity == severity {
                 let mark = self.style(severity).applied(to: severity.rawValue, color: color)
                 lines.append("\(mark)  \(printable(finding.place)): \(printable(finding.text))")
-                lines.append("        fix: \(printable(finding.mend))")
+                lines.append("        fix: \(printable(finding.fix))")
             }
         }
         return lines.joined(separator: "\n")

@@ -1,6 +1,6 @@
 public import MeshAPI
 
-/// What `doctor` prints for people: the findings, worst first, each with its mend below.
+/// What `doctor` prints for people: the findings, worst first, each with its fix below.
 public enum DoctorText {
     public static func text(_ view: DoctorView, color: Bool) -> String {
         var lines = [self.summary(view, color: color)]
@@ -14,7 +14,7 @@ public enum DoctorText {
             let mark = style.applied(to: pad(finding.severity.rawValue, to: 8), color: color)
             lines.append(
                 "\(mark) \(pad(finding.check, to: 9))\(printable(finding.place)): \(printable(finding.what))")
-            if !finding.mend.isEmpty { lines.append("                  fix: \(printable(finding.mend))") }
+            if !finding.fix.isEmpty { lines.append("                  fix: \(printable(finding.fix))") }
         }
         return lines.joined(separator: "\n")
     }

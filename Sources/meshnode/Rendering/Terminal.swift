@@ -73,8 +73,8 @@ func warn(raw text: String) {
 }
 
 /// A file, or standard input for `-`.
-func readInput(_ path: String, limit: Int, mend: String = "") throws -> [UInt8] {
-    if path == "-" { return try readStandardInput(limit: limit, mend: mend) }
+func readInput(_ path: String, limit: Int, fix: String = "") throws -> [UInt8] {
+    if path == "-" { return try readStandardInput(limit: limit, fix: fix) }
     do {
         guard let bytes = try FileIO.read(path, limit: limit) else {
             throw CommandFailure("there is no file \(path)", hint: "check the path", status: .usage)
@@ -83,7 +83,7 @@ func readInput(_ path: String, limit: Int, mend: String = "") throws -> [UInt8] 
     } catch let error as CommandFailure {
         throw error
     } catch let error as MeshError {
-        throw CommandFailure(error.message, hint: error.code == .tooLarge ? mend : error.hint, status: .usage)
+        throw CommandFailure(error.message, hint: error.code == .tooLarge ? fix : error.hint, status: .usage)
     } catch {
         throw CommandFailure("cannot read \(path): \(error)", status: .usage)
     }
@@ -98,7 +98,7 @@ func readText(_ path: String, limit: Int) throws -> String {
     }
 }
 
-private func readStandardInput(limit: Int, mend: String) throws -> [UInt8] {
+private func readStandardInput(limit: Int, fix: String) throws -> [UInt8] {
     var bytes: [UInt8] = []
     var chunk = [UInt8](repeating: 0, count: 64 << 10)
     while true {
@@ -110,7 +110,7 @@ private func readStandardInput(limit: Int, mend: String) throws -> [UInt8] {
         if count == 0 { return bytes }
         bytes += chunk[..<count]
         guard bytes.count <= limit else {
-            throw CommandFailure("standard input has more than \(limit) bytes", hint: mend, status: .usage)
+            throw CommandFailure("standard input has more than \(limit) bytes", hint: fix, status: .usage)
         }
     }
 }

@@ -240,7 +240,7 @@ struct SnapshotTests {
         settings.logBytesMax = 100
         settings.chunkBytesMax = 2
         // What is asked of the disk is not always answered here.
-        settings.diskPatience = .milliseconds(200)
+        settings.diskTimeout = .milliseconds(200)
         var group = TestGroup(3, settings: settings)
         group.elect(0)
         group.cut = [2]
@@ -358,7 +358,7 @@ struct SnapshotTests {
         settings.logBytesMax = 100
         settings.chunkBytesMax = 2
         // What is asked of the disk is not always answered here.
-        settings.diskPatience = .milliseconds(200)
+        settings.diskTimeout = .milliseconds(200)
         var group = TestGroup(3, settings: settings)
         group.elect(0)
         group.cut = [2]
@@ -407,7 +407,7 @@ struct SnapshotTests {
     @Test("goes on where its receiver is, after it was given up and opened again at the same position")
     func resumed() {
         var settings = Self.compacting()
-        settings.diskPatience = .milliseconds(200)
+        settings.diskTimeout = .milliseconds(200)
         var group = TestGroup(3, settings: settings)
         group.elect(0)
         group.cut = [2]

@@ -36,7 +36,7 @@ struct LeadHostTests {
     @Test("nobody qualifies: the actor waits, and the sender learns at the end of his patience what was missing")
     func nowhere() throws {
         let group = LeadGroup.ready()
-        group.submit(group.letter(1, to: "/placed/a"), patience: .milliseconds(500))
+        group.submit(group.letter(1, to: "/placed/a"), waitLimit: .milliseconds(500))
         group.settle()
         group.request(.placed(try #require(group.queries.first?.id), .nowhere(missing: "gpu.count >= 1")))
         group.pass(.milliseconds(600))

@@ -65,7 +65,7 @@ private struct Model {
             UInt64(number) + 1, to: self.sent[number].path, asks: number % 3 != 0, key: UInt64(number),
             body: self.mark(number))
         letter.envelope.message.idempotency = Fingerprint(high: 5, low: UInt64(number))
-        self.group.submit(letter, requester: self.lastRequest, isRetry: isRetry, patience: .seconds(1))
+        self.group.submit(letter, requester: self.lastRequest, isRetry: isRetry, waitLimit: .seconds(1))
     }
 
     /// Clients read their answers.

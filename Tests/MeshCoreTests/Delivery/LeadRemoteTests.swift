@@ -6,8 +6,8 @@ struct LeadRemoteTests {
     private static let far = LeadGroup.host(7, boot: 3)
 
     /// A leader whose one message is being run on a host far away.
-    private static func running(_ group: LeadGroup, patience: Duration = .seconds(60)) throws -> TurnOrder {
-        group.submit(group.letter(1, to: "/placed/a"), patience: patience)
+    private static func running(_ group: LeadGroup, waitLimit: Duration = .seconds(60)) throws -> TurnOrder {
+        group.submit(group.letter(1, to: "/placed/a"), waitLimit: waitLimit)
         group.settle()
         group.request(.placed(try #require(group.queries.last?.id), .at(Self.far)))
         group.settle()

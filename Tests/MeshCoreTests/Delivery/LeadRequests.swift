@@ -17,7 +17,7 @@ extension LeadGroup {
 
     func submit(
         _ letter: Letter, requester: UInt64? = nil, session: Enqueue.Request? = nil,
-        delivery: MessageRequest.Delivery = .durable, isRetry: Bool = false, patience: Duration = .seconds(30),
+        delivery: MessageRequest.Delivery = .durable, isRetry: Bool = false, waitLimit: Duration = .seconds(30),
         on node: Int? = nil
     ) {
         let requester = Requester(node: nil, number: requester ?? letter.envelope.message.id.low)
@@ -25,7 +25,7 @@ extension LeadGroup {
             .message(
                 MessageRequest(
                     requester: requester, letter: letter, session: session, delivery: delivery, isRetry: isRetry,
-                    patience: patience)),
+                    waitLimit: waitLimit)),
             on: node)
     }
 

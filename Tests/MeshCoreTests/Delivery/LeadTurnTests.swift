@@ -453,9 +453,9 @@ struct LeadTurnTests {
     }
 
     @Test("whoever waits too long is told whether his message was accepted")
-    func patience() {
+    func waitLimit() {
         let group = LeadGroup.ready()
-        group.submit(group.letter(1, to: "/hosted/a"), patience: .milliseconds(50))
+        group.submit(group.letter(1, to: "/hosted/a"), waitLimit: .milliseconds(50))
         group.settle()
         group.pass(.milliseconds(60))
         #expect(group.error(to: 1)?.code == .deadlineExceeded && group.error(to: 1)?.accepted == .yes)

@@ -27,17 +27,17 @@ import Testing
             .message(
                 .init(
                     Self.letter(deadline: nil), session: .init(session: session, number: 8), delivery: .durable,
-                    isRetry: true, patience: .seconds(3)), Partition(index: 7)),
+                    isRetry: true, waitLimit: .seconds(3)), Partition(index: 7)),
             .message(
                 .init(
                     Self.letter(deadline: 5_000), session: nil, delivery: .ephemeral, isRetry: false,
-                    patience: .milliseconds(1)), Partition(index: 7)),
+                    waitLimit: .milliseconds(1)), Partition(index: 7)),
             .openSession(Partition(index: 255)), .relay(.openSession(Partition(index: 255))),
             .relay(
                 .message(
                     .init(
                         Self.letter(deadline: 5_000), session: nil, delivery: .durable, isRetry: false,
-                        patience: .milliseconds(1)), Partition(index: 7))),
+                        waitLimit: .milliseconds(1)), Partition(index: 7))),
             .delivery(OutboxDelivery(delivery, asks: [path("/x")]), Partition(index: 9)),
             .deliveryAnswer(
                 DeliveryAnswer(
@@ -74,7 +74,7 @@ import Testing
 
     @Test("carry a deadline as what is left of it") func deadline() throws {
         let ask = PartitionFrame.Ask(
-            Self.letter(deadline: 5_000), session: nil, delivery: .durable, isRetry: false, patience: .zero)
+            Self.letter(deadline: 5_000), session: nil, delivery: .durable, isRetry: false, waitLimit: .zero)
         let bytes = PartitionFrame.message(ask, Partition(index: 0)).encoded(at: 4_000)
         guard case .message(let read, _) = try PartitionFrame(decoding: bytes, at: 100_000) else {
             Issue.record("another frame")

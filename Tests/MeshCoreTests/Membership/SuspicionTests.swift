@@ -51,8 +51,8 @@ struct SuspicionTests {
         var suspicion = Suspicion(by: self.node(1), members: 1000, configuration: .lan, at: self.start)
         _ = suspicion.confirm(by: self.node(2))
         _ = suspicion.confirm(by: self.node(3))
-        let patience = suspicion.deadline - self.start
-        #expect(patience > .milliseconds(11_980) && patience < .milliseconds(12_020))
+        let waitLimit = suspicion.deadline - self.start
+        #expect(waitLimit > .milliseconds(11_980) && waitLimit < .milliseconds(12_020))
     }
 
     @Test("without Lifeguard the patience is fixed")

@@ -50,7 +50,7 @@ import Testing
         var line = 1
         var column: Int
         var length: Int
-        var mend: String
+        var fix: String
         var testDescription: String { self.text }
     }
 
@@ -58,52 +58,52 @@ import Testing
         "a mistake is told with its place and the mend",
         arguments: [
             Mistake(
-                text: "gpu.memry.free >= 24GiB", code: .unknownName, column: 1, length: 14, mend: "gpu.memory.free"),
+                text: "gpu.memry.free >= 24GiB", code: .unknownName, column: 1, length: 14, fix: "gpu.memory.free"),
             Mistake(
                 text: #"zone == "a" && rack == "b""#, code: .unknownName, column: 16, length: 4,
-                mend: #"capability("rack")"#),
-            Mistake(text: #"lable("team") == "x""#, code: .unknownName, column: 1, length: 5, mend: "label"),
-            Mistake(text: "gpu.memory.free >= 24", code: .wrongKind, column: 20, length: 2, mend: "24GiB"),
-            Mistake(text: "gpu.memory.free >= 24gib", code: .invalidNumber, column: 20, length: 5, mend: "GiB"),
-            Mistake(text: "gpu.memory.free >= 24Gib", code: .invalidNumber, column: 20, length: 5, mend: "GiB"),
-            Mistake(text: "rtt < 5min", code: .invalidNumber, column: 7, length: 4, mend: "ms"),
+                fix: #"capability("rack")"#),
+            Mistake(text: #"lable("team") == "x""#, code: .unknownName, column: 1, length: 5, fix: "label"),
+            Mistake(text: "gpu.memory.free >= 24", code: .wrongKind, column: 20, length: 2, fix: "24GiB"),
+            Mistake(text: "gpu.memory.free >= 24gib", code: .invalidNumber, column: 20, length: 5, fix: "GiB"),
+            Mistake(text: "gpu.memory.free >= 24Gib", code: .invalidNumber, column: 20, length: 5, fix: "GiB"),
+            Mistake(text: "rtt < 5min", code: .invalidNumber, column: 7, length: 4, fix: "ms"),
             Mistake(
-                text: #"gpu.memory.free >= "24GiB""#, code: .wrongKind, column: 20, length: 7, mend: "without quotes"),
-            Mistake(text: "gpu.utilization < 1GiB", code: .wrongKind, column: 19, length: 4, mend: "50%"),
-            Mistake(text: "zone == eu-1", code: .unexpectedCharacter, column: 11, length: 1, mend: #"capability("#),
-            Mistake(text: "zone == eu", code: .unexpected, column: 9, length: 2, mend: #""eu""#),
-            Mistake(text: "zone == 3", code: .wrongKind, column: 9, length: 1, mend: #""3""#),
-            Mistake(text: #"zone = "eu-1""#, code: .unexpectedCharacter, column: 6, length: 1, mend: "=="),
-            Mistake(text: #"zone < "eu-1""#, code: .wrongKind, column: 6, length: 1, mend: "=="),
-            Mistake(text: "zone == 'eu-1'", code: .unexpectedCharacter, column: 9, length: 1, mend: "double quotes"),
-            Mistake(text: #"zone == "eu-1"#, code: .unterminatedText, column: 9, length: 5, mend: "close it"),
-            Mistake(text: #"has(zone) and has(name)"#, code: .unexpected, column: 11, length: 3, mend: "&&"),
-            Mistake(text: #"has(zone) & has(name)"#, code: .unexpectedCharacter, column: 11, length: 1, mend: "&&"),
-            Mistake(text: "not has(zone)", code: .unknownName, column: 1, length: 3, mend: "!"),
-            Mistake(text: "24GiB <= gpu.memory.free", code: .unexpected, column: 1, length: 5, mend: "on the left"),
-            Mistake(text: "gpu.memory.free", code: .unexpected, column: 16, length: 1, mend: "has(gpu.memory.free)"),
-            Mistake(text: "model == \"x\"", code: .unexpected, column: 7, length: 2, mend: "model("),
-            Mistake(text: "has(zone", code: .unexpected, column: 9, length: 1, mend: ""),
-            Mistake(text: "has(zone))", code: .unexpected, column: 10, length: 1, mend: "remove"),
-            Mistake(text: "(has(zone)", code: .unexpected, column: 11, length: 1, mend: ""),
-            Mistake(text: "zone in \"a\"", code: .unexpected, column: 9, length: 3, mend: "["),
-            Mistake(text: "zone in []", code: .unexpected, column: 10, length: 1, mend: ""),
-            Mistake(text: "", code: .unexpected, column: 1, length: 1, mend: "24GiB"),
+                text: #"gpu.memory.free >= "24GiB""#, code: .wrongKind, column: 20, length: 7, fix: "without quotes"),
+            Mistake(text: "gpu.utilization < 1GiB", code: .wrongKind, column: 19, length: 4, fix: "50%"),
+            Mistake(text: "zone == eu-1", code: .unexpectedCharacter, column: 11, length: 1, fix: #"capability("#),
+            Mistake(text: "zone == eu", code: .unexpected, column: 9, length: 2, fix: #""eu""#),
+            Mistake(text: "zone == 3", code: .wrongKind, column: 9, length: 1, fix: #""3""#),
+            Mistake(text: #"zone = "eu-1""#, code: .unexpectedCharacter, column: 6, length: 1, fix: "=="),
+            Mistake(text: #"zone < "eu-1""#, code: .wrongKind, column: 6, length: 1, fix: "=="),
+            Mistake(text: "zone == 'eu-1'", code: .unexpectedCharacter, column: 9, length: 1, fix: "double quotes"),
+            Mistake(text: #"zone == "eu-1"#, code: .unterminatedText, column: 9, length: 5, fix: "close it"),
+            Mistake(text: #"has(zone) and has(name)"#, code: .unexpected, column: 11, length: 3, fix: "&&"),
+            Mistake(text: #"has(zone) & has(name)"#, code: .unexpectedCharacter, column: 11, length: 1, fix: "&&"),
+            Mistake(text: "not has(zone)", code: .unknownName, column: 1, length: 3, fix: "!"),
+            Mistake(text: "24GiB <= gpu.memory.free", code: .unexpected, column: 1, length: 5, fix: "on the left"),
+            Mistake(text: "gpu.memory.free", code: .unexpected, column: 16, length: 1, fix: "has(gpu.memory.free)"),
+            Mistake(text: "model == \"x\"", code: .unexpected, column: 7, length: 2, fix: "model("),
+            Mistake(text: "has(zone", code: .unexpected, column: 9, length: 1, fix: ""),
+            Mistake(text: "has(zone))", code: .unexpected, column: 10, length: 1, fix: "remove"),
+            Mistake(text: "(has(zone)", code: .unexpected, column: 11, length: 1, fix: ""),
+            Mistake(text: "zone in \"a\"", code: .unexpected, column: 9, length: 3, fix: "["),
+            Mistake(text: "zone in []", code: .unexpected, column: 10, length: 1, fix: ""),
+            Mistake(text: "", code: .unexpected, column: 1, length: 1, fix: "24GiB"),
             Mistake(
                 text: "has(zone) &&\n  gpu.cont >= 1", code: .unknownName, line: 2, column: 3, length: 8,
-                mend: "gpu.count"),
-            Mistake(text: "cpu.cores >= 1.2.3", code: .invalidNumber, column: 14, length: 5, mend: "1.5"),
-            Mistake(text: "cpu.cores >= 1.0000001", code: .invalidNumber, column: 14, length: 9, mend: "six"),
-            Mistake(text: "memory.total >= 1.5B", code: .invalidNumber, column: 17, length: 4, mend: "whole bytes"),
-            Mistake(text: "memory.total >= 9999999TiB", code: .invalidNumber, column: 17, length: 10, mend: ""),
-            Mistake(text: "gpu.cuda >= 12.x", code: .wrongKind, column: 13, length: 4, mend: "dots"),
-            Mistake(text: "label(\"\") == \"a\"", code: .unexpected, column: 7, length: 2, mend: ""),
+                fix: "gpu.count"),
+            Mistake(text: "cpu.cores >= 1.2.3", code: .invalidNumber, column: 14, length: 5, fix: "1.5"),
+            Mistake(text: "cpu.cores >= 1.0000001", code: .invalidNumber, column: 14, length: 9, fix: "six"),
+            Mistake(text: "memory.total >= 1.5B", code: .invalidNumber, column: 17, length: 4, fix: "whole bytes"),
+            Mistake(text: "memory.total >= 9999999TiB", code: .invalidNumber, column: 17, length: 10, fix: ""),
+            Mistake(text: "gpu.cuda >= 12.x", code: .wrongKind, column: 13, length: 4, fix: "dots"),
+            Mistake(text: "label(\"\") == \"a\"", code: .unexpected, column: 7, length: 2, fix: ""),
         ])
     func mistakes(_ mistake: Mistake) {
         let error = #expect(throws: RequirementError.self) { try Requirement(parsing: mistake.text) }
         #expect(error?.code == mistake.code)
         #expect(error?.line == mistake.line && error?.column == mistake.column && error?.length == mistake.length)
-        #expect(error?.hint.contains(mistake.mend) == true, "\(error?.hint ?? "")")
+        #expect(error?.hint.contains(mistake.fix) == true, "\(error?.hint ?? "")")
     }
 
     @Test("carets stand under what is meant") func carets() {

@@ -39,11 +39,11 @@ struct PeerChecksTests {
     func directions() throws {
         let both = try #require(self.bad(self.peer("beta", here: [], there: [])).first)
         #expect(both.check == "udp" && both.what.contains("both ways"))
-        #expect(both.mend.contains("7947 on beta") && both.mend.contains("7946 on alpha"))
+        #expect(both.fix.contains("7947 on beta") && both.fix.contains("7946 on alpha"))
         let out = try #require(self.bad(self.peer("beta", there: [])).first)
-        #expect(out.what.contains("from here does not reach it") && out.mend.contains("7947 on beta"))
+        #expect(out.what.contains("from here does not reach it") && out.fix.contains("7947 on beta"))
         let back = try #require(self.bad(self.peer("beta", here: [])).first)
-        #expect(back.what.contains("does not reach this node") && back.mend.contains("7946 on alpha"))
+        #expect(back.what.contains("does not reach this node") && back.fix.contains("7946 on alpha"))
     }
 
     @Test("a path is narrow only where small packets pass", arguments: [true, false])
@@ -71,7 +71,7 @@ struct PeerChecksTests {
     }
 
     @Test("a door that is shut, and another version")
-    func doors() {
+    func closedPorts() {
         let found = self.bad(self.peer("beta", dial: .unreachable), self.peer("gamma", dial: .refused, version: "2"))
         #expect(found.map(\.check) == ["ports", "ports", "versions"])
     }

@@ -29,7 +29,7 @@ struct FactTests {
     @Test("eight GPUs in seven instances each fit into a record, with what every node tells")
     func fits() {
         let reading = Self.split(gpus: 8, instances: 7)
-        let labels = (reading.facts + HostReading(dataFolder: "/").facts).map(\.label)
+        let labels = (reading.facts + HostReading(dataDirectory: "/").facts).map(\.label)
         #expect(labels.count + 2 <= CapabilityField.fieldsMax)
         #expect(throws: Never.self) { try Membership.validate(capabilities: labels) }
     }

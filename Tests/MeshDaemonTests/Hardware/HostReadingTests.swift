@@ -120,9 +120,9 @@ struct HostReadingTests {
 
     @Test("the disk of a folder that is not there yet is that of its parent")
     func disk() {
-        let reading = HostReading(dataFolder: "/tmp/meshnode-not-there/either")
+        let reading = HostReading(dataDirectory: "/tmp/meshnode-not-there/either")
         #expect(reading.disk?.totalBytes ?? 0 > 0)
         #expect(reading.failures["disk"] == nil)
-        #expect(HostReading(dataFolder: "/proc/self/status/x").failures["disk"] != nil)
+        #expect(HostReading(dataDirectory: "/proc/self/status/x").failures["disk"] != nil)
     }
 }

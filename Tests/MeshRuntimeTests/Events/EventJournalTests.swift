@@ -154,10 +154,10 @@ struct EventJournalTests {
 
     @Test("a member's lines arrive over the stream as they are; a member that does not answer is named")
     func remote() async throws {
-        try await withFolder { folder in
+        try await withDirectory { directory in
             let mesh = TestMesh()
-            let one = try await TestNode(1, in: mesh, folder: folder)
-            let two = try await TestNode(2, in: mesh, folder: folder)
+            let one = try await TestNode(1, in: mesh, directory: directory)
+            let two = try await TestNode(2, in: mesh, directory: directory)
             two.journal.publish(
                 .log(LogRecord(level: .error, part: "t", message: "from two\n", fields: [Label("k", "v")])))
             let view = try await one.runtime.logs(of: two.id, LogQuery(level: .error))

@@ -79,7 +79,7 @@ import Testing
                 for try await error in polls { #expect(error?.code == .unavailable) }
             }
             try await eventually("the polls are cancelled") { extensions[1].waitingRequests == 0 }
-            mesh.mend()
+            mesh.fix()
         }
     }
 
@@ -143,12 +143,12 @@ import Testing
 
     @Test("extensions wait for the last older member, and older nodes are refused from then on")
     func gate() async throws {
-        try await withFolder { folder in
+        try await withDirectory { directory in
             let mesh = TestMesh()
             let old = NodeID(high: 0, low: 2)
             mesh.setVersion(1, of: old)
-            let second = try await TestNode(2, in: mesh, folder: folder)
-            let first = try await TestNode(1, in: mesh, folder: folder, begins: true)
+            let second = try await TestNode(2, in: mesh, directory: directory)
+            let first = try await TestNode(1, in: mesh, directory: directory, begins: true)
             _ = try await first.runtime.apply([try definition("echo", "/echo/{key}")])
             let refusal = await code { _ = try await first.runtime.apply([try agentDefinition("a")]) }
             #expect(refusal?.code == .unavailable && refusal?.message.hasSuffix("node2") == true)
@@ -164,7 +164,7 @@ import Testing
             _ = try await first.runtime.apply([try agentDefinition("a")])
             await second.stop()
             await first.stop()
-            let again = try await TestNode(2, in: mesh, folder: folder)
+            let again = try await TestNode(2, in: mesh, directory: directory)
             #expect(again.runtime.protocols == 8...8 && again.runtime.definition(named: "agent/a") != nil)
             await again.stop()
         }

@@ -97,14 +97,14 @@ func withExtendedNodes(
     _ count: UInt64, activationsMax: Int = 1_000, configuration: RuntimeConfiguration = .patient,
     _ body: ([TestNode], [TestExtension], TestMesh) async throws -> Void
 ) async throws {
-    try await withFolder { folder in
+    try await withDirectory { directory in
         let mesh = TestMesh()
         let extensions = (1...count).map { _ in TestExtension(activationsMax: activationsMax) }
         var nodes: [TestNode] = []
         for (number, added) in zip(1...count, extensions) {
             nodes.append(
                 try await TestNode(
-                    number, in: mesh, folder: folder, begins: number == 1, configuration: configuration,
+                    number, in: mesh, directory: directory, begins: number == 1, configuration: configuration,
                     installing: added.parts))
         }
         if count == 3 { try await haveThreeVoters(nodes) }

@@ -101,7 +101,7 @@ private struct Island {
         island.settle()
         #expect(island.foundings == 0)
         #expect(island.nodes[Island.id(2)]?.vote.obstacle == .nobodyAsked)
-        island.step(Island.id(2), .wish([Island.id(1), Island.id(3)]))
+        island.step(Island.id(2), .adminRequest([Island.id(1), Island.id(3)]))
         island.settle()
         #expect(island.nodes[Island.id(2)]?.founded == 1)
         #expect(island.foundings == 1)

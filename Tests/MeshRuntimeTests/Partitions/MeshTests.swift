@@ -25,13 +25,13 @@ import Testing
     ) { #expect(value == expected, sourceLocation: sourceLocation) }
 
     @Test("answers alone, and remembers after a restart") func alone() async throws {
-        try await withFolder { folder in
+        try await withDirectory { directory in
             let mesh = TestMesh()
-            var node = try await TestNode(1, in: mesh, folder: folder, begins: true)
+            var node = try await TestNode(1, in: mesh, directory: directory, begins: true)
             for expected in 1...3 { Self.check(try await Self.add(node, "a"), expected) }
             _ = try await node.runtime.send(.init(path: path("/meshnode/counter/a"), body: Array("{\"add\":1}".utf8)))
             await node.stop()
-            node = try await TestNode(1, in: mesh, folder: folder)
+            node = try await TestNode(1, in: mesh, directory: directory)
             Self.check(try await Self.add(node, "a"), 5)
             await node.stop()
         }
@@ -162,14 +162,14 @@ import Testing
         async throws
     {
         for founders in [3, nil] {
-            try await withFolder { folder in
+            try await withDirectory { directory in
                 let mesh = TestMesh()
                 var nodes: [TestNode] = []
                 for number in 1...3 as ClosedRange<UInt64> {
-                    nodes.append(try await TestNode(number, in: mesh, folder: folder, founders: founders))
+                    nodes.append(try await TestNode(number, in: mesh, directory: directory, founders: founders))
                 }
                 if founders == nil {
-                    #expect(nodes[1].runtime.warnings.first?.mend.contains("meshnode init") == true)
+                    #expect(nodes[1].runtime.warnings.first?.fix.contains("meshnode init") == true)
                     try await nodes[1].runtime.found(isForced: false)
                 }
                 try await haveThreeVoters(nodes)

@@ -21,7 +21,7 @@ import Testing
     private mutating func request(withKey: Bool) {
         self.requests += 1
         let key = withKey ? Fingerprint(high: 1, low: self.requests) : nil
-        self.bench.request(self.requests, key: key, patience: .seconds(3))
+        self.bench.request(self.requests, key: key, waitLimit: .seconds(3))
     }
 
     /// There is no replica here; the others say this. Returns how often.

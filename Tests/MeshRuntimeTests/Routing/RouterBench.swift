@@ -33,7 +33,7 @@ struct RouterBench {
 
     mutating func request(
         _ number: UInt64, kind: Envelope.Kind = .tell, delivery: MessageRequest.Delivery = .durable,
-        key: Fingerprint? = nil, patience: Duration = .seconds(30), isRead: Bool = false
+        key: Fingerprint? = nil, waitLimit: Duration = .seconds(30), isRead: Bool = false
     ) {
         let message = Message(id: Self.id(number), body: [1], idempotency: key)
         self.step(
@@ -41,7 +41,7 @@ struct RouterBench {
                 .init(
                     number: number, partition: Self.partition,
                     letter: Letter(path("/meshnode/echo/a"), Envelope(message, kind: kind)), delivery: delivery,
-                    deadline: self.now + patience, isRead: isRead)))
+                    deadline: self.now + waitLimit, isRead: isRead)))
     }
 
     /// What was sent since this was last asked.

@@ -66,7 +66,7 @@ import Testing
         let letter = Letter(
             path("/meshnode/echo/a"), Envelope(Message(id: RouterBench.id(number), body: [1]), kind: kind))
         return .message(
-            PartitionFrame.Ask(letter, session: nil, delivery: .durable, isRetry: true, patience: .seconds(30)),
+            PartitionFrame.Ask(letter, session: nil, delivery: .durable, isRetry: true, waitLimit: .seconds(30)),
             RouterBench.partition)
     }
 
@@ -127,7 +127,7 @@ import Testing
     }
 }
 
-@Suite("A router and clients that do not wait, or wait long") struct RouterPatienceTests {
+@Suite("A router and clients that do not wait, or wait long") struct RouterTimeoutTests {
     @Test("keeps nothing for a client that does not wait any more, and gives its session to another") func cancelled()
         throws
     {
@@ -157,7 +157,7 @@ import Testing
 
     @Test("asks less and less often while nobody leads, and at once when somebody does") func patient() {
         var bench = RouterBench(leader: nil)
-        bench.request(1, key: Fingerprint(high: 1, low: 1), patience: .seconds(600))
+        bench.request(1, key: Fingerprint(high: 1, low: 1), waitLimit: .seconds(600))
         func tries(_ bench: inout RouterBench, within seconds: Int) -> Int {
             var count = 0
             for _ in 0..<(seconds * 100) {

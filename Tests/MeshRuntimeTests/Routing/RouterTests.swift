@@ -128,7 +128,7 @@ import Testing
 
     @Test("never uses a number again of which nobody knows what became") func abandoned() throws {
         var bench = RouterBench()
-        bench.request(1, patience: .seconds(1))
+        bench.request(1, waitLimit: .seconds(1))
         bench.openSession()
         _ = try bench.lastAsk()
         bench.pass(.seconds(2))
@@ -205,7 +205,7 @@ import Testing
 
     @Test("does not forget that a message was accepted, though only an error said so") func acceptedByError() throws {
         var bench = RouterBench()
-        bench.request(1, kind: .ask, patience: .seconds(1))
+        bench.request(1, kind: .ask, waitLimit: .seconds(1))
         bench.openSession()
         let first = try bench.lastAsk()
         let deposed = MeshError(.unavailable, "the leader has changed", accepted: .yes, retryAfter: .milliseconds(50))
@@ -224,7 +224,7 @@ import Testing
 
     @Test("goes on until somebody leads, and says when nobody was found") func nobodyLeads() throws {
         var bench = RouterBench(leader: nil)
-        bench.request(1, key: Fingerprint(high: 1, low: 1), patience: .seconds(1))
+        bench.request(1, key: Fingerprint(high: 1, low: 1), waitLimit: .seconds(1))
         for _ in 0..<40 {
             for case .submit(.message(let request), _) in bench.effects {
                 bench.step(.unsent(request.requester.number))
@@ -402,7 +402,7 @@ import Testing
 
     @Test("wakes for each request in its time, though most end long before their deadlines") func deadlines() throws {
         var bench = RouterBench()
-        bench.request(1, key: Fingerprint(ofKey: "a", path: path("/meshnode/echo/a")), patience: .seconds(3))
+        bench.request(1, key: Fingerprint(ofKey: "a", path: path("/meshnode/echo/a")), waitLimit: .seconds(3))
         for number in 2..<3_000 as Range<UInt64> {
             bench.request(number, key: Fingerprint(ofKey: "\(number)", path: path("/meshnode/echo/a")))
             let (_, attempt, node) = try bench.lastAsk()

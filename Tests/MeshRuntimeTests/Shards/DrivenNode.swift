@@ -134,8 +134,8 @@ final class DrivenNode: PeerHandler, Sendable {
 
     static func shard(of group: GroupID) -> ShardID { ShardID(1 + Int(group.number) % Self.shards) }
 
-    init(_ id: NodeID, life: UInt64, folder: String, mesh: TestMesh) async throws {
-        let storage = try RocksStorage(directory: folder, node: id)
+    init(_ id: NodeID, life: UInt64, directory: String, mesh: TestMesh) async throws {
+        let storage = try RocksStorage(directory: directory, node: id)
         let network = TestNetwork(hub: mesh, local: id)
         let answers = self.answers
         let executors = (0...Self.shards).map { _ in ThreadExecutor() }

@@ -23,7 +23,7 @@ struct HeartbeatDriverTests {
     }
 
     @Test("wants no alarm for shards that answer at once, and one for those that do not")
-    func patience() {
+    func waitLimit() {
         #expect(self.alarms(answering: true) == [0, 200, 400])
         #expect(self.alarms(answering: false).contains(30))
     }

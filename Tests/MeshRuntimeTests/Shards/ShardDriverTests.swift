@@ -65,11 +65,11 @@ struct ShardDriverTests {
 
     @Test("keep what they acknowledged when a leader is killed, and the killed one catches up from its disk")
     func survives() async throws {
-        try await withFolder { folder in
+        try await withDirectory { directory in
             let mesh = TestMesh()
             var nodes: [DrivenNode] = []
             for (place, id) in Self.ids.enumerated() {
-                nodes.append(try await DrivenNode(id, life: 1, folder: "\(folder)/\(place)", mesh: mesh))
+                nodes.append(try await DrivenNode(id, life: 1, directory: "\(directory)/\(place)", mesh: mesh))
             }
             try await self.found(nodes)
             let group = Self.groups[0]
@@ -84,7 +84,7 @@ struct ShardDriverTests {
             let count = try #require(try await self.anyLeader(of: group, among: rest).commands(of: group))
             #expect((400 - doubtful...400).contains(count))
 
-            nodes[place] = try await DrivenNode(first.id, life: 2, folder: "\(folder)/\(place)", mesh: mesh)
+            nodes[place] = try await DrivenNode(first.id, life: 2, directory: "\(directory)/\(place)", mesh: mesh)
             try await eventually("all have applied all") { nodes.allSatisfy { $0.commands(of: group) == count } }
             let sums = try await self.sums(of: group, among: nodes)
             #expect(sums.count == 7)
@@ -95,11 +95,11 @@ struct ShardDriverTests {
 
     @Test("hand over before they stop, and send requests for groups elsewhere back")
     func stops() async throws {
-        try await withFolder { folder in
+        try await withDirectory { directory in
             let mesh = TestMesh()
             var nodes: [DrivenNode] = []
             for (place, id) in Self.ids.enumerated() {
-                nodes.append(try await DrivenNode(id, life: 1, folder: "\(folder)/\(place)", mesh: mesh))
+                nodes.append(try await DrivenNode(id, life: 1, directory: "\(directory)/\(place)", mesh: mesh))
             }
             try await self.found(nodes)
             let group = Self.groups[1]

@@ -46,9 +46,9 @@ struct DiagnosisTests {
     @Test("a probe that nobody asked for is counted and not answered")
     func unexpected() async throws {
         let (alpha, beta) = try await self.pair()
-        var sealer = DatagramSealer(cluster: self.mesh.cluster, keys: self.mesh.keys)
-        let count = sealer.sealProbe(42, sealedBytes: 64)
-        let packet = [UInt8](copying: sealer.sealed(count))
+        var cipher = DatagramCipher(cluster: self.mesh.cluster, keys: self.mesh.keys)
+        let count = cipher.encryptProbe(42, encryptedBytes: 64)
+        let packet = [UInt8](copying: cipher.encrypted(count))
         #expect(packet.count == 64)
         let socket = try RawSocket(to: alpha.addresses.bound, isStream: false)
         try await eventually("it is counted") {

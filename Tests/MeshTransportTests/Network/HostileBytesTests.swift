@@ -27,18 +27,18 @@ struct HostileBytesTests {
     func datagrams() async throws {
         try await self.attack { victim, target in
             let socket = try RawSocket(to: target, isStream: false)
-            var sealer = DatagramSealer(cluster: self.mesh.cluster, keys: self.mesh.keys)
-            var stranger = DatagramSealer(cluster: .random(), keys: self.mesh.keys)
-            var otherKey = DatagramSealer(cluster: self.mesh.cluster, keys: .generate())
-            let good = sealed([1, 2, 3], by: &sealer)
+            var cipher = DatagramCipher(cluster: self.mesh.cluster, keys: self.mesh.keys)
+            var stranger = DatagramCipher(cluster: .random(), keys: self.mesh.keys)
+            var otherKey = DatagramCipher(cluster: self.mesh.cluster, keys: .generate())
+            let good = encrypted([1, 2, 3], by: &cipher)
             let reasons = [
                 "tooShort", "tooLong", "unsupportedVersion", "unknownKey", "unauthentic", "undecompressable",
             ]
             // Again and again: the kernel drops what comes faster than it is read.
             try await eventually("each is counted by its reason") {
-                socket.send(sealed([1], by: &stranger))
-                socket.send(sealed([1], by: &otherKey))
-                socket.send(sealed([1], by: &sealer, flags: DatagramSealer.compressedFlag))
+                socket.send(encrypted([1], by: &stranger))
+                socket.send(encrypted([1], by: &otherKey))
+                socket.send(encrypted([1], by: &cipher, flags: DatagramCipher.compressedFlag))
                 for size in 0..<20 { socket.send(randomBytes(size * 80)) }
                 for count in good.indices { socket.send(Array(good.prefix(count))) }
                 let refused = victim.network.refused
@@ -48,12 +48,12 @@ struct HostileBytesTests {
     }
 
     @Test("datagrams rightly sealed, with nonsense inside")
-    func sealedNonsense() async throws {
+    func encryptedNonsense() async throws {
         try await self.attack { victim, target in
             let socket = try RawSocket(to: target, isStream: false)
-            var sealer = DatagramSealer(cluster: self.mesh.cluster, keys: self.mesh.keys)
-            for size in 0..<300 { socket.send(sealed(randomBytes(size), by: &sealer)) }
-            for size in 0..<300 { socket.send(sealed([1] + randomBytes(size), by: &sealer)) }
+            var cipher = DatagramCipher(cluster: self.mesh.cluster, keys: self.mesh.keys)
+            for size in 0..<300 { socket.send(encrypted(randomBytes(size), by: &cipher)) }
+            for size in 0..<300 { socket.send(encrypted([1] + randomBytes(size), by: &cipher)) }
             try await eventually("they are counted") {
                 victim.network.refused.contains { $0.key.hasPrefix("membership.") && $0.value > 0 }
             }
@@ -96,7 +96,7 @@ struct HostileBytesTests {
     func floodOfFrames() async throws {
         try await self.attack { victim, target in
             let (socket, peer) = try self.open(to: target)
-            var sealer = RecordSealer(peer.send, at: .now())
+            var cipher = RecordCipher(peer.send, at: .now())
             var splitter = FrameSplitter()
             // A version, then what is no message: a mebibyte that travels as a few thousand bytes.
             let frame = PeerFrame(
@@ -105,8 +105,8 @@ struct HostileBytesTests {
             var left = 200
             while left > 0 || !splitter.isEmpty {
                 var record = ByteBuffer()
-                sealer.append(.control, to: &record, at: .now()) { out in
-                    splitter.fill(&out, limit: RecordSealer.contentBytesMax, with: compressor) {
+                cipher.append(.control, to: &record, at: .now()) { out in
+                    splitter.fill(&out, limit: RecordCipher.contentBytesMax, with: compressor) {
                         guard left > 0 else { return nil }
                         left -= 1
                         return frame

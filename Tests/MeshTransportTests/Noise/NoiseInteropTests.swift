@@ -73,7 +73,7 @@ struct NoiseInteropTests {
         var (send, receive) = ciphers
         for round in 0..<3 {
             let out = randomBytes(round * 1000)
-            #expect(try peer.ask("decrypt", self.seal(out, &send)) == out)
+            #expect(try peer.ask("decrypt", self.encrypt(out, &send)) == out)
             let back = randomBytes(round * 700 + 1)
             #expect(try self.open(peer.ask("encrypt", back), &receive) == back)
             send.rekey()
@@ -83,12 +83,12 @@ struct NoiseInteropTests {
         }
     }
 
-    private func seal(_ bytes: [UInt8], _ cipher: inout CipherState) -> [UInt8] {
-        var sealed = bytes + [UInt8](repeating: 0, count: CipherState.tagBytes)
-        unsafe sealed.withUnsafeMutableBufferPointer { buffer in
-            if let start = buffer.baseAddress { unsafe cipher.seal(start, count: bytes.count) }
+    private func encrypt(_ bytes: [UInt8], _ cipher: inout CipherState) -> [UInt8] {
+        var encrypted = bytes + [UInt8](repeating: 0, count: CipherState.tagBytes)
+        unsafe encrypted.withUnsafeMutableBufferPointer { buffer in
+            if let start = buffer.baseAddress { unsafe cipher.encrypt(start, count: bytes.count) }
         }
-        return sealed
+        return encrypted
     }
 
     private func open(_ bytes: [UInt8], _ cipher: inout CipherState) throws -> [UInt8] {

@@ -8,17 +8,17 @@ struct RecordTests {
     private let key = SecretBytes.random(count: 32)
     private let start = Instant(nanoseconds: 1)
 
-    private var pair: (RecordSealer, RecordOpener) {
-        (RecordSealer(CipherState(key: self.key), at: self.start), RecordOpener(CipherState(key: self.key)))
+    private var pair: (RecordCipher, RecordOpener) {
+        (RecordCipher(CipherState(key: self.key), at: self.start), RecordOpener(CipherState(key: self.key)))
     }
 
     /// The records of `frames`, as the connection makes them.
-    private func records(_ frames: [PeerFrame], by sealer: inout RecordSealer, at now: Instant? = nil) -> [[UInt8]] {
+    private func records(_ frames: [PeerFrame], by cipher: inout RecordCipher, at now: Instant? = nil) -> [[UInt8]] {
         var (splitter, rest, records) = (FrameSplitter(), frames[...], [[UInt8]]())
         while !splitter.isEmpty || !rest.isEmpty {
             var out = ByteBuffer()
-            sealer.append(.bulk, to: &out, at: now ?? self.start) { out in
-                splitter.fill(&out, limit: RecordSealer.contentBytesMax, with: LZ4()) { rest.popFirst() }
+            cipher.append(.bulk, to: &out, at: now ?? self.start) { out in
+                splitter.fill(&out, limit: RecordCipher.contentBytesMax, with: LZ4()) { rest.popFirst() }
             }
             while let length: UInt16 = out.readInteger(), let record = out.readBytes(length: Int(length)) {
                 records.append(record)
@@ -42,12 +42,12 @@ struct RecordTests {
             [0], [1, 2, 3], [32 << 10], [1 << 20, 0, 5], [PeerFrame.bytesMax - 14], [100, 40_000, 7, 70_000],
         ])
     func roundTrip(sizes: [Int]) throws {
-        var (sealer, opener) = self.pair
+        var (cipher, opener) = self.pair
         let frames = sizes.enumerated().map { index, size in
             PeerFrame(kind: .partition, correlation: UInt64(index), body: randomBytes(size))
         }
         var arrived: [PeerFrame] = []
-        for record in self.records(frames, by: &sealer) {
+        for record in self.records(frames, by: &cipher) {
             #expect(record.count <= Int(UInt16.max))
             arrived += try self.open(record, by: &opener)
         }
@@ -56,29 +56,29 @@ struct RecordTests {
 
     @Test("a body that compresses travels small and arrives as it was")
     func compression() throws {
-        var (sealer, opener) = self.pair
+        var (cipher, opener) = self.pair
         let frame = PeerFrame(kind: .answer, correlation: 7, body: [UInt8](repeating: 3, count: 100_000))
-        let records = self.records([frame], by: &sealer)
+        let records = self.records([frame], by: &cipher)
         #expect(records.map(\.count).reduce(0, +) < 1000)
         #expect(try records.flatMap { try self.open($0, by: &opener) } == [frame])
     }
 
     @Test("a re-key by time is followed, with no gap")
     func rekey() throws {
-        var (sealer, opener) = self.pair
+        var (cipher, opener) = self.pair
         for minute in 0..<40 {
             let frame = PeerFrame(kind: .query, correlation: UInt64(minute), body: [1])
             let now = self.start + .seconds(60 * minute)
-            let arrived = try self.records([frame], by: &sealer, at: now).flatMap { try self.open($0, by: &opener) }
+            let arrived = try self.records([frame], by: &cipher, at: now).flatMap { try self.open($0, by: &opener) }
             #expect(arrived == [frame])
         }
     }
 
     @Test("after a re-key the old key opens nothing")
     func rekeyChangesKey() throws {
-        var (sealer, opener) = self.pair
+        var (cipher, opener) = self.pair
         let records = self.records(
-            [PeerFrame(kind: .query, body: [1])], by: &sealer, at: self.start + RecordSealer.rekeyAfter)
+            [PeerFrame(kind: .query, body: [1])], by: &cipher, at: self.start + RecordCipher.rekeyAfter)
         #expect(records.count == 2)
         var behind = opener
         #expect(try self.open(records[0], by: &opener) == [])
@@ -95,9 +95,9 @@ struct RecordTests {
 
     @Test("a record replayed, reordered, changed or cut short is refused")
     func tampering() throws {
-        var (sealer, opener) = self.pair
+        var (cipher, opener) = self.pair
         let records = self.records(
-            (0..<3).map { PeerFrame(kind: .partition, body: randomBytes($0 + 40_000)) }, by: &sealer)
+            (0..<3).map { PeerFrame(kind: .partition, body: randomBytes($0 + 40_000)) }, by: &cipher)
         var replaying = opener
         _ = try self.open(records[0], by: &replaying)
         #expect(throws: StreamRefusal.unauthentic) { try self.open(records[0], by: &replaying) }

@@ -6,21 +6,21 @@ import Testing
 
 @Suite("Which node, and with which token")
 struct NodeAddressTests {
-    /// A folder whose node bound `http`.
-    private static func withFolder(http: String?, _ body: (String) throws -> Void) throws {
-        try withTemporaryFolder { folder throws in
-            try Data("folder-token\n".utf8).write(to: URL(fileURLWithPath: folder + "/admin.token"))
+    /// A directory whose node bound `http`.
+    private static func withDirectory(http: String?, _ body: (String) throws -> Void) throws {
+        try withTemporaryDirectory { directory throws in
+            try Data("folder-token\n".utf8).write(to: URL(fileURLWithPath: directory + "/admin.token"))
             if let http {
-                try Data("{\"http\":\"\(http)\"}".utf8).write(to: URL(fileURLWithPath: folder + "/addresses.json"))
+                try Data("{\"http\":\"\(http)\"}".utf8).write(to: URL(fileURLWithPath: directory + "/addresses.json"))
             }
-            try body(folder)
+            try body(directory)
         }
     }
 
     private static func token(
-        _ node: String, _ folder: String, _ environment: [String: String] = [:], file: String? = nil
+        _ node: String, _ directory: String, _ environment: [String: String] = [:], file: String? = nil
     ) throws -> String? {
-        try NodeAddress(node: node, data: folder, tokenFile: file, environment: environment).token
+        try NodeAddress(node: node, data: directory, tokenFile: file, environment: environment).token
     }
 
     @Test(
@@ -34,17 +34,19 @@ struct NodeAddressTests {
             ("http://192.0.2.1:7950", "http://127.0.0.1:7950", false), (nil, "http://127.0.0.1:7950", false),
         ] as [(String?, String, Bool)])
     func ownNode(bound: String?, asked: String, isOwn: Bool) throws {
-        try Self.withFolder(http: bound) { folder throws in
-            #expect(try Self.token(asked, folder) == (isOwn ? "folder-token" : nil))
+        try Self.withDirectory(http: bound) { directory throws in
+            #expect(try Self.token(asked, directory) == (isOwn ? "folder-token" : nil))
         }
     }
 
     @Test("a token that was named goes where it was told to, the file before the environment")
     func named() throws {
-        try Self.withFolder(http: nil) { folder throws in
+        try Self.withDirectory(http: nil) { directory throws in
             let environment = ["MESHNODE_ADMIN_TOKEN": "from-environment"]
-            #expect(try Self.token("a.example:1", folder, environment) == "from-environment")
-            #expect(try Self.token("a.example:1", folder, environment, file: folder + "/admin.token") == "folder-token")
+            #expect(try Self.token("a.example:1", directory, environment) == "from-environment")
+            #expect(
+                try Self.token("a.example:1", directory, environment, file: directory + "/admin.token")
+                    == "folder-token")
         }
     }
 

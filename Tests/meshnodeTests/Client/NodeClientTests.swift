@@ -12,7 +12,7 @@ import Testing
 struct NodeClientTests {
     @Test("a stream of events that falls silent ends as if the node were away")
     func silentStream() async throws {
-        // On a machine that is busy, silence may end the stream before its event was looked at: then again, with patience.
+        // On a machine that is busy, silence may end the stream before its event was looked at: then again, with timeout.
         var silenceMax = Duration.milliseconds(300)
         while silenceMax < .seconds(60) {
             let (heard, failure) = try await self.listen(silenceMax: silenceMax)

@@ -47,11 +47,11 @@ struct CommandLineTests {
             (["status", "--frmat", "json"], "did you mean '--format'?"), (["call"], "such as /text/wordcount/a"),
             (["logs", "--lines", "9999"], "0 to 4096"), (["logs", "a", "--all"], "not both"),
         ])
-    func mends(arguments: [String], mend: String) async throws {
+    func fixes(arguments: [String], fix: String) async throws {
         let result = try await MeshnodeProcess.run(arguments)
         #expect(result.status == ExitStatus.usage.rawValue)
         #expect(result.errors.hasPrefix("meshnode: "), "\(result.errors)")
-        #expect(result.errors.lowercased().contains(mend.lowercased()), "\(result.errors)")
+        #expect(result.errors.lowercased().contains(fix.lowercased()), "\(result.errors)")
     }
 
     @Test("help and versions are 0", arguments: [["--help"], [], ["--version"], ["version"], ["start", "--help"]])
@@ -87,7 +87,7 @@ struct CommandLineTests {
 
     @Test("a connection that breaks before the answer leaves open what happened, and says so")
     func broken() async throws {
-        try await withFolder { folder async throws in
+        try await withDirectory { directory async throws in
             // Takes a connection, reads the request, goes away.
             let peer = Process()
             peer.executableURL = URL(fileURLWithPath: "/usr/bin/env")
@@ -96,8 +96,8 @@ struct CommandLineTests {
                 """
                 import os, socket, sys, threading
                 server = socket.create_server(("127.0.0.1", 0))
-                open("\(folder)/port.new", "w").write(str(server.getsockname()[1]))
-                os.rename("\(folder)/port.new", "\(folder)/port")
+                open("\(directory)/port.new", "w").write(str(server.getsockname()[1]))
+                os.rename("\(directory)/port.new", "\(directory)/port")
                 # A launcher may stand between the test and this program, so it ends with its standard input.
                 threading.Thread(target=lambda: (sys.stdin.read(), os._exit(0)), daemon=True).start()
                 while True:
@@ -114,7 +114,7 @@ struct CommandLineTests {
             var port = ""
             while port.isEmpty, ContinuousClock.now < deadline {
                 try await Task.sleep(for: .milliseconds(10))
-                port = MeshnodeProcess.text(URL(fileURLWithPath: folder + "/port"))
+                port = MeshnodeProcess.text(URL(fileURLWithPath: directory + "/port"))
             }
             let node = ["--node", "http://127.0.0.1:\(port)"]
             let call = try await MeshnodeProcess.run(["call", "/a", "--data", "1", "--timeout", "500ms"] + node)
@@ -169,8 +169,9 @@ struct CommandLineTests {
 
     @Test("the token of a folder without a mesh is not found")
     func noToken() async throws {
-        try await withFolder { folder async throws in
-            #expect(try await MeshnodeProcess.run(["token", "--data", folder]).status == ExitStatus.notFound.rawValue)
+        try await withDirectory { directory async throws in
+            #expect(
+                try await MeshnodeProcess.run(["token", "--data", directory]).status == ExitStatus.notFound.rawValue)
         }
     }
 }
@@ -193,7 +194,7 @@ struct NodeCommandsTests {
         metadata: {name: cat}
         spec:
           path: /cat/{key}
-          handler: {exec: {command: [python3, \(node.folder.path)/cat.py], timeout: 90s}}
+          handler: {exec: {command: [python3, \(node.directory.path)/cat.py], timeout: 90s}}
         """
     }
 
@@ -234,7 +235,7 @@ struct NodeCommandsTests {
     }
 
     private func definitions(_ node: RunningNode) async throws {
-        try Data(Self.program.utf8).write(to: node.folder.appending(path: "cat.py"))
+        try Data(Self.program.utf8).write(to: node.directory.appending(path: "cat.py"))
         let definition = Self.definition(node)
         let applied = try await node.run("apply", "-f", "-", input: definition)
         #expect(applied.output == "cat created\n", "\(applied.errors)")
@@ -281,7 +282,7 @@ struct NodeCommandsTests {
         #expect(!wrong.errors.contains("wr0ng"))
         let taken = try await MeshnodeProcess.run(
             [
-                "start", "--data", node.folder.path + "/b", "--bind", "127.0.0.1:0", "--http",
+                "start", "--data", node.directory.path + "/b", "--bind", "127.0.0.1:0", "--http",
                 String(node.url.dropFirst(7)),
             ])
         #expect(taken.status == ExitStatus.failed.rawValue)

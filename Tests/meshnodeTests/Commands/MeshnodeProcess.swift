@@ -22,18 +22,18 @@ struct MeshnodeProcess {
     static func run(
         _ arguments: [String], environment: [String: String] = [:], input: String? = nil
     ) async throws -> Result {
-        try await withFolder { path async throws in
-            let folder = URL(fileURLWithPath: path)
-            let process = try self.process(arguments, environment, logs: folder)
+        try await withDirectory { path async throws in
+            let directory = URL(fileURLWithPath: path)
+            let process = try self.process(arguments, environment, logs: directory)
             if let input {
-                let file = folder.appending(path: "in")
+                let file = directory.appending(path: "in")
                 try Data(input.utf8).write(to: file)
                 process.standardInput = try FileHandle(forReadingFrom: file)
             }
             await self.ended(try self.start(process))
             return Result(
-                status: process.terminationStatus, output: self.text(folder.appending(path: "out")),
-                errors: self.text(folder.appending(path: "err")))
+                status: process.terminationStatus, output: self.text(directory.appending(path: "out")),
+                errors: self.text(directory.appending(path: "err")))
         }
     }
 
@@ -47,22 +47,22 @@ struct MeshnodeProcess {
 
     static func ended(_ process: AsyncStream<Void>) async { for await _ in process {} }
 
-    /// A daemon with a data folder of its own for the length of `body`, stopped as an operator stops it.
+    /// A daemon with a data directory of its own for the length of `body`, stopped as an operator stops it.
     static func withNode(_ flags: [String] = [], _ body: (RunningNode) async throws -> Void) async throws {
         // Short: a socket's path has at most 107 bytes.
-        let folder = URL(fileURLWithPath: "/tmp/mn-\(UUID().uuidString.prefix(8))")
-        try FileManager.default.createDirectory(at: folder, withIntermediateDirectories: true)
-        defer { try? FileManager.default.removeItem(at: folder) }
-        let data = folder.appending(path: "data").path
+        let directory = URL(fileURLWithPath: "/tmp/mn-\(UUID().uuidString.prefix(8))")
+        try FileManager.default.createDirectory(at: directory, withIntermediateDirectories: true)
+        defer { try? FileManager.default.removeItem(at: directory) }
+        let data = directory.appending(path: "data").path
         let process = try self.process(
             ["start", "--data", data, "--name", "one", "--bind", "127.0.0.1:0", "--http", "127.0.0.1:0"] + flags, [:],
-            logs: folder)
-        let node = RunningNode(data: data, folder: folder, process: process, ended: try self.start(process))
+            logs: directory)
+        let node = RunningNode(data: data, directory: directory, process: process, ended: try self.start(process))
         do {
             let deadline = ContinuousClock.now + .seconds(120)
-            while !self.text(folder.appending(path: "out")).contains("\nready ") {
+            while !self.text(directory.appending(path: "out")).contains("\nready ") {
                 guard process.isRunning, ContinuousClock.now < deadline else {
-                    throw NotReady(log: self.text(folder.appending(path: "err")))
+                    throw NotReady(log: self.text(directory.appending(path: "err")))
                 }
                 try await Task.sleep(for: .milliseconds(20))
             }
@@ -100,7 +100,7 @@ struct MeshnodeProcess {
 
 struct RunningNode {
     let data: String
-    let folder: URL
+    let directory: URL
     let process: Process
     let ended: AsyncStream<Void>
 
@@ -115,7 +115,7 @@ struct RunningNode {
 
     /// The HTTP address that it printed.
     var url: String {
-        let output = MeshnodeProcess.text(self.folder.appending(path: "out"))
+        let output = MeshnodeProcess.text(self.directory.appending(path: "out"))
         return output.split(whereSeparator: \.isWhitespace).first { $0.hasPrefix("http=") }.map {
             String($0.dropFirst(5))
         }

@@ -15,9 +15,9 @@ import Testing
     @Test("findings come worst first, each with its mend, and the first line counts them") func findings() {
         let text = DataText.verification(
             self.report([
-                .init(severity: .note, place: "group 1", text: "a", mend: "none"),
-                .init(severity: .damage, place: "group 2", text: "b", mend: "remove"),
-                .init(severity: .loss, place: "watermark", text: "c", mend: "start"),
+                .init(severity: .note, place: "group 1", text: "a", fix: "none"),
+                .init(severity: .damage, place: "group 2", text: "b", fix: "remove"),
+                .init(severity: .loss, place: "watermark", text: "c", fix: "start"),
             ]), color: false)
         #expect(
             text == """
@@ -32,7 +32,7 @@ import Testing
     }
 
     @Test("a database without losses is sound, notes or not") func sound() {
-        let note = DataReport.Finding(severity: .note, place: "database", text: "torn", mend: "none")
+        let note = DataReport.Finding(severity: .note, place: "database", text: "torn", fix: "none")
         #expect(DataText.verification(self.report([note]), color: false).contains(": sound; "))
     }
 }

@@ -12,8 +12,8 @@ struct DoctorTextTests {
             node: "alpha", running: true,
             findings: [
                 Finding(.fine, "disk", "/data", "9 GiB are free"),
-                Finding(.problem, "udp", "beta\u{1B}[2J", "is blocked", mend: "open the port"),
-                Finding(.warning, "clock", "kernel", "is off", mend: "set it"),
+                Finding(.problem, "udp", "beta\u{1B}[2J", "is blocked", fix: "open the port"),
+                Finding(.warning, "clock", "kernel", "is off", fix: "set it"),
             ])
         #expect(
             DoctorText.text(view, color: false) == """

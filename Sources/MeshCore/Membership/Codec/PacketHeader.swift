@@ -1,4 +1,4 @@
-/// What every datagram begins with, inside the seal.
+/// What every datagram begins with, inside the encrypt.
 public struct PacketHeader: Hashable, Sendable {
     public static let byteCount = 1 + 16 + 8 + 8 + 8
 

@@ -12,7 +12,7 @@ func fairShares(of total: Int, weights: [Int], bounds: [ClosedRange<Int>]) -> [I
         let below = open.filter { shares[$0] < bounds[$0].lowerBound }
         let tooMuch = above.reduce(0) { $0 + shares[$1] - bounds[$1].upperBound }
         let tooLittle = below.reduce(0) { $0 + bounds[$1].lowerBound - shares[$1] }
-        // Only the side that is further off is settled: the other may mend itself by that.
+        // Only the side that is further off is settled: the other may fix itself by that.
         let settled = tooMuch >= tooLittle ? above : below
         for place in settled {
             shares[place] = tooMuch >= tooLittle ? bounds[place].upperBound : bounds[place].lowerBound

@@ -12,7 +12,7 @@ public struct RequirementError: Error, Hashable, Sendable {
 
     public var code: Code
     public var message: String
-    /// The mend; empty if nothing is known.
+    /// The fix; empty if nothing is known.
     public var hint: String
     /// Both from 1; the column counts Unicode scalars.
     public var line: Int

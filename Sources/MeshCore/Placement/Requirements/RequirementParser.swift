@@ -92,7 +92,7 @@ struct RequirementParser {
 
     private mutating func subject() throws(RequirementError) -> Subject {
         guard case .name(let name) = self.token.kind else {
-            throw self.unexpected("a name is missing before \(self.shown)", hint: self.mendOfMissingName)
+            throw self.unexpected("a name is missing before \(self.shown)", hint: self.fixOfMissingName)
         }
         switch name {
         case "label":
@@ -199,7 +199,7 @@ extension RequirementParser {
                 "\(subject) is \(kind), not a string", hint: "write it without quotes, such as \(example)")
         case (.number(let text), .text):
             throw self.wrongKind("\(subject) is a string", hint: "write \"\(text)\" in quotes")
-        default: throw self.unexpected("a value is missing before \(self.shown)", hint: self.mendOfMissingValue)
+        default: throw self.unexpected("a value is missing before \(self.shown)", hint: self.fixOfMissingValue)
         }
         self.position += 1
         return value
@@ -267,14 +267,14 @@ extension RequirementParser {
         return "write \(word)"
     }
 
-    private var mendOfMissingName: String {
+    private var fixOfMissingName: String {
         switch self.token.kind {
         case .text, .number: "put the name on the left and the value on the right"
         default: "a condition looks like gpu.memory.free >= 24GiB"
         }
     }
 
-    private var mendOfMissingValue: String {
+    private var fixOfMissingValue: String {
         switch self.token.kind {
         case .name(let name): "put strings in double quotes: \"\(name.prefix(64))\""
         default: ""

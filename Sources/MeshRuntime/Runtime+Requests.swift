@@ -11,10 +11,10 @@ extension Runtime {
     private static let pause = Duration.milliseconds(50)
 
     /// Does what an operator wants of the drain of a member, and returns how far that is.
-    public func drain(_ node: NodeID, _ wish: DrainWish) async throws -> DrainView {
-        let wish = MetaWish.drain(node, wish)
-        try wish.validate()
-        guard case .progress(var progress) = try await self.grant(wish) else { throw Self.senseless }
+    public func drain(_ node: NodeID, _ adminRequest: DrainRequest) async throws -> DrainView {
+        let adminRequest = AdminRequest.drain(node, adminRequest)
+        try adminRequest.validate()
+        guard case .progress(var progress) = try await self.grant(adminRequest) else { throw Self.senseless }
         var actors: Int?
         if case .draining = progress.standing {
             actors = await self.actorsLeft(onDrained: node)
@@ -32,10 +32,10 @@ extension Runtime {
     }
 
     /// Changes what holds for the mesh as a whole, and returns what holds then.
-    public func settings(_ wish: SettingsWish) async throws -> SettingsView {
-        let wish = MetaWish.settings(wish)
-        try wish.validate()
-        guard case .settings(let settings) = try await self.grant(wish) else { throw Self.senseless }
+    public func settings(_ adminRequest: SettingsRequest) async throws -> SettingsView {
+        let adminRequest = AdminRequest.settings(adminRequest)
+        try adminRequest.validate()
+        guard case .settings(let settings) = try await self.grant(adminRequest) else { throw Self.senseless }
         return SettingsView(settings)
     }
 
@@ -82,9 +82,9 @@ extension Runtime {
     }
 
     private func check(_ command: MetaCommand) async throws {
-        let wish = MetaWish.change(command)
-        try wish.validate()
-        let size = QueryFrame.wish(wish).encoded().count
+        let adminRequest = AdminRequest.change(command)
+        try adminRequest.validate()
+        let size = QueryFrame.adminRequest(adminRequest).encoded().count
         guard size <= ConsensusFrame.payloadBytesMax - Self.overhead else {
             throw MeshError(
                 .tooLarge, "these definitions total \(size >> 10) KiB, which exceeds the size limit of a log entry",
@@ -98,14 +98,14 @@ extension Runtime {
         hint: "all nodes need the same version: 'meshnode members' shows their versions")
 
     /// Says what an operator wants to the leader of the meta group, wherever it is.
-    private func grant(_ wish: MetaWish) async throws -> MetaAnswer {
+    private func grant(_ adminRequest: AdminRequest) async throws -> MetaAnswer {
         let partitions = self.partitions
-        let deadline = MonotonicClock.now + self.configuration.wishTimeout
+        let deadline = MonotonicClock.now + self.configuration.adminRequestTimeout
         var named: NodeID?
         var isInDoubt = false
         while MonotonicClock.now < deadline {
             let target = named ?? partitions.meta.leader ?? self.anybodyElse ?? self.directory.localID
-            switch await self.ask(target, partitions.meta, wish) {
+            switch await self.ask(target, partitions.meta, adminRequest) {
             case .refused(let error)?: throw isInDoubt ? Self.doubted(error) : error
             case .unknown?: (named, isInDoubt) = (nil, true)
             case .elsewhere(let leader)?: named = leader
@@ -114,11 +114,11 @@ extension Runtime {
             }
             try await Task.sleep(for: Self.pause)
         }
-        if let (text, mend) = partitions.meta.obstacle.map(partitions.meta.told) {
-            throw MeshError(.unavailable, text, hint: mend, retryAfter: .seconds(1))
+        if let (text, fix) = partitions.meta.obstacle.map(partitions.meta.told) {
+            throw MeshError(.unavailable, text, hint: fix, retryAfter: .seconds(1))
         }
         let error = MeshError(
-            .unavailable, "no leader of the meta group answered within \(self.configuration.wishTimeout)",
+            .unavailable, "no leader of the meta group answered within \(self.configuration.adminRequestTimeout)",
             hint: "the meta group needs a quorum: 'meshnode members' shows which nodes are down",
             retryAfter: .seconds(1))
         throw isInDoubt ? Self.doubted(error) : error
@@ -136,14 +136,14 @@ extension Runtime {
         self.directory.placeable.filter { $0 != self.directory.localID }.randomElement()
     }
 
-    private func ask(_ target: NodeID, _ meta: MetaService, _ wish: MetaWish) async -> MetaAnswer? {
+    private func ask(_ target: NodeID, _ meta: MetaService, _ adminRequest: AdminRequest) async -> MetaAnswer? {
         let deadline = MonotonicClock.now + self.configuration.listingTimeout
         guard target == self.directory.localID else {
-            let body = await self.ask(target, .wish(wish), deadline: deadline)
+            let body = await self.ask(target, .adminRequest(adminRequest), deadline: deadline)
             return body.flatMap { try? MetaAnswer(decoding: $0) }
         }
         let answer = await self.requests.perform(to: nil, deadline: deadline) { number in
-            meta.grant(wish) { self.requests.answered(number, by: nil, .listing($0.encoded())) }
+            meta.grant(adminRequest) { self.requests.answered(number, by: nil, .listing($0.encoded())) }
         }
         guard case .listing(let body) = answer else { return nil }
         return try? MetaAnswer(decoding: body)
@@ -151,9 +151,9 @@ extension Runtime {
 
     /// Waits until the others have all that is here, so that no group misses this node when it is gone. Returns at once if
     /// it is alone and all is here: then there is nobody to take it. The members must know that this node is leaving.
-    public func giveAway(within patience: Duration) async throws {
+    public func giveAway(within waitLimit: Duration) async throws {
         let partitions = self.partitions
-        let deadline = MonotonicClock.now + patience
+        let deadline = MonotonicClock.now + waitLimit
         // After a success the node stays draining, because it stops next.
         var isDone = false
         partitions.hosted.setLeaving(true)
@@ -166,7 +166,7 @@ extension Runtime {
             guard MonotonicClock.now < deadline else {
                 throw MeshError(
                     .deadlineExceeded,
-                    "after \(patience), \(left) groups still have a replica here, so the node stays in the mesh",
+                    "after \(waitLimit), \(left) groups still have a replica here, so the node stays in the mesh",
                     hint:
                         "check 'meshnode partitions' and 'meshnode members'; increase --timeout, or leave "
                         + "immediately with --force, which may cost the others their quorum"

@@ -1,5 +1,5 @@
 /// What shall be otherwise for the mesh as a whole; nil stays as it is.
-public struct SettingsWish: Hashable, Sendable {
+public struct SettingsRequest: Hashable, Sendable {
     /// Voters of each partition: 1, 3 or 5.
     public var replicas: Int?
     /// A member that is dead for so long is replaced.

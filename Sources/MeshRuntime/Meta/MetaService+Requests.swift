@@ -2,23 +2,23 @@ internal import MeshAPI
 internal import MeshCore
 internal import Synchronization
 
-// The wishes of operators, which only the leader of the meta group can grant.
+// The requests of operators, which only the leader of the meta group can grant.
 extension MetaService {
     /// More than a few at a time are a mistake of whoever asks.
-    private static let wishesMax = 256
+    private static let adminRequestsMax = 256
 
     /// `answer` is called once, unless this node stops.
-    func grant(_ wish: MetaWish, answer: @escaping @Sendable (MetaAnswer) -> Void) {
+    func grant(_ adminRequest: AdminRequest, answer: @escaping @Sendable (MetaAnswer) -> Void) {
         guard let meta = self.authority?.state, meta.isFounded else {
             return answer(.elsewhere(self.leader.flatMap { $0 == self.local ? nil : $0 }))
         }
         // What members know and the log does not comes first: the next look brings it there, and versions go on from it.
-        if case .change = wish, !self.definitions.compare(with: meta.definitions).isEmpty {
+        if case .change = adminRequest, !self.definitions.compare(with: meta.definitions).isEmpty {
             return answer(.elsewhere(self.local))
         }
-        let commands = wish.commands
-        guard !commands.isEmpty else { return answer(self.told(of: wish)) }
-        do throws(MeshError) { try wish.validate() } catch {
+        let commands = adminRequest.commands
+        guard !commands.isEmpty else { return answer(self.told(of: adminRequest)) }
+        do throws(MeshError) { try adminRequest.validate() } catch {
             return answer(.refused(error))
         }
         self.propose(commands) { ending in
@@ -36,13 +36,13 @@ extension MetaService {
                 answer(
                     .defined([DefinedVersion(version: applied.version, origin: applied.origin, change: .deleted)]))
             // After the turn that this is told in: until then nobody may look at the shard.
-            case .applied: self.executor.execute { answer(self.told(of: wish)) }
+            case .applied: self.executor.execute { answer(self.told(of: adminRequest)) }
             }
         }
     }
 
-    private func told(of wish: MetaWish) -> MetaAnswer {
-        switch wish {
+    private func told(of adminRequest: AdminRequest) -> MetaAnswer {
+        switch adminRequest {
         case .drain(let node, _): self.progress(of: node)
         case .settings: self.metaState.map { .settings($0.settings) } ?? .elsewhere(nil)
         // Told with the outcome.
@@ -68,9 +68,9 @@ extension MetaService {
 
     private func propose(_ commands: [MetaCommand], done: @escaping @Sendable (ProposalEnding) -> Void) {
         let input = self.state.withLock { state -> MetaShard.Input? in
-            guard state.wishes.count < Self.wishesMax else { return nil }
+            guard state.adminRequests.count < Self.adminRequestsMax else { return nil }
             let (number, input) = state.controller.request(commands, at: self.clock().wall)
-            state.wishes[number] = done
+            state.adminRequests[number] = done
             return input
         }
         guard let input else {
@@ -82,9 +82,9 @@ extension MetaService {
         self.submit(input)
     }
 
-    /// A wish came to its end, if the number is that of one.
+    /// A request came to its end, if the number is that of one.
     func granted(_ number: UInt64, _ ending: ProposalEnding) {
-        self.state.withLock { $0.wishes.removeValue(forKey: number) }?(ending)
+        self.state.withLock { $0.adminRequests.removeValue(forKey: number) }?(ending)
     }
 }
 
@@ -96,7 +96,7 @@ enum ProposalEnding: Sendable {
     case unknown
 }
 
-extension MetaWish {
+extension AdminRequest {
     /// Before it is written: what is too long cannot be.
     func validate() throws(MeshError) { for command in self.commands { try command.validate() } }
 
@@ -106,7 +106,7 @@ extension MetaWish {
         case .drain(_, .look): []
         case .drain(let node, .begin(let reason)): [.drain(node, reason: reason)]
         case .drain(let node, .cancel): [.cancelDrain(node)]
-        case .settings(let wish): wish.commands
+        case .settings(let adminRequest): adminRequest.commands
         case .change(let command): [command]
         }
     }

@@ -7,18 +7,18 @@ internal import Synchronization
 
 /// Encrypts the credentials that runs store, with a key that is derived from the mesh's primary key.
 ///
-/// A stored value outlives a rotation, so a node keeps the sealing keys of removed mesh keys in a file. A node that has
+/// A stored value outlives a rotation, so a node keeps the encryption keys of removed mesh keys in a file. A node that has
 /// joined later gets them from the other members.
-struct SealingService: MeshService {
-    let name = Sealing.service
-    let folder: DataFolder
+struct EncryptionService: MeshService {
+    let name = Encryption.service
+    let directory: DataDirectory
     let network: MeshNetwork
     let mesh: any MeshClient
 
     func answer(_ request: [UInt8]) async -> [UInt8] {
         let value = Array(request.dropFirst())
-        switch request.first.flatMap(Sealing.Request.init) {
-        case .seal: return self.network.sealingKeys.first?.seal(value) ?? []
+        switch request.first.flatMap(Encryption.Request.init) {
+        case .encrypt: return self.network.encryptionKeys.first?.encrypt(value) ?? []
         case .open:
             if self.key(of: value) == nil { await self.fetchKeys() }
             return self.key(of: value)?.open(value) ?? []
@@ -34,9 +34,11 @@ struct SealingService: MeshService {
         while await !self.fetchKeys() { try await Task.sleep(for: .seconds(1)) }
     }
 
-    private var keys: [SealingKey] { self.network.sealingKeys + ((try? self.folder.retiredKeys()) ?? []) }
+    private var keys: [EncryptionKey] { self.network.encryptionKeys + ((try? self.directory.retiredKeys()) ?? []) }
 
-    private func key(of sealed: [UInt8]) -> SealingKey? { self.keys.first { $0.id == SealingKey.id(of: sealed) } }
+    private func key(of encrypted: [UInt8]) -> EncryptionKey? {
+        self.keys.first { $0.id == EncryptionKey.id(of: encrypted) }
+    }
 
     /// Asks up to eight members. Returns whether one has answered.
     @discardableResult
@@ -47,32 +49,35 @@ struct SealingService: MeshService {
             for member in self.mesh.members.filter({ $0 != self.mesh.localNode }).shuffled().prefix(8) {
                 group.addTask {
                     try? await self.mesh.request(
-                        [Sealing.Request.keys.rawValue], of: self.name, on: member, timeout: .seconds(3))
+                        [Encryption.Request.keys.rawValue], of: self.name, on: member, timeout: .seconds(3))
                 }
             }
-            return await group.reduce(into: [SealingKey]()) { $0 += SealingKey.list(in: $1 ?? []) }
+            return await group.reduce(into: [EncryptionKey]()) { $0 += EncryptionKey.list(in: $1 ?? []) }
         }
-        do { try self.folder.retire(told, besides: self.network.sealingKeys) } catch { return false }
+        do { try self.directory.retire(told, besides: self.network.encryptionKeys) } catch { return false }
         return !told.isEmpty
     }
 }
 
 extension Daemon {
-    var sealing: SealingService { SealingService(folder: self.folder, network: self.network, mesh: self.runtime) }
+    var encryption: EncryptionService {
+        EncryptionService(directory: self.directory, network: self.network, mesh: self.runtime)
+    }
 }
 
-extension DataFolder {
+extension DataDirectory {
     private static let retiredMax = 4_096
     private static let retiring = Mutex(())
 
     private var retiredFile: String { self.path + "/sealing.keys" }
 
-    func retiredKeys() throws -> [SealingKey] {
-        SealingKey.list(in: try FileIO.read(self.retiredFile, limit: Self.retiredMax * SealingKey.encodedBytes) ?? [])
+    func retiredKeys() throws -> [EncryptionKey] {
+        EncryptionKey.list(
+            in: try FileIO.read(self.retiredFile, limit: Self.retiredMax * EncryptionKey.encodedBytes) ?? [])
     }
 
     /// Keeps those of `keys` that are not among the `current` ones.
-    func retire(_ keys: [SealingKey], besides current: [SealingKey]) throws {
+    func retire(_ keys: [EncryptionKey], besides current: [EncryptionKey]) throws {
         try Self.retiring.withLock { _ in
             let kept = try self.retiredKeys()
             var known = Set((kept + current).map(\.id))

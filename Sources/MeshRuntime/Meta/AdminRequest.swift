@@ -2,15 +2,15 @@ internal import MeshAPI
 internal import MeshCore
 
 /// What an operator wants of the leader of the meta group.
-enum MetaWish: Hashable, Sendable {
-    case drain(NodeID, DrainWish)
+enum AdminRequest: Hashable, Sendable {
+    case drain(NodeID, DrainRequest)
     /// To know what holds for the mesh, once this was changed.
-    case settings(SettingsWish)
+    case settings(SettingsRequest)
     /// To define, or to delete a definition; nothing else.
     case change(MetaCommand)
 }
 
-/// What came of a wish, as the body of an `answer` frame.
+/// What came of a request, as the body of an `answer` frame.
 enum MetaAnswer: Hashable, Sendable {
     case progress(DrainProgress)
     case settings(MeshSettings)
@@ -107,31 +107,31 @@ struct DefinedVersion: Hashable, Sendable {
     var change: DefinitionTable.Change
 }
 
-extension MetaWish {
-    // Kind u8, then node and wish; or replicas u8 and milliseconds u64, each 0 if it stays; or the command of the log.
+extension AdminRequest {
+    // Kind u8, then node and request; or replicas u8 and milliseconds u64, each 0 if it stays; or the command of the log.
     func write(to writer: inout WireWriter) {
         switch self {
-        case .drain(let node, let wish):
+        case .drain(let node, let adminRequest):
             writer.write(1 as UInt8)
             writer.write(node)
-            wish.write(to: &writer)
-        case .settings(let wish):
+            adminRequest.write(to: &writer)
+        case .settings(let adminRequest):
             writer.write(2 as UInt8)
-            writer.write(UInt8(clamping: wish.replicas ?? 0))
-            writer.write(UInt64(clamping: (wish.replaceAfter?.nanoseconds ?? 0) / 1_000_000))
+            writer.write(UInt8(clamping: adminRequest.replicas ?? 0))
+            writer.write(UInt64(clamping: (adminRequest.replaceAfter?.nanoseconds ?? 0) / 1_000_000))
         case .change(let command):
             writer.write(3 as UInt8)
             writer.write(command)
         }
     }
 
-    static func read(from reader: inout WireReader) throws(WireError) -> MetaWish {
+    static func read(from reader: inout WireReader) throws(WireError) -> AdminRequest {
         switch try reader.read(UInt8.self) {
-        case 1: return .drain(try reader.nodeID(), try DrainWish.read(from: &reader))
+        case 1: return .drain(try reader.nodeID(), try DrainRequest.read(from: &reader))
         case 2:
             let (replicas, replaceAfter) = (try reader.read(UInt8.self), try reader.milliseconds())
             return .settings(
-                SettingsWish(
+                SettingsRequest(
                     replicas: replicas == 0 ? nil : Int(replicas),
                     replaceAfter: replaceAfter == .zero ? nil : replaceAfter))
         case 3:
@@ -147,14 +147,14 @@ extension MetaWish {
     }
 }
 
-extension SettingsWish {
+extension SettingsRequest {
     var commands: [MetaCommand] {
         [self.replicas.map(MetaCommand.setReplicas), self.replaceAfter.map(MetaCommand.setReplaceAfter)].compactMap(
             \.self)
     }
 }
 
-extension DrainWish {
+extension DrainRequest {
     func write(to writer: inout WireWriter) {
         switch self {
         case .look: writer.write(0 as UInt8)
@@ -165,7 +165,7 @@ extension DrainWish {
         }
     }
 
-    static func read(from reader: inout WireReader) throws(WireError) -> DrainWish {
+    static func read(from reader: inout WireReader) throws(WireError) -> DrainRequest {
         switch try reader.read(UInt8.self) {
         case 0: return .look
         case 1: return .begin(reason: try reader.shortText())

@@ -1,9 +1,9 @@
 internal import Glibc
 internal import MeshCore
 
-/// A folder with the table files of a database under second names: what is opened there may be written to, and the database
+/// A directory with the table files of a database under second names: what is opened there may be written to, and the database
 /// stays as it is. Removed when nobody needs it any more.
-final class ScratchFolder: Sendable {
+final class ScratchDirectory: Sendable {
     let path: String
 
     init(of database: String) throws(StorageError) {
@@ -16,7 +16,7 @@ final class ScratchFolder: Sendable {
                 // Table files never change.
                 guard unsafe link(old, new) == 0 else {
                     throw fileError(
-                        .unreadable, "link \(old) to \(new)", mend: "run this as the user that owns the node")
+                        .unreadable, "link \(old) to \(new)", fix: "run this as the user that owns the node")
                 }
             } else if name == "CURRENT" || name.hasPrefix("MANIFEST-"),
                 let bytes = try SmallFile.read(old, atMost: .max)
@@ -34,7 +34,7 @@ final class ScratchFolder: Sendable {
     private static func remove(_ path: String) throws(StorageError) {
         for name in try fileNames(in: path) { unsafe unlink("\(path)/\(name)") }
         guard unsafe rmdir(path) == 0 || errno == ENOENT else {
-            throw fileError(.unreadable, "remove \(path)", mend: "remove it yourself")
+            throw fileError(.unreadable, "remove \(path)", fix: "remove it yourself")
         }
     }
 }

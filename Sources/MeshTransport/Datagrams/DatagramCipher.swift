@@ -1,14 +1,14 @@
 internal import CSodium
 public import MeshCore
 
-/// Seals and opens datagrams with XChaCha20-Poly1305. `docs/internals/protocol.md`, section 2, has the bytes.
+/// Encrypts and opens datagrams with XChaCha20-Poly1305. `docs/internals/protocol.md`, section 2, has the bytes.
 ///
-/// Both directions work in buffers that live as long as the sealer, so a packet costs no allocation.
-public struct DatagramSealer: ~Copyable {
+/// Both directions work in buffers that live as long as the cipher, so a packet costs no allocation.
+public struct DatagramCipher: ~Copyable {
     public static let version: UInt8 = 1
     /// Passes unfragmented through every path in common use, tunnels included.
-    public static let sealedBytesMax = 1400
-    public static let plaintextBytesMax = sealedBytesMax - bodyOffset - tagBytes
+    public static let encryptedBytesMax = 1400
+    public static let plaintextBytesMax = encryptedBytesMax - bodyOffset - tagBytes
 
     /// Version, flags, key id; authenticated, in the clear.
     private static let headerBytes = 6
@@ -28,9 +28,9 @@ public struct DatagramSealer: ~Copyable {
     private var others: [(id: KeyID, key: SecretBytes)]
     /// Cluster id, then the header of the packet at hand.
     private let associated = Scratch(count: 16 + headerBytes)
-    private let packet = Scratch(count: sealedBytesMax)
-    private let deflated = Scratch(count: sealedBytesMax)
-    private let opened = Scratch(count: sealedBytesMax)
+    private let packet = Scratch(count: encryptedBytesMax)
+    private let deflated = Scratch(count: encryptedBytesMax)
+    private let opened = Scratch(count: encryptedBytesMax)
     private let inflated = Scratch(count: inflatedBytesMax)
     private var nonces = NonceSource()
     private let compressor = LZ4()
@@ -58,10 +58,10 @@ public struct DatagramSealer: ~Copyable {
         id == self.primary.id ? self.primary.key : self.others.first { $0.id == id }?.key
     }
 
-    // MARK: sealing
+    // MARK: encryption
 
-    /// Seals with the primary key. The packet is `sealed(count)`, until the next call.
-    public mutating func seal(_ plaintext: RawSpan) -> Int {
+    /// Encrypts with the primary key. The packet is `encrypted(count)`, until the next call.
+    public mutating func encrypt(_ plaintext: RawSpan) -> Int {
         precondition(plaintext.byteCount <= Self.plaintextBytesMax, "\(plaintext.byteCount) bytes in one datagram")
         return unsafe plaintext.withUnsafeBytes { plaintext in
             guard let start = plaintext.baseAddress else {
@@ -76,20 +76,21 @@ public struct DatagramSealer: ~Copyable {
     }
 
     /// A probe of exactly that size on the wire.
-    public mutating func sealProbe(_ number: UInt64, sealedBytes: Int) -> Int {
+    public mutating func encryptProbe(_ number: UInt64, encryptedBytes: Int) -> Int {
         precondition(
-            Self.bodyOffset + Self.tagBytes + 8...Self.sealedBytesMax ~= sealedBytes, "a probe of \(sealedBytes) bytes")
+            Self.bodyOffset + Self.tagBytes + 8...Self.encryptedBytesMax ~= encryptedBytes,
+            "a probe of \(encryptedBytes) bytes")
         let body = unsafe self.deflated.start
-        let count = sealedBytes - Self.bodyOffset - Self.tagBytes
+        let count = encryptedBytes - Self.bodyOffset - Self.tagBytes
         unsafe body.update(repeating: 0, count: count)
         unsafe UnsafeMutableRawPointer(body).storeBytes(of: number.bigEndian, as: UInt64.self)
         return unsafe self.encrypt(body, count: count, flags: Self.probeFlag)
     }
 
     @_lifetime(borrow self)
-    public borrowing func sealed(_ count: Int) -> RawSpan { self.packet.prefix(count) }
+    public borrowing func encrypted(_ count: Int) -> RawSpan { self.packet.prefix(count) }
 
-    /// Not private, so that tests can seal what no sealer would.
+    /// Not private, so that tests can encrypt what no cipher would.
     public mutating func encrypt(_ body: UnsafePointer<UInt8>, count: Int, flags: UInt8) -> Int {
         let out = unsafe self.packet.start
         let nonce = unsafe out + Self.headerBytes
@@ -97,7 +98,7 @@ public struct DatagramSealer: ~Copyable {
         unsafe out[1] = flags
         unsafe UnsafeMutableRawPointer(out).storeBytes(
             of: self.primary.id.value.bigEndian, toByteOffset: 2, as: UInt32.self)
-        unsafe self.nonces.fill(nonce, sealing: body, count: count)
+        unsafe self.nonces.fill(nonce, encryption: body, count: count)
         unsafe self.authenticate(header: out)
         unsafe self.primary.key.withUnsafeBytes { key in
             _ = unsafe crypto_aead_xchacha20poly1305_ietf_encrypt(
@@ -131,7 +132,7 @@ public struct DatagramSealer: ~Copyable {
 
     public mutating func open(_ packet: RawSpan) throws(DatagramRefusal) -> Opened {
         guard packet.byteCount >= Self.bodyOffset + Self.tagBytes else { throw .tooShort }
-        guard packet.byteCount <= Self.sealedBytesMax else { throw .tooLong }
+        guard packet.byteCount <= Self.encryptedBytesMax else { throw .tooLong }
         return try unsafe packet.withUnsafeBytes { packet throws(DatagramRefusal) in
             guard let base = packet.baseAddress else { throw .tooShort }
             let start = unsafe base.assumingMemoryBound(to: UInt8.self)
@@ -161,14 +162,14 @@ public struct DatagramSealer: ~Copyable {
 
     private func decrypt(_ packet: UnsafePointer<UInt8>, count: Int, key: SecretBytes) throws(DatagramRefusal) -> Int {
         unsafe self.authenticate(header: packet)
-        let sealed = count - Self.bodyOffset
+        let encrypted = count - Self.bodyOffset
         let isGood = unsafe key.withUnsafeBytes { key in
             unsafe crypto_aead_xchacha20poly1305_ietf_decrypt(
-                self.opened.start, nil, nil, packet + Self.bodyOffset, UInt64(sealed), self.associated.start,
+                self.opened.start, nil, nil, packet + Self.bodyOffset, UInt64(encrypted), self.associated.start,
                 UInt64(self.associated.count), packet + Self.headerBytes, key) == 0
         }
         guard isGood else { throw .unauthentic }
-        return sealed - Self.tagBytes
+        return encrypted - Self.tagBytes
     }
 
     private func inflate(_ count: Int) throws(DatagramRefusal) -> Int {

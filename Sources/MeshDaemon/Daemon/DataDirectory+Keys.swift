@@ -2,10 +2,10 @@ internal import MeshCore
 internal import MeshTransport
 
 /// The keyring on disk. `keyring` is what holds; `mesh.token` says the same as a token, for people and for joiners.
-extension DataFolder {
+extension DataDirectory {
     /// Behind the cluster's id; before a checksum, against slips of the disk.
     func keys(of cluster: ClusterID) throws -> MeshKeys? {
-        // Folders of the first version have only the token.
+        // Directories of the first version have only the token.
         guard let secret = try self.keyring() else { return nil }
         do throws(WireError) {
             return try secret.withSpan { bytes throws(WireError) in try Self.keys(of: cluster, in: bytes) }
@@ -28,9 +28,9 @@ extension DataFolder {
         return keys
     }
 
-    /// The keyring first: of two files that disagree after a crash it is right, and the next start mends the token.
+    /// The keyring first: of two files that disagree after a crash it is right, and the next start fixes the token.
     func save(_ keys: MeshKeys, of cluster: ClusterID) throws {
-        try self.retire((try? self.keys(of: cluster))?.sealing ?? [], besides: keys.sealing)
+        try self.retire((try? self.keys(of: cluster))?.encryption ?? [], besides: keys.encryption)
         var writer = WireWriter(capacity: 32 + KeyTable.bytesMax)
         writer.write(cluster)
         keys.table().write(to: &writer)

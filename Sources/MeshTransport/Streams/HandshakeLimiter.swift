@@ -5,7 +5,7 @@ internal import MeshCore
 /// A connection costs a descriptor and a timer before it has shown that its other end holds a key of the mesh (the MAC of
 /// its first packet). An honest one shows it with its first round trip. So those that have not yet make room for newer
 /// ones, oldest first: whoever connects and stays silent keeps nobody out.
-struct Doorway {
+struct HandshakeLimiter {
     private static let guestsMax = 256
     private static let guestsPerSourceMax = 64
     private static let sourcesMax = 1024

@@ -2,7 +2,7 @@ internal import MeshCore
 
 // The file `format` lets an older program refuse a directory before it writes anything. The database has its own
 // checks, but they come after the boot counter has been raised and RocksDB has rewritten its manifest.
-extension DataFolder {
+extension DataDirectory {
     /// Add one when a version starts to write anything in the directory that the version before it cannot read.
     enum Format: Int {
         case first = 1

@@ -1,6 +1,6 @@
 extension Setting {
-    /// How a wrong value is mended: an example of a right one, as it is written where the wrong one stood.
-    func mend(for origin: Origin) -> String {
+    /// How a wrong value is fixed: an example of a right one, as it is written where the wrong one stood.
+    func fix(for origin: Origin) -> String {
         let example = Self.examples[self.name] ?? self.placeholder
         return switch origin {
         case .environment: "such as \(self.variable)=\(example)"

@@ -3,7 +3,7 @@ public import MeshCore
 
 /// Encrypts values that the mesh stores (XChaCha20-Poly1305). Each mesh key has one, which cannot read its traffic and
 /// so may be kept when the mesh key is removed.
-public struct SealingKey: Sendable {
+public struct EncryptionKey: Sendable {
     /// Of the id and the secret.
     public static let encodedBytes = 36
 
@@ -18,23 +18,23 @@ public struct SealingKey: Sendable {
     private init(id: KeyID, secret: SecretBytes) { (self.id, self.secret) = (id, secret) }
 
     /// Reads what `encoded` gives for any number of keys.
-    public static func list(in bytes: [UInt8]) -> [SealingKey] {
+    public static func list(in bytes: [UInt8]) -> [EncryptionKey] {
         stride(from: 0, through: bytes.count - self.encodedBytes, by: self.encodedBytes).compactMap { start in
             let entry = Array(bytes[start..<start + self.encodedBytes])
-            return self.id(of: entry).map { SealingKey(id: $0, secret: SecretBytes(copying: Array(entry[4...]))) }
+            return self.id(of: entry).map { EncryptionKey(id: $0, secret: SecretBytes(copying: Array(entry[4...]))) }
         }
     }
 
     public var encoded: [UInt8] { self.header + self.secret.exposed() }
 
-    /// The key that has sealed a value.
-    public static func id(of sealed: [UInt8]) -> KeyID? {
-        sealed.count < 4 ? nil : KeyID(sealed.prefix(4).reduce(0) { $0 << 8 | UInt32($1) })
+    /// The key that has encrypted a value.
+    public static func id(of encrypted: [UInt8]) -> KeyID? {
+        encrypted.count < 4 ? nil : KeyID(encrypted.prefix(4).reduce(0) { $0 << 8 | UInt32($1) })
     }
 
     /// The key's id, the nonce and the ciphertext. The nonce is a keyed hash of the value, so that a repeated request
     /// stores the same bytes.
-    public func seal(_ value: [UInt8]) -> [UInt8] {
+    public func encrypt(_ value: [UInt8]) -> [UInt8] {
         let nonce = Blake2b.tag(value, key: MeshKey.derive(1, from: self.secret)) + [UInt8](repeating: 0, count: 8)
         var box = [UInt8](repeating: 0, count: value.count + Self.tagBytes)
         // The box has room for the value and the tag, and the nonce and the key have the cipher's sizes.
@@ -45,9 +45,9 @@ public struct SealingKey: Sendable {
         return self.header + nonce + box
     }
 
-    /// Nil if another key has sealed it, or if it was changed.
-    public func open(_ sealed: [UInt8]) -> [UInt8]? {
-        let (nonce, box) = (Array(sealed.dropFirst(4).prefix(Self.nonceBytes)), Array(sealed.dropFirst(28)))
+    /// Nil if another key has encrypted it, or if it was changed.
+    public func open(_ encrypted: [UInt8]) -> [UInt8]? {
+        let (nonce, box) = (Array(encrypted.dropFirst(4).prefix(Self.nonceBytes)), Array(encrypted.dropFirst(28)))
         guard box.count >= Self.tagBytes else { return nil }
         var value = [UInt8](repeating: 0, count: box.count - Self.tagBytes)
         // The value has room for the box without its tag.
@@ -63,9 +63,9 @@ public struct SealingKey: Sendable {
 
 extension MeshKeys {
     /// The primary key's comes first.
-    public var sealing: [SealingKey] { self.ring.byUse.compactMap { self.key($0).map(SealingKey.init(of:)) } }
+    public var encryption: [EncryptionKey] { self.ring.byUse.compactMap { self.key($0).map(EncryptionKey.init(of:)) } }
 }
 
 extension MeshNetwork {
-    public var sealingKeys: [SealingKey] { self.keys.sealing }
+    public var encryptionKeys: [EncryptionKey] { self.keys.encryption }
 }

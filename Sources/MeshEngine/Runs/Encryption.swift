@@ -2,9 +2,9 @@ internal import MeshAPI
 internal import MeshCore
 
 /// How runs reach the service of their node that encrypts stored credentials.
-package enum Sealing {
+package enum Encryption {
     /// The first byte of a request. An empty answer is a failure.
-    package enum Request: UInt8 { case seal, open, keys }
+    package enum Request: UInt8 { case encrypt, open, keys }
 
     package static let service = "sealing"
 }
@@ -20,17 +20,17 @@ extension RunWebhook {
     }
 
     /// As a run stores it. During an upgrade that is clear text, since a member of protocol 7 could not deliver it.
-    func sealed(in mesh: any PartitionedMesh) async throws -> RunWebhook {
+    func encrypted(in mesh: any PartitionedMesh) async throws -> RunWebhook {
         guard mesh.usesPartitionKeys else { return self }
         let target = Target(url: self.url, headers: .object(self.headers.mapValues(JSONValue.string)))
         var stored = RunWebhook(id: self.id, url: "", headers: [:], format: self.format)
-        stored.sealed = Base64.encode(try await Self.ask(.seal, JSON.encode(target), in: mesh))
+        stored.encrypted = Base64.encode(try await Self.ask(.encrypt, JSON.encode(target), in: mesh))
         return stored
     }
 
     func opened(in mesh: any PartitionedMesh) async throws -> RunWebhook {
-        guard let sealed = self.sealed else { return self }
-        let bytes = try await Self.ask(.open, Base64.decode(sealed) ?? [], in: mesh)
+        guard let encrypted = self.encrypted else { return self }
+        let bytes = try await Self.ask(.open, Base64.decode(encrypted) ?? [], in: mesh)
         guard let target = try? JSON.decode(Target.self, from: bytes) else {
             throw MeshError(
                 .unavailable, "no reachable member has the key of the push configuration '\(self.id)'",
@@ -40,10 +40,10 @@ extension RunWebhook {
         return RunWebhook(id: self.id, url: target.url, headers: headers, format: self.format)
     }
 
-    private static func ask(_ request: Sealing.Request, _ value: [UInt8], in mesh: any PartitionedMesh) async throws
+    private static func ask(_ request: Encryption.Request, _ value: [UInt8], in mesh: any PartitionedMesh) async throws
         -> [UInt8]
     {
         try await mesh.request(
-            [request.rawValue] + value, of: Sealing.service, on: mesh.localNode, timeout: .seconds(10))
+            [request.rawValue] + value, of: Encryption.service, on: mesh.localNode, timeout: .seconds(10))
     }
 }

@@ -2,7 +2,7 @@ internal import Glibc
 internal import MeshCore
 internal import MeshTransport
 
-/// The folder a node lives in: who it is, which mesh it belongs to, and what it must not forget.
+/// The directory a node lives in: who it is, which mesh it belongs to, and what it must not forget.
 ///
 /// | file             | holds                                                              | mode |
 /// |------------------|--------------------------------------------------------------------|------|
@@ -22,7 +22,7 @@ internal import MeshTransport
 /// | `api.sock`       | HTTP for the local user                                            | 0600 |
 /// | `db/`            | RocksDB and its journal                                            | 0700 |
 /// | `db.watermark`   | what the groups in it had made durable                             | 0600 |
-package struct DataFolder: Sendable {
+package struct DataDirectory: Sendable {
     package let path: String
 
     package var database: String { self.path + "/db" }
@@ -35,17 +35,17 @@ package struct DataFolder: Sendable {
         case meshToken = "mesh.token"
     }
 
-    /// Makes the folder if it is missing, and checks that this user can write there.
+    /// Makes the directory if it is missing, and checks that this user can write there.
     package init(creating path: String) throws {
         self.path = path
-        try makeFolders(path)
+        try makeDirectories(path)
         guard unsafe access(path, R_OK | W_OK | X_OK) == 0 else {
             throw fileFailure(
-                "use the data directory", path, mend: "fix its ownership with chown, or choose another with --data")
+                "use the data directory", path, fix: "fix its ownership with chown, or choose another with --data")
         }
     }
 
-    /// A folder that some daemon made; for commands that only read.
+    /// A directory that some daemon made; for commands that only read.
     package init(existing path: String) throws {
         self.path = path
         guard unsafe access(path, R_OK | X_OK) == 0 else {
@@ -55,14 +55,14 @@ package struct DataFolder: Sendable {
                     hint: "give the daemon's directory with --data, or create a mesh with 'meshnode start'")
             }
             throw fileFailure(
-                "read the data directory", path, mend: "run as the daemon's user, or give its directory with --data")
+                "read the data directory", path, fix: "run as the daemon's user, or give its directory with --data")
         }
     }
 
     /// Held until the process ends. Taken before any socket is touched: two daemons with one identity would each be
     /// a clone of the other.
-    package func lock() throws -> FolderLock {
-        guard let lock = try FolderLock(taking: self.file(.lock)) else {
+    package func lock() throws -> DirectoryLock {
+        guard let lock = try DirectoryLock(taking: self.file(.lock)) else {
             throw MeshError(
                 .conflict, "another daemon is running on \(self.path)",
                 hint: "stop it, or give this daemon its own directory with --data")
@@ -121,7 +121,7 @@ package struct DataFolder: Sendable {
     func rememberedMembers() throws -> [UInt8]? { try FileIO.read(self.file(.members), limit: 16 << 20) }
     func remember(members: [UInt8]) throws { try FileIO.replace(self.file(.members), with: members) }
 
-    /// This node made its mesh, and the partitions of the mesh are still to begin. Not to be told from what else the folder
+    /// This node made its mesh, and the partitions of the mesh are still to begin. Not to be told from what else the directory
     /// holds: who lost its database must not begin them a second time.
     var isFounder: Bool { unsafe access(self.file(.founder), F_OK) == 0 }
     func beFounder() throws { try FileIO.replace(self.file(.founder), with: []) }
@@ -152,17 +152,17 @@ package struct DataFolder: Sendable {
 }
 
 /// `mkdir -p`, with mode 0700 for what is new.
-private func makeFolders(_ path: String) throws {
+private func makeDirectories(_ path: String) throws {
     var current = path.hasPrefix("/") ? "" : "."
     for part in path.split(separator: "/") {
         current += "/" + part
         if unsafe mkdir(current, 0o700) == 0 {
-            // What hangs on a folder must not be lost with it in a power cut.
-            try FileIO.syncFolder(of: current)
+            // What hangs on a directory must not be lost with it in a power cut.
+            try FileIO.syncDirectory(of: current)
         } else if errno != EEXIST {
             throw fileFailure(
                 "create the data directory", current,
-                mend: "choose another with --data, or create it as root and chown it")
+                fix: "choose another with --data, or create it as root and chown it")
         }
     }
     var status = stat()

@@ -7,7 +7,7 @@ internal import MeshStorage
 internal import MeshTransport
 
 // Directories that must not be started, and directories that are made from a backup.
-extension DataFolder {
+extension DataDirectory {
     /// Holds the reason why no daemon may start here.
     private var unusable: String { self.path + "/unusable" }
 
@@ -73,7 +73,7 @@ extension DataFolder {
         try self.remember(members: MembersFile.encode([]))
         try self.save(.generate(), of: backup.cluster)
         guard unsafe unlink(self.unusable) == 0 else { throw fileFailure("remove", self.unusable) }
-        try FileIO.syncFolder(of: self.unusable)
+        try FileIO.syncDirectory(of: self.unusable)
         return wallTime(backup.takenAt)
     }
 
@@ -118,6 +118,6 @@ extension FileIO {
             _ = unsafe unlink(temporary)
             throw error
         }
-        try self.syncFolder(of: path)
+        try self.syncDirectory(of: path)
     }
 }

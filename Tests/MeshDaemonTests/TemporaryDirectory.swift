@@ -1,0 +1,1 @@
+../meshnodeTests/TemporaryDirectory.swift

@@ -1,1 +1,0 @@
-../meshnodeTests/TemporaryFolder.swift
