@@ -25,8 +25,10 @@ public enum DocumentParser {
             throw DocumentError(error.message, at: nil, hint: error.hint)
         }
         // libyaml refuses some valid JSON, such as tabs and surrogate pairs.
-        if text.first(where: { !$0.isWhitespace }).map("{[".contains) == true, isJSON(Array(text.utf8)) {
-            return [Part(document: try JSONDocumentBuilder.document(in: text), text: text, firstLine: 0)]
+        if text.first(where: { !$0.isWhitespace }).map("{[".contains) == true,
+            let document = try JSONDocumentBuilder.document(in: text)
+        {
+            return [Part(document: document, text: text, firstLine: 0)]
         }
         var parts: [Part] = []
         for (line, piece) in split(text) {

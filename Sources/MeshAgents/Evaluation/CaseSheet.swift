@@ -3,12 +3,6 @@ internal import MeshCore
 
 /// Cases in CSV as spreadsheets save it: one in each row, below a header. Line ends are line feeds.
 struct CaseSheet {
-    private struct Row {
-        var line: Int
-        /// Without the white space around them.
-        var cells: [String] = []
-    }
-
     private enum Column {
         /// The keys that lead to the cell's place in a case.
         case field([String])
@@ -16,9 +10,8 @@ struct CaseSheet {
     }
 
     private typealias Mistake = CaseFile.Mistake
+    private typealias Row = CSVReader.Row
 
-    /// Titles and notes may stand above the header.
-    private static let preambleRowsMax = 20
     private static let aliases = [
         "id": "name", "case": "name", "query": "input", "question": "input", "prompt": "input", "expected": "equals",
         "expected output": "equals", "tool": "tools", "notes": "note", "comment": "note", "description": "note",
@@ -32,16 +25,11 @@ struct CaseSheet {
     private let rows: [Row]
 
     init(_ text: String) throws(CaseFile.Mistake) {
-        var (bytes, delimiters, firstLine) = (Array(text.utf8), Array(",;\t|".utf8), 1)
-        // Excel's way to name the delimiter.
-        if bytes.starts(with: "sep=".utf8), bytes.count > 5, bytes[5] == 0x0A {
-            (delimiters, firstLine) = ([bytes[4]], 2)
-            bytes.removeFirst(6)
-        }
+        let reader = CSVReader(text)
         // The right delimiter gives the header with the most known names.
         var best: (index: Int, known: Int, delimiter: UInt8)?
-        for delimiter in delimiters {
-            let rows = Self.rows(in: bytes, delimiter: delimiter, from: firstLine, countMax: Self.preambleRowsMax).rows
+        for delimiter in reader.delimiters {
+            let rows = reader.rows(delimiter: delimiter, countMax: CSVReader.preambleRowsMax).rows
             for (index, row) in rows.enumerated() {
                 let paths = row.cells.compactMap(Self.path)
                 guard paths.contains(where: { $0[0] == "input" }) else { continue }
@@ -51,13 +39,12 @@ struct CaseSheet {
         }
         guard let best else {
             throw Mistake(
-                line: firstLine, message: "no header has the column 'input'",
+                line: reader.firstLine, message: "no header has the column 'input'",
                 hint: "begin a CSV file with a row such as: input,contains,tools")
         }
         // A sheet of one column needs no quotes around the delimiters that it does not use.
-        let width = Self.rows(in: bytes, delimiter: best.delimiter, from: firstLine, countMax: best.index + 1)
-            .rows[best.index].cells.count
-        let (all, openQuote) = Self.rows(in: bytes, delimiter: width > 1 ? best.delimiter : nil, from: firstLine)
+        let width = reader.rows(delimiter: best.delimiter, countMax: best.index + 1).rows[best.index].cells.count
+        let (all, openQuote) = reader.rows(delimiter: width > 1 ? best.delimiter : nil)
         if let openQuote {
             throw Mistake(line: openQuote, message: "a quoted cell is not closed", hint: #"write a quote in it as """#)
         }
@@ -143,7 +130,7 @@ struct CaseSheet {
 
     /// Nil for a title that means nothing.
     private static func path(of title: String) -> [String]? {
-        let parts = title.split(separator: ".", maxSplits: 1).map { Self.trimmed(String($0)) }
+        let parts = title.split(separator: ".", maxSplits: 1).map { CSVReader.trimmed(String($0)) }
         if parts.count == 2, ["input", "context"].contains(parts[0].lowercased()) {
             return [parts[0].lowercased(), parts[1]]
         }
@@ -152,54 +139,5 @@ struct CaseSheet {
         let name = Self.aliases[words.joined(separator: " ")] ?? words.joined(separator: " ")
         return Expectations.fields.contains(name)
             ? ["expect", name] : EvaluationCase.fields.contains(name) ? [name] : nil
-    }
-
-    // MARK: Rows
-
-    private static func trimmed(_ text: String) -> String {
-        func isBlank(_ character: Character) -> Bool { character.isWhitespace || character == "\u{FEFF}" }
-        guard let last = text.lastIndex(where: { !isBlank($0) }) else { return "" }
-        return String(text[...last].drop(while: isBlank))
-    }
-
-    /// Without the empty ones. A quote opens a cell only at its start, so that `5" disk` is plain text.
-    ///
-    /// - Returns: also the line of a quote that is never closed.
-    private static func rows(in bytes: [UInt8], delimiter: UInt8?, from firstLine: Int, countMax: Int = .max) -> (
-        rows: [Row], openQuote: Int?
-    ) {
-        let quote = UInt8(ascii: "\"")
-        var (rows, row, cell, line, index) = ([Row](), Row(line: firstLine), [UInt8](), firstLine, 0)
-        var (opened, closed): (Int?, Int?)
-        while index <= bytes.count, rows.count < countMax {
-            let byte = index < bytes.count ? bytes[index] : 0x0A
-            index += 1
-            if byte == 0x0A { line += 1 }
-            if opened != nil {
-                if byte != quote {
-                    cell.append(byte)
-                } else if index < bytes.count, bytes[index] == quote {
-                    cell.append(quote)
-                    index += 1
-                } else {
-                    (opened, closed) = (nil, cell.count)
-                }
-            } else if byte == delimiter || byte == 0x0A {
-                row.cells.append(Self.trimmed(String(decoding: cell, as: UTF8.self)))
-                (cell, closed) = ([], nil)
-                guard byte == 0x0A else { continue }
-                if row.cells.contains(where: { !$0.isEmpty }) { rows.append(row) }
-                row = Row(line: line)
-            } else if byte == quote, closed == nil, cell.allSatisfy({ $0 == 0x20 }) {
-                opened = line
-            } else {
-                // Text after the closing quote shows that a person has typed the quotes as part of the cell.
-                if let end = closed, end >= 0, byte != 0x20 {
-                    (cell, closed) = ([quote] + cell[..<end] + [quote] + cell[end...], -1)
-                }
-                cell.append(byte)
-            }
-        }
-        return (rows, opened)
     }
 }

@@ -4,8 +4,8 @@
 /// (`10`, `1e1` and `100e-1` are `1e1`). No binary floating point comes near it, so numbers that differ only in their
 /// twentieth digit stay apart.
 public func canonicalJSON(_ text: [UInt8]) throws(JSONValueError) -> [UInt8] {
-    guard isJSON(text) else { throw .notJSON }
-    var canonicalizer = JSONCanonicalizer(text: text)
+    guard let tokens = jsonTokens(of: text) else { throw .notJSON }
+    var canonicalizer = JSONCanonicalizer(text: text, tokens: tokens[...])
     try canonicalizer.value(depth: 0)
     return canonicalizer.output
 }
@@ -33,24 +33,21 @@ public enum JSONValueError: Error, Hashable, Sendable, CustomStringConvertible {
     }
 }
 
-/// Reads text that is known to be JSON, so it never looks for what must be there.
+/// Spells the tokens of a JSON text.
 private struct JSONCanonicalizer {
     let text: [UInt8]
+    var tokens: ArraySlice<Range<Int>>
     var output: [UInt8] = []
-    private var position = 0
-
-    init(text: [UInt8]) { self.text = text }
 
     mutating func value(depth: Int) throws(JSONValueError) {
         guard depth <= JSONValueError.depthMax else { throw .tooDeep }
-        self.skipSpace()
-        switch self.text[self.position] {
+        let token = self.text[self.tokens.removeFirst()]
+        switch token[token.startIndex] {
         case UInt8(ascii: "{"): try self.object(depth: depth)
         case UInt8(ascii: "["): try self.array(depth: depth)
-        case UInt8(ascii: "\""): self.string()
-        case UInt8(ascii: "t"), UInt8(ascii: "n"): self.copy(4)
-        case UInt8(ascii: "f"): self.copy(5)
-        default: try self.number()
+        case UInt8(ascii: "\""): self.string(token)
+        case UInt8(ascii: "t"), UInt8(ascii: "f"), UInt8(ascii: "n"): self.output += token
+        default: try self.number(token)
         }
     }
 
@@ -68,12 +65,9 @@ private struct JSONCanonicalizer {
         let start = self.output.count
         var members: [(key: Range<Int>, value: Range<Int>)] = []
         while !self.closes(UInt8(ascii: "}")) {
-            self.skipSpace()
             let key = self.output.count - start
-            self.string()
+            try self.value(depth: depth)
             let value = self.output.count - start
-            self.skipSpace()
-            self.position += 1  // the colon
             try self.value(depth: depth + 1)
             members.append((key..<value, value..<self.output.count - start))
         }
@@ -95,39 +89,26 @@ private struct JSONCanonicalizer {
         self.output.append(UInt8(ascii: "}"))
     }
 
-    /// Steps over the opening bracket or a comma; true when it stepped over the closing bracket.
+    /// Passes the closing bracket, if that comes next.
     private mutating func closes(_ bracket: UInt8) -> Bool {
-        self.skipSpace()
-        let byte = self.text[self.position]
-        self.position += 1
-        if byte == bracket { return true }
-        guard byte != UInt8(ascii: ",") else { return false }
-        self.skipSpace()
-        guard self.text[self.position] == bracket else { return false }
-        self.position += 1
+        guard let next = self.tokens.first, self.text[next.lowerBound] == bracket else { return false }
+        self.tokens.removeFirst()
         return true
     }
 
-    // MARK: strings
-
-    private mutating func string() {
-        self.output.append(UInt8(ascii: "\""))
-        self.position += 1
-        while self.text[self.position] != UInt8(ascii: "\"") {
-            if self.text[self.position] == UInt8(ascii: "\\") {
-                self.append(self.escape())
-            } else {
-                self.copy(1)
-            }
+    private mutating func string(_ token: ArraySlice<UInt8>) {
+        var rest = token
+        while let backslash = rest.firstIndex(of: UInt8(ascii: "\\")) {
+            self.output += rest[..<backslash]
+            rest = rest[(backslash + 1)...]
+            self.append(self.escape(&rest))
         }
-        self.position += 1
-        self.output.append(UInt8(ascii: "\""))
+        self.output += rest
     }
 
     /// A code point, or one half of a surrogate pair that has lost its other half.
-    private mutating func escape() -> UInt32 {
-        let kind = self.text[self.position + 1]
-        self.position += 2
+    private func escape(_ rest: inout ArraySlice<UInt8>) -> UInt32 {
+        let kind = rest.removeFirst()
         switch kind {
         case UInt8(ascii: "b"): return 0x08
         case UInt8(ascii: "f"): return 0x0C
@@ -137,14 +118,12 @@ private struct JSONCanonicalizer {
         case UInt8(ascii: "u"): break
         default: return UInt32(kind)
         }
-        let high = self.fourDigits(at: self.position)
-        self.position += 4
-        guard 0xD800...0xDBFF ~= high, self.text[self.position] == UInt8(ascii: "\\"),
-            self.text[self.position + 1] == UInt8(ascii: "u")
-        else { return high }
-        let low = self.fourDigits(at: self.position + 2)
+        let high = self.fourDigits(at: rest.startIndex)
+        rest = rest.dropFirst(4)
+        guard 0xD800...0xDBFF ~= high, rest.starts(with: "\\u".utf8) else { return high }
+        let low = self.fourDigits(at: rest.startIndex + 2)
         guard 0xDC00...0xDFFF ~= low else { return high }
-        self.position += 6
+        rest = rest.dropFirst(6)
         return 0x10000 + (high - 0xD800) << 10 + (low - 0xDC00)
     }
 
@@ -163,27 +142,18 @@ private struct JSONCanonicalizer {
         }
     }
 
-    // MARK: numbers
-
-    private mutating func number() throws(JSONValueError) {
-        let start = self.position
-        let isNegative = self.take(UInt8(ascii: "-"))
-        var digits = self.digits()
-        var exponent = 0
-        if self.take(UInt8(ascii: ".")) {
-            let fraction = self.digits()
-            digits += fraction
-            exponent = -fraction.count
-        }
-        if self.take(UInt8(ascii: "e")) || self.take(UInt8(ascii: "E")) {
-            let isBelowOne = self.take(UInt8(ascii: "-"))
-            if !isBelowOne { _ = self.take(UInt8(ascii: "+")) }
-            let power = self.digits().drop { $0 == UInt8(ascii: "0") }
+    private mutating func number(_ token: ArraySlice<UInt8>) throws(JSONValueError) {
+        let isNegative = token.first == UInt8(ascii: "-")
+        let parts = token.dropFirst(isNegative ? 1 : 0).split { $0 == UInt8(ascii: "e") || $0 == UInt8(ascii: "E") }
+        let digits = parts[0].filter { $0 != UInt8(ascii: ".") }
+        var exponent = parts[0].firstIndex(of: UInt8(ascii: ".")).map { $0 + 1 - parts[0].endIndex } ?? 0
+        if parts.count == 2 {
+            let power = parts[1].drop(while: "+-0".utf8.contains)
             guard power.count <= JSONValueError.exponentDigitsMax else {
-                throw .exponentTooLong(String(decoding: self.text[start..<self.position], as: UTF8.self))
+                throw .exponentTooLong(String(decoding: token, as: UTF8.self))
             }
             let magnitude = power.reduce(0) { $0 * 10 + Int($1 - UInt8(ascii: "0")) }
-            exponent += isBelowOne ? -magnitude : magnitude
+            exponent += parts[1].first == UInt8(ascii: "-") ? -magnitude : magnitude
         }
         var significant = digits.drop { $0 == UInt8(ascii: "0") }
         guard !significant.isEmpty else {
@@ -197,30 +167,5 @@ private struct JSONCanonicalizer {
         if isNegative { self.output.append(UInt8(ascii: "-")) }
         self.output += significant
         if exponent != 0 { self.output += Array("e\(exponent)".utf8) }
-    }
-
-    private mutating func digits() -> ArraySlice<UInt8> {
-        let start = self.position
-        while self.position < self.text.count, UInt8(ascii: "0")...UInt8(ascii: "9") ~= self.text[self.position] {
-            self.position += 1
-        }
-        return self.text[start..<self.position]
-    }
-
-    // MARK: bytes
-
-    private mutating func copy(_ count: Int) {
-        self.output += self.text[self.position..<self.position + count]
-        self.position += count
-    }
-
-    private mutating func take(_ byte: UInt8) -> Bool {
-        guard self.position < self.text.count, self.text[self.position] == byte else { return false }
-        self.position += 1
-        return true
-    }
-
-    private mutating func skipSpace() {
-        while [0x20, 0x0A, 0x0D, 0x09].contains(self.text[self.position]) { self.position += 1 }
     }
 }

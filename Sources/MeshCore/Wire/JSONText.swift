@@ -21,11 +21,20 @@ public func jsonElements(of bytes: [UInt8]) -> [Range<Int>]? {
     return scanner.elements()
 }
 
+/// Where the brackets, keys and scalars of one JSON text stand, in their order; nil if the bytes are not JSON.
+public func jsonTokens(of bytes: [UInt8]) -> [Range<Int>]? {
+    var scanner = JSONScanner(bytes: bytes)
+    scanner.tokens = []
+    return scanner.whole() && scanner.isAtEnd ? scanner.tokens : nil
+}
+
 private struct JSONScanner {
     /// Deeper texts are legal but no reader of ours takes them.
     static let depthMax = 512
 
     let bytes: [UInt8]
+    /// Collected unless it is nil.
+    var tokens: [Range<Int>]?
     private var position = 0
     /// Open containers; true is an object.
     private var open: [Bool] = []
@@ -92,17 +101,17 @@ private struct JSONScanner {
             switch byte {
             case UInt8(ascii: "{"), UInt8(ascii: "["):
                 let isObject = byte == UInt8(ascii: "{")
-                self.position += 1
+                _ = self.token { $0.take(byte) }
                 self.skipSpace()
-                if self.take(isObject ? UInt8(ascii: "}") : UInt8(ascii: "]")) { return true }
+                if self.close(isObject) { return true }
                 guard self.open.count < Self.depthMax else { return false }
                 self.open.append(isObject)
                 if isObject, !self.key() { return false }
-            case UInt8(ascii: "\""): return self.string()
-            case UInt8(ascii: "t"): return self.literal("true")
-            case UInt8(ascii: "f"): return self.literal("false")
-            case UInt8(ascii: "n"): return self.literal("null")
-            default: return self.number()
+            case UInt8(ascii: "\""): return self.token { $0.string() }
+            case UInt8(ascii: "t"): return self.token { $0.literal("true") }
+            case UInt8(ascii: "f"): return self.token { $0.literal("false") }
+            case UInt8(ascii: "n"): return self.token { $0.literal("null") }
+            default: return self.token { $0.number() }
             }
         }
     }
@@ -113,14 +122,25 @@ private struct JSONScanner {
             self.skipSpace()
             guard let isObject = self.open.last else { return true }
             if self.take(UInt8(ascii: ",")) { return isObject ? self.key() : true }
-            guard self.take(isObject ? UInt8(ascii: "}") : UInt8(ascii: "]")) else { return false }
+            guard self.close(isObject) else { return false }
             self.open.removeLast()
         }
     }
 
+    private mutating func close(_ isObject: Bool) -> Bool {
+        self.token { $0.take(isObject ? UInt8(ascii: "}") : UInt8(ascii: "]")) }
+    }
+
+    private mutating func token(_ scan: (inout Self) -> Bool) -> Bool {
+        let start = self.position
+        guard scan(&self) else { return false }
+        self.tokens?.append(start..<self.position)
+        return true
+    }
+
     private mutating func key() -> Bool {
         self.skipSpace()
-        guard self.string() else { return false }
+        guard self.token({ $0.string() }) else { return false }
         self.skipSpace()
         return self.take(UInt8(ascii: ":"))
     }

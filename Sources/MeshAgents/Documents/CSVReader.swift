@@ -1,0 +1,73 @@
+/// Reads CSV as spreadsheets save it. Line ends are line feeds.
+struct CSVReader {
+    struct Row {
+        var line: Int
+        /// Without the white space around them.
+        var cells: [String] = []
+        var written: ArraySlice<UInt8> = []
+    }
+
+    /// Titles and notes may stand above the header.
+    static let preambleRowsMax = 20
+
+    /// The delimiters that the text may use.
+    private(set) var delimiters = Array(",;\t|".utf8)
+    private(set) var firstLine = 1
+    private var bytes: [UInt8]
+
+    init(_ text: String) {
+        self.bytes = Array(text.utf8)
+        // Excel's way to name the delimiter.
+        guard self.bytes.starts(with: "sep=".utf8), self.bytes.count > 5, self.bytes[5] == 0x0A else { return }
+        (self.delimiters, self.firstLine) = ([self.bytes[4]], 2)
+        self.bytes.removeFirst(6)
+    }
+
+    static func trimmed(_ text: String) -> String {
+        func isBlank(_ character: Character) -> Bool { character.isWhitespace || character == "\u{FEFF}" }
+        guard let last = text.lastIndex(where: { !isBlank($0) }) else { return "" }
+        return String(text[...last].drop(while: isBlank))
+    }
+
+    /// Without the empty ones. A quote opens a cell only at its start, so that `5" disk` is plain text.
+    ///
+    /// - Returns: also the line of a quote that is never closed.
+    func rows(delimiter: UInt8?, countMax: Int = .max, bytesMax: Int = .max) -> (
+        rows: [Row], openQuote: Int?
+    ) {
+        let (bytes, quote) = (self.bytes.prefix(bytesMax), UInt8(ascii: "\""))
+        var (rows, row, cell, line, index) = ([Row](), Row(line: self.firstLine), [UInt8](), self.firstLine, 0)
+        var (opened, closed): (Int?, Int?)
+        while index <= bytes.count, rows.count < countMax {
+            let byte = index < bytes.count ? bytes[index] : 0x0A
+            index += 1
+            if byte == 0x0A { line += 1 }
+            if opened != nil, index <= bytes.count {
+                if byte != quote {
+                    cell.append(byte)
+                } else if index < bytes.count, bytes[index] == quote {
+                    cell.append(quote)
+                    index += 1
+                } else {
+                    (opened, closed) = (nil, cell.count)
+                }
+            } else if byte == delimiter || byte == 0x0A {
+                row.cells.append(Self.trimmed(String(decoding: cell, as: UTF8.self)))
+                (cell, closed) = ([], nil)
+                guard byte == 0x0A else { continue }
+                row.written = bytes[row.written.startIndex..<index - 1]
+                if row.cells.contains(where: { !$0.isEmpty }) { rows.append(row) }
+                row = Row(line: line, written: bytes.dropFirst(index))
+            } else if byte == quote, closed == nil, cell.allSatisfy({ $0 == 0x20 }) {
+                opened = line
+            } else {
+                // Text after the closing quote shows that a person has typed the quotes as part of the cell.
+                if let end = closed, end >= 0, byte != 0x20 {
+                    (cell, closed) = ([quote] + cell[..<end] + [quote] + cell[end...], -1)
+                }
+                cell.append(byte)
+            }
+        }
+        return (rows, opened)
+    }
+}
