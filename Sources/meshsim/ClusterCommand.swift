@@ -16,8 +16,7 @@ struct ClusterCommand: AsyncParsableCommand {
             Faults: \(ConsensusFault.allCases.map(\.rawValue).joined(separator: ", ")).
             """)
 
-    @Option(help: "Hosts, 3 to \(ConsensusScenario.hostsMax).")
-    var nodes = 5
+    @OptionGroup var series: SeriesOptions
 
     @Option(help: "Partitions, each a group on three of the hosts; the meta group is one more.")
     var groups = 4
@@ -25,31 +24,8 @@ struct ClusterCommand: AsyncParsableCommand {
     @Option(help: "Shards of each node, 1 to \(ClusterScenario.shardsMax).")
     var shards = 2
 
-    @Option(help: "The first seed.")
-    var seed: UInt64 = 1
-
-    @Option(help: "How many seeds, from that one on.")
-    var seeds = 1
-
-    @Option(help: "How many seeds run at once; what is printed does not depend on it.")
-    var jobs = SeedSeries.processors
-
-    @Option(help: "Virtual minutes, fractions allowed. The last 16 seconds are without faults.")
-    var minutes = Minutes(1)
-
     @Option(help: "Operations that clients begin in a virtual second, whether or not earlier ones are answered.")
     var operations = 100
-
-    @Option(
-        help: ArgumentHelp(
-            "Kinds of fault: none, all, swarm (each in half of the seeds), or a list.", valueName: "list"))
-    var faults = ConsensusFaultList(faults: .swarm)
-
-    @Flag(help: "Print every fault, change of role and request of the operator, with its virtual time.")
-    var narrate = false
-
-    @Flag(help: "Of many seeds, print only those that break something, and the sum.")
-    var quiet = false
 
     @Option(
         help: ArgumentHelp(
@@ -61,26 +37,14 @@ struct ClusterCommand: AsyncParsableCommand {
     var shrink = true
 
     func validate() throws {
-        guard (3...ConsensusScenario.hostsMax).contains(self.nodes) else {
-            throw ValidationError("--nodes \(self.nodes): 3 to \(ConsensusScenario.hostsMax) hosts can be simulated")
-        }
         guard (1...ClusterScenario.groupsMax).contains(self.groups) else {
             throw ValidationError("--groups \(self.groups): 1 to \(ClusterScenario.groupsMax) are possible")
         }
         guard (1...ClusterScenario.shardsMax).contains(self.shards) else {
             throw ValidationError("--shards \(self.shards): 1 to \(ClusterScenario.shardsMax) are possible")
         }
-        guard self.seeds >= 1, self.seed.addingReportingOverflow(UInt64(self.seeds)).overflow == false else {
-            throw ValidationError("--seed \(self.seed) --seeds \(self.seeds): at least one, and up to \(UInt64.max)")
-        }
-        guard (1...256).contains(self.jobs) else {
-            throw ValidationError("--jobs \(self.jobs): 1 to 256 can run at once")
-        }
         guard (1...10_000).contains(self.operations) else {
             throw ValidationError("--operations \(self.operations): 1 to 10000 per second are possible")
-        }
-        guard self.minutes.duration >= .seconds(30) else {
-            throw ValidationError("--minutes: at least 0.5, since the last 16 seconds are without faults")
         }
     }
 
@@ -88,12 +52,10 @@ struct ClusterCommand: AsyncParsableCommand {
         var broken: [UInt64] = []
         var (asked, writes, reads, elections, moved, undecided) = (0, 0, 0, 0, 0, 0)
         let before = (cpu: Console.processorTime, wall: ContinuousClock.now)
-        // What is narrated is said while it happens, so nothing may happen beside it.
-        let series = SeedSeries(first: self.seed, count: self.seeds, jobs: self.narrate ? 1 : self.jobs)
-        await series.run {
+        await self.series.seedSeries.run {
             self.perform(self.scenario(seed: $0))
         } tell: { report, cpu in
-            self.tell(report, cpu: cpu)
+            self.series.tell(report.line(cpu: cpu), report.violation, replay: report.scenario.commandLine)
             asked += report.counters.operations
             writes += report.counters.writes
             reads += report.counters.reads
@@ -103,16 +65,19 @@ struct ClusterCommand: AsyncParsableCommand {
             guard report.violation != nil else { return }
             broken.append(report.scenario.seed)
             // Whoever looks at one run has it as small as he wants it.
-            if self.shrink, !self.narrate, broken.count == 1 { self.shrink(report) }
+            if self.shrink, !self.series.narrate, broken.count == 1 { self.shrink(report) }
         }
-        if self.seeds > 1 {
+        if self.series.seeds > 1 {
             let (cpu, wall) = (Console.processorTime - before.cpu, ContinuousClock.now - before.wall)
-            let virtual = self.minutes.duration * self.seeds
-            var parts = ["\(self.seeds) runs", "\(broken.count) broken", "elections \(elections)", "writes \(writes)"]
+            let virtual = self.series.minutes.duration * self.series.seeds
+            var parts = [
+                "\(self.series.seeds) runs", "\(broken.count) broken", "elections \(elections)", "writes \(writes)",
+            ]
             parts += ["reads \(reads)", "moved \(moved)", "wall \(wall.inSeconds)", "cpu \(cpu.inSeconds)"]
             parts.append("x\(Int(virtual / cpu)) a processor, x\(Int(virtual / wall)) together")
             let seconds =
-                (self.scenario(seed: self.seed).quietAt - ClusterScenario.firstArrival) * self.seeds / .seconds(1)
+                (self.scenario(seed: self.series.seed).quietAt - ClusterScenario.firstArrival) * self.series.seeds
+                / .seconds(1)
             parts.append("asked \(Int((Double(asked) / seconds).rounded()))/s")
             parts.append("answered \(Int((Double(writes + reads) / seconds).rounded()))/s")
             if undecided > 0 { parts.append("undecided \(undecided)") }
@@ -126,13 +91,13 @@ struct ClusterCommand: AsyncParsableCommand {
 
     private func scenario(seed: UInt64) -> ClusterScenario {
         var scenario = ClusterScenario()
-        scenario.hosts = self.nodes
+        scenario.hosts = self.series.nodes
         scenario.groups = self.groups
         scenario.shards = self.shards
         scenario.seed = seed
-        scenario.duration = self.minutes.duration
+        scenario.duration = self.series.minutes.duration
         scenario.operations = self.operations
-        scenario.faults = self.faults.faults
+        scenario.faults = self.series.faults.faults
         scenario.kept = self.keep?.places
         return scenario
     }
@@ -149,7 +114,7 @@ struct ClusterCommand: AsyncParsableCommand {
     /// On whatever thread; returns what the run has cost.
     private func perform(_ scenario: ClusterScenario) -> (report: ClusterReport, cpu: Duration) {
         let before = Console.threadTime
-        var simulation = ClusterSimulation(scenario, narrating: self.narrate)
+        var simulation = ClusterSimulation(scenario, narrating: self.series.narrate)
         let end = VirtualTime.zero + scenario.duration
         while simulation.now < end, simulation.violation == nil {
             simulation.run(until: min(end, simulation.now + .seconds(1)))
@@ -158,13 +123,6 @@ struct ClusterCommand: AsyncParsableCommand {
         let report = simulation.finish()
         for line in simulation.narrative.drain() { Console.say(line) }
         return (report, Console.threadTime - before)
-    }
-
-    private func tell(_ report: ClusterReport, cpu: Duration) {
-        if !self.quiet || report.violation != nil { Console.say(report.line(cpu: cpu)) }
-        guard let violation = report.violation else { return }
-        Console.say("  \(violation)")
-        Console.say("  replay: \(report.scenario.commandLine) --narrate")
     }
 }
 

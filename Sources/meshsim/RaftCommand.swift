@@ -1,29 +1,6 @@
 internal import ArgumentParser
 internal import MeshSimulation
 
-/// `swarm`, `none`, `all`, or kinds with commas between them.
-struct ConsensusFaultList: ExpressibleByArgument {
-    var faults: ConsensusScenario.Faults
-
-    init?(argument: String) {
-        switch argument {
-        case "swarm": self.faults = .swarm
-        case "none": self.faults = .only([])
-        case "all": self.faults = .only(Set(ConsensusFault.allCases))
-        default:
-            var kinds: Set<ConsensusFault> = []
-            for name in argument.split(separator: ",", omittingEmptySubsequences: false) {
-                guard let kind = ConsensusFault(rawValue: String(name)) else { return nil }
-                kinds.insert(kind)
-            }
-            self.faults = .only(kinds)
-        }
-    }
-    init(faults: ConsensusScenario.Faults) { self.faults = faults }
-    static var allValueStrings: [String] { ["none", "swarm", "all"] + ConsensusFault.allCases.map(\.rawValue) }
-    var defaultValueDescription: String { "swarm" }
-}
-
 struct RaftCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "raft",
@@ -37,56 +14,20 @@ struct RaftCommand: AsyncParsableCommand {
             Faults: \(ConsensusFault.allCases.map(\.rawValue).joined(separator: ", ")).
             """)
 
-    @Option(help: "Hosts, 3 to \(ConsensusScenario.hostsMax).")
-    var nodes = 5
+    @OptionGroup var series: SeriesOptions
 
     @Option(help: "Groups, each of three to five of the hosts.")
     var groups = 2
 
-    @Option(help: "The first seed.")
-    var seed: UInt64 = 1
-
-    @Option(help: "How many seeds, from that one on.")
-    var seeds = 1
-
-    @Option(help: "How many seeds run at once; what is printed does not depend on it.")
-    var jobs = SeedSeries.processors
-
-    @Option(help: "Virtual minutes, fractions allowed. The last 16 seconds are without faults.")
-    var minutes = Minutes(1)
-
     @Option(help: "Client operations per virtual second and group.")
     var operations = 20
 
-    @Option(
-        help: ArgumentHelp(
-            "Kinds of fault: none, all, swarm (each in half of the seeds), or a list.", valueName: "list"))
-    var faults = ConsensusFaultList(faults: .swarm)
-
-    @Flag(help: "Print every fault, change of role and request to the operator, with its virtual time.")
-    var narrate = false
-
-    @Flag(help: "Of many seeds, print only those that break something, and the sum.")
-    var quiet = false
-
     func validate() throws {
-        guard (3...ConsensusScenario.hostsMax).contains(self.nodes) else {
-            throw ValidationError("--nodes \(self.nodes): 3 to \(ConsensusScenario.hostsMax) hosts can be simulated")
-        }
         guard (1...ConsensusScenario.groupsMax).contains(self.groups) else {
             throw ValidationError("--groups \(self.groups): 1 to \(ConsensusScenario.groupsMax) are possible")
         }
-        guard self.seeds >= 1, self.seed.addingReportingOverflow(UInt64(self.seeds)).overflow == false else {
-            throw ValidationError("--seed \(self.seed) --seeds \(self.seeds): at least one, and up to \(UInt64.max)")
-        }
-        guard (1...256).contains(self.jobs) else {
-            throw ValidationError("--jobs \(self.jobs): 1 to 256 can run at once")
-        }
         guard (1...10_000).contains(self.operations) else {
             throw ValidationError("--operations \(self.operations): 1 to 10000 per second are possible")
-        }
-        guard self.minutes.duration >= .seconds(30) else {
-            throw ValidationError("--minutes: at least 0.5, since the last 16 seconds are without faults")
         }
     }
 
@@ -94,17 +35,15 @@ struct RaftCommand: AsyncParsableCommand {
         var broken: [UInt64] = []
         var sum = Sum()
         let processorBefore = Console.processorTime
-        // What is narrated is said while it happens, so nothing may happen beside it.
-        let series = SeedSeries(first: self.seed, count: self.seeds, jobs: self.narrate ? 1 : self.jobs)
-        await series.run {
+        await self.series.seedSeries.run {
             self.perform(self.scenario(seed: $0))
         } tell: { report, cpu in
-            self.tell(report, cpu: cpu)
+            self.series.tell(report.line(cpu: cpu), report.violation, replay: report.scenario.commandLine)
             sum.add(report)
             if report.violation != nil { broken.append(report.scenario.seed) }
         }
-        if self.seeds > 1 {
-            var parts = ["\(self.seeds) runs", "\(broken.count) broken", sum.text]
+        if self.series.seeds > 1 {
+            var parts = ["\(self.series.seeds) runs", "\(broken.count) broken", sum.text]
             parts.append("cpu \((Console.processorTime - processorBefore).inSeconds)")
             if !broken.isEmpty {
                 parts.append("broken seeds " + broken.prefix(20).map(String.init).joined(separator: ","))
@@ -116,19 +55,19 @@ struct RaftCommand: AsyncParsableCommand {
 
     private func scenario(seed: UInt64) -> ConsensusScenario {
         var scenario = ConsensusScenario()
-        scenario.hosts = self.nodes
+        scenario.hosts = self.series.nodes
         scenario.groups = self.groups
         scenario.seed = seed
-        scenario.duration = self.minutes.duration
+        scenario.duration = self.series.minutes.duration
         scenario.operations = self.operations
-        scenario.faults = self.faults.faults
+        scenario.faults = self.series.faults.faults
         return scenario
     }
 
     /// On whatever thread; returns what the run has cost.
     private func perform(_ scenario: ConsensusScenario) -> (report: ConsensusReport, cpu: Duration) {
         let before = Console.threadTime
-        var simulation = ConsensusSimulation(scenario, narrating: self.narrate)
+        var simulation = ConsensusSimulation(scenario, narrating: self.series.narrate)
         let end = VirtualTime.zero + scenario.duration
         while simulation.now < end, simulation.checks.violation == nil {
             simulation.run(until: min(end, simulation.now + .seconds(1)))
@@ -137,13 +76,6 @@ struct RaftCommand: AsyncParsableCommand {
         let report = simulation.finish()
         for line in simulation.narrative.drain() { Console.say(line) }
         return (report, Console.threadTime - before)
-    }
-
-    private func tell(_ report: ConsensusReport, cpu: Duration) {
-        if !self.quiet || report.violation != nil { Console.say(report.line(cpu: cpu)) }
-        guard let violation = report.violation else { return }
-        Console.say("  \(violation)")
-        Console.say("  replay: \(report.scenario.commandLine) --narrate")
     }
 
     private struct Sum {
