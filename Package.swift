@@ -68,13 +68,15 @@ let testable: Set = [
     "MeshServing",
 ]
 
-func module(_ name: String, _ dependencies: [Target.Dependency] = [], resources: [Resource]? = nil) -> Target {
+func module(
+    _ name: String, _ dependencies: [Target.Dependency] = [], exclude: [String] = [], resources: [Resource]? = nil
+) -> Target {
     let flags = ["-cross-module-optimization"] + (testable.contains(name) ? ["-enable-testing"] : [])
     // Unoptimized, the JSON coder and the core would take most of the time of the process tests.
     let isOptimized = ["MeshAPI", "MeshCore"].contains(name)
     let optimized: [SwiftSetting] = isOptimized ? [.unsafeFlags(["-O"], .when(configuration: .debug))] : []
     return .target(
-        name: name, dependencies: dependencies, resources: resources,
+        name: name, dependencies: dependencies, exclude: exclude, resources: resources,
         swiftSettings: settings + optimized + [.unsafeFlags(flags, .when(configuration: .release))])
 }
 func program(_ name: String, _ dependencies: [Target.Dependency], linking: [LinkerSetting] = []) -> Target {
@@ -189,8 +191,9 @@ let package = Package(
         .systemLibrary(name: "CNVML"),
         // What of Linux Swift's Glibc module does not show: sendmmsg for batches of datagrams, adjtimex.
         .target(name: "CDatagrams"),
-        // The OpenAPI document, as a C string.
+        // The OpenAPI document and the dashboard's files, as C strings.
         .target(name: "COpenAPI", exclude: ["openapi.yaml"]),
+        .target(name: "CDashboard"),
         // Counts allocations, for meshbench.
         .target(name: "CMallocCounter"),
 
@@ -225,8 +228,8 @@ let package = Package(
             "MeshGateway",
             [
                 "MeshServing", "MeshAgents", "MeshModels", "MeshWorkers", "MeshAPI", "MeshCore", "CSodium", httpClient,
-                tls, jwt, logging, metrics, "COpenAPI", "MeshDocuments", "MeshSupport",
-            ] + http + nio, resources: [.embedInCode("Dashboard/Files")]),
+                tls, jwt, logging, metrics, "COpenAPI", "CDashboard", "MeshDocuments", "MeshSupport",
+            ] + http + nio, exclude: ["Dashboard/Files"]),
         module(
             "MeshServing",
             [
