@@ -1,26 +1,7 @@
 internal import MeshCore
 internal import MeshRuntime
 
-/// A machine with a clock, a disk, and at most one process.
-final class ClusterHost {
-    let clock: NodeClock
-    var disk: HostDisk
-    var copy: HostDisk?
-    /// By how many milliseconds the wall clock is wrong.
-    var wallError: Int64 = 0
-    var isSlow = false
-    /// It never starts again.
-    var isGone = false
-    /// The disk is an old copy, not started since.
-    var isRestored = false
-    var lives: UInt32 = 0
-    var process: ClusterProcess?
-
-    init(clock: NodeClock, disk: HostDisk) {
-        self.clock = clock
-        self.disk = disk
-    }
-}
+typealias ClusterHost = ReplicaHost<HostDisk, ClusterProcess>
 
 /// A running node: the production state machines of a daemon, and its threads.
 final class ClusterProcess {

@@ -39,7 +39,7 @@ extension ClusterSimulation {
 
     mutating func startProcess(on host: Int) {
         guard self.hosts[host].process == nil, !self.hosts[host].isGone else { return }
-        if self.checks.isRolledBack(host), !self.isFork(host) { self.setUpAnew(host) }
+        if self.checks.isRolledBack(host), !self.hosts[host].startsAsFork(among: self.hosts) { self.setUpAnew(host) }
         self.hosts[host].lives += 1
         self.hosts[host].disk.bootEpoch += 1
         let machine = self.hosts[host]
@@ -161,27 +161,10 @@ extension ClusterSimulation {
         }
     }
 
-    /// Noticed only if everybody has met a boot that the copy will count again (docs/internals/testing.md says what is not).
     private mutating func restore(_ host: Int) {
-        guard let copy = self.hosts[host].copy, self.hosts[host].process == nil else { return }
-        let isNoticed = self.hosts.indices.allSatisfy { other in
-            other == host || (self.hosts[other].disk.knownBoots.epoch(of: copy.id) ?? 0) > copy.bootEpoch
-        }
-        guard isNoticed, copy.id == self.hosts[host].disk.id else { return }
-        self.hosts[host].disk = copy
-        self.hosts[host].disk.lose(keeping: 0)
-        self.hosts[host].isRestored = true
+        guard self.hosts[host].restore(among: self.hosts) else { return }
         self.checks.damaged(host)
         self.checks.rolledBack(host)
-    }
-
-    /// The first start of a restored disk shows an epoch that everybody knows. A later one may not, where somebody has
-    /// not met the first: then a person must have set the node up anew.
-    private mutating func isFork(_ host: Int) -> Bool {
-        defer { self.hosts[host].isRestored = false }
-        let id = self.hosts[host].disk.id
-        return self.hosts[host].isRestored
-            || self.hosts.indices.allSatisfy { $0 == host || self.hosts[$0].disk.knownBoots.isForked(id) }
     }
 
     private mutating func setUpAnew(_ host: Int) {

@@ -7,7 +7,7 @@ internal import MeshCore
 /// What a process reads is what was written; what a crash leaves is what was synced and, after a power cut, some of the
 /// rest, never anything without what came before it. Of states it leaves what was flushed. Kept is what was written, with
 /// what takes back the rest: crashes are rarer than writes.
-struct HostDisk: Sendable {
+struct HostDisk: BootDisk {
     typealias Image = ReplicaImage<KeyValueStore>
 
     private struct Group: Sendable {

@@ -1,40 +1,28 @@
 internal import MeshCore
 
-/// A machine with a clock, a disk, and at most one process.
-struct ConsensusHost {
-    struct Disk: Sendable {
-        var id: NodeID
-        var bootEpoch: UInt64 = 0
-        var knownBoots = KnownBoots()
-        /// By group.
-        var replicas: [ReplicaDisk?]
-        /// The latest replica of each group that was removed here: it must not come back to vote again.
-        var tombstones: [LogIndex?]
+typealias ConsensusHost = ReplicaHost<ConsensusDisk, ConsensusProcess>
 
-        init(id: NodeID, groups: Int) {
-            self.id = id
-            self.replicas = Array(repeating: nil, count: groups)
-            self.tombstones = Array(repeating: nil, count: groups)
-        }
+struct ConsensusDisk: BootDisk {
+    var id: NodeID
+    var bootEpoch: UInt64 = 0
+    var knownBoots = KnownBoots()
+    /// By group.
+    var replicas: [ReplicaDisk?]
+    /// The latest replica of each group that was removed here: it must not come back to vote again.
+    var tombstones: [LogIndex?]
 
-        /// A copy of the platter: what only the kernel has is not in it.
-        var copied: Disk {
-            var copy = self
-            for group in copy.replicas.indices { copy.replicas[group]?.lose(keeping: 0) }
-            return copy
-        }
+    init(id: NodeID, groups: Int) {
+        self.id = id
+        self.replicas = Array(repeating: nil, count: groups)
+        self.tombstones = Array(repeating: nil, count: groups)
     }
 
-    let clock: NodeClock
-    var disk: Disk
-    var copy: Disk?
-    var isSlow = false
-    /// It never starts again.
-    var isGone = false
-    /// The disk is an old copy, not started since.
-    var isRestored = false
-    var lives: UInt32 = 0
-    var process: ConsensusProcess?
+    /// A copy of the platter: what only the kernel has is not in it.
+    var copied: ConsensusDisk {
+        var copy = self
+        for group in copy.replicas.indices { copy.replicas[group]?.lose(keeping: 0) }
+        return copy
+    }
 }
 
 /// A running node: the production `Raft` values and what their driver keeps beside them.
