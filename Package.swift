@@ -247,7 +247,7 @@ let package = Package(
 
         tests("MeshCore", ["MeshCore"]),
         tests("MeshSupport", ["MeshSupport"]),
-        tests("MeshAPI", ["MeshAPI"]),
+        tests("MeshAPI", ["MeshAPI", "MeshCore"]),
         tests("MeshActors", ["MeshActors", logging]),
         tests("MeshTransport", ["MeshTransport", "MeshCore", logging] + nio),
         tests("MeshStorage", ["MeshStorage", "MeshCore"]),

@@ -1,6 +1,6 @@
 internal import Glibc
 
-/// The system's time, in milliseconds since 1970.
+/// The system's time, in milliseconds since 1970. It may be wrong, so a node uses it for its log only.
 @Sendable public func systemWallClock() -> UInt64 {
     var time = timespec()
     unsafe clock_gettime(CLOCK_REALTIME, &time)

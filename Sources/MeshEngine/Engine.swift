@@ -17,6 +17,7 @@ public final class Engine: Sendable {
     let directCall: DirectCall?
     let live = RunService()
     let providerKeys = ProviderKeys()
+    let leases = Leases()
     let holds = RunHolds()
     let tasks = TaskSet()
     let dispatching = Dispatcher.Shared()

@@ -83,9 +83,6 @@ extension Duration {
     }
 }
 
-/// Milliseconds since 1970.
-package func wallClock() -> UInt64 { UInt64(max(0, Date.now.timeIntervalSince1970 * 1_000)) }
-
 /// 32 hexadecimal digits that depend only on the parts.
 package func digest(_ parts: String...) -> String {
     let fingerprint = Fingerprint(of: parts.map { "\($0.utf8.count):\($0)" }.joined().utf8)

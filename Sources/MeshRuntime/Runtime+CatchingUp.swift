@@ -2,14 +2,17 @@ internal import MeshAPI
 public import MeshCore
 internal import Synchronization
 
-/// Tells other members whether this node's definitions are current.
+/// Tells other members whether this node's definitions are current, and if so, its time.
 final class CatchUpService: MeshService {
     static let serviceName = "catch-up"
 
     let isCatchingUp = Atomic(false)
     var name: String { Self.serviceName }
 
-    func answer(_ request: [UInt8]) async -> [UInt8] { [self.isCatchingUp.load(ordering: .acquiring) ? 1 : 0] }
+    func answer(_ request: [UInt8]) async -> [UInt8] {
+        self.isCatchingUp.load(ordering: .acquiring) ? [] : JSON.encode(wallClock())
+    }
+
     func receive(notice: [UInt8]) {}
 }
 
@@ -55,6 +58,14 @@ extension Runtime {
         }
     }
 
+    /// The time that a member uses. Nil if it is catching up itself, or is too old to say.
+    public func agreedTime(of peer: NodeID) async -> UInt64? {
+        try? JSON.decode(
+            UInt64.self,
+            from: await self.services.request([], of: CatchUpService.serviceName, on: peer, timeout: Self.catchUpLinger)
+        )
+    }
+
     /// Returns for each member that has answered whether its definitions were current.
     private func fetch(from peers: ArraySlice<NodeID>) async -> [NodeID: Bool] {
         await withTaskGroup(of: Progress.self) { group in
@@ -83,7 +94,7 @@ extension Runtime {
         do {
             isCurrent =
                 try await self.services.request(
-                    [], of: CatchUpService.serviceName, on: peer, timeout: Self.catchUpTimeout) == [0]
+                    [], of: CatchUpService.serviceName, on: peer, timeout: Self.catchUpTimeout) != []
         } catch {
             // An older member has no such service, and serves from the moment it joins.
             isCurrent = (error as? MeshError)?.code == .notFound

@@ -19,7 +19,7 @@ public struct RuntimeConfiguration: Sendable {
     /// How often the digests of others' definitions are looked at.
     public var definitionsInterval: Duration = .seconds(5)
     /// Milliseconds since 1970.
-    public var wallClock: @Sendable () -> UInt64 = systemWallClock
+    public var wallClock: @Sendable () -> UInt64 = MeshAPI.wallClock
     /// For tests only.
     public var flaw: PartitionFlaw?
     public var buggify = Buggify.off

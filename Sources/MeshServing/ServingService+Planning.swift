@@ -71,7 +71,7 @@ extension ServingService {
             return await group.reduce(into: []) { $0.append($1) }
         }
         var survey = Survey(
-            now: systemWallClock(), sites: sites.sorted { ($0.facts.name, $0.id) < ($1.facts.name, $1.id) })
+            now: wallClock(), sites: sites.sorted { ($0.facts.name, $0.id) < ($1.facts.name, $1.id) })
         for (key, demand) in sites.compactMap(\.report).flatMap(\.demand) {
             survey.demand[key, default: Demand()].add(demand)
         }

@@ -234,16 +234,16 @@ struct SchedulingTests {
         try await TestMesh.with([agent], settings: settings) { service, mesh async throws in
             let id = try await service.start("a")
             let claim = try #require(try await service.record(of: id)?.open?.claim)
-            // These turns are not committed.
+            // These turns are not committed. The leader's clock is a day ahead, which must not end the lease.
             try await eventually {
                 var turn = ActorTurn(
-                    path: SystemPath.run(id), now: wallClock(),
+                    path: SystemPath.run(id), now: wallClock() + 86_400_000,
                     state: mesh.memory.contents.actors[SystemPath.run(id)] ?? ActorState())
                 try RunActor(engine: service.engine).handle(.release(token: claim.token, .silent), in: &turn)
-                let isOver = turn.now > claim.leaseEnd ?? 0
-                #expect(try (JSON.decode(RunActor.Verdict.self, from: turn.answer.reply) == .declined) != isOver)
-                return isOver
+                return try JSON.decode(RunActor.Verdict.self, from: turn.answer.reply) != .declined
             }
+            // The lease is rounded down to a millisecond.
+            #expect(wallClock() + 1 >= claim.leaseEnd ?? .max)
             try await mesh.takeAway(SystemPath.run(id))
             _ = try await service.end(of: id)
             thawed.add(true)

@@ -37,7 +37,7 @@ extension Daemon {
             digest == 0 ? nil : Label(AdvertisedField.definitions, String(digest, radix: 16)),
             self.state.isGoing ? Label(AdvertisedField.leaving, "1") : nil,
             self.room.short.isEmpty ? nil : Label(AdvertisedField.full, "1"),
-            unreachable,
+            unreachable, ClockReport.field,
             Label(KeySummary.field, KeySummary(self.network.keyring).text),
         ].compactMap { $0 }
     }

@@ -46,6 +46,7 @@ extension Daemon {
     /// Fetches what this node answers from its own memory: definitions, API keys, the mesh's version and its workers.
     private func catchUp(_ workers: WorkerHub, remembered: Int) async throws {
         let sources = try await self.runtime.catchUp(remembered: remembered, grace: Self.rejoinGrace)
+        try await ClockKeeper(network: self.network, runtime: self.runtime).untilAgreed()
         // Without the version, a request to another member would wait for a mesh that may not be bootstrapped yet.
         if self.runtime.usesPartitionKeys { await workers.fetchReports(of: sources) }
     }

@@ -12,7 +12,7 @@ extension Daemon {
         self.runtime.install(MeshExtension(services: [subjects]))
         workers.onDeath = { death in
             let notice = [
-                "agent": death.agent, "instance_id": death.instance, "detected_at": wallTime(systemWallClock()),
+                "agent": death.agent, "instance_id": death.instance, "detected_at": wallTime(wallClock()),
                 "reason": death.wasGraceful ? "graceful_shutdown" : "disconnect",
             ]
             subjects.publishLocally("mesh.death.\(death.agent)", JSON.encode(notice))

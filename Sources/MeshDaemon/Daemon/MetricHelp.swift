@@ -21,6 +21,7 @@ enum MetricHelp {
         ("meshnode_datagram_bytes_received_total", "Bytes of datagrams received, excluding UDP and IP headers."),
         ("meshnode_datagram_bytes_sent_total", "Bytes of datagrams sent, excluding UDP and IP headers."),
         ("meshnode_refused_total", "Datagrams, frames and streams rejected, by reason."),
+        ("meshnode_clock_error_seconds", "How far this node's system clock is ahead of the mesh's time."),
         ("meshnode_links_broken", "Live members to which this node has no working stream."),
         ("meshnode_frames_relayed_total", "Frames that this node has carried between two members with a broken link."),
         ("meshnode_streams", "Open streams to members."),

@@ -1,3 +1,4 @@
+internal import MeshAPI
 internal import MeshCore
 internal import MeshRuntime
 internal import MeshStorage
@@ -50,6 +51,7 @@ final class NodeGauges: Sendable {
         }
         let live = members.filter { $0.state == .alive || $0.state == .suspect }
         gauge("meshnode_members_stream_only", Double(live.count { $0.isStreamOnly }))
+        gauge("meshnode_clock_error_seconds", Double(MeshTime.systemError) / 1_000)
         gauge("meshnode_links_broken", Double(node.network.brokenLinks.count))
         gauge("meshnode_local_health", Double(health))
         gauge("meshnode_boot_epoch", Double(node.facts.boot.epoch))

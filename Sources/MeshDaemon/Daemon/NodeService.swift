@@ -120,7 +120,8 @@ struct NodeService: NodeControl {
             } + (self.linkWarnings(of: members) + self.refusalWarnings(of: members)).map(\.description)
             + Self.nameWarnings(of: members)
         // Last: of a mesh that is still small there is always something to be said.
-        return others + self.partitionWarnings.map(\.description)
+        return others
+            + (ClockReport.warnings(among: members, local: self.facts.id) + self.partitionWarnings).map(\.description)
     }
 
     private func linkWarnings(of members: [Member]) -> [Warning] {

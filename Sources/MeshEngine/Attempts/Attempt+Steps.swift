@@ -64,7 +64,7 @@ extension Attempt {
                 return
             }
             try await self.commit(.renew(attempt: self.number, milliseconds: lease.wholeMilliseconds), lease: lease)
-            lease = min(lease * 2, Self.leaseMax)
+            lease = min(lease * 2, Leases.lengthMax)
         }
     }
 

@@ -134,9 +134,6 @@ final class Attempt: Sendable {
     /// How long a replay may be silent before it reaches the steps that it must undo.
     private static let undoSilenceMax = Duration.seconds(10)
 
-    /// The longest lease that an attempt asks for when commits are slow.
-    static let leaseMax = Duration.seconds(64)
-
     let id: String
     let agent: String
     let session: String?

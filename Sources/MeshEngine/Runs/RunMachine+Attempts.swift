@@ -11,15 +11,28 @@ extension RunMachine {
     }
 
     private mutating func extendLease(by milliseconds: UInt64) {
-        let end = max(self.record.open?.claim?.leaseEnd ?? 0, self.turn.now + milliseconds)
-        self.record.open?.claim?.leaseEnd = end
+        guard let claim = self.record.open?.claim else { return }
+        // An end beyond the longest lease comes from a wrong clock.
+        let earlier = claim.leaseEnd.flatMap { $0 <= self.turn.now + Leases.lengthMax.wholeMilliseconds ? $0 : nil }
+        self.record.open?.claim?.leaseEnd = max(earlier ?? 0, self.turn.now + milliseconds)
+        self.engine.leases.grant(to: self.turn.runID, for: .milliseconds(milliseconds))
+    }
+
+    /// For how many milliseconds the run's attempt may still begin steps without asking.
+    var leaseLeft: UInt64 {
+        guard let claim = self.record.open?.claim, !self.settings.isEphemeral else { return 0 }
+        return self.engine.leases.remaining(
+            of: self.turn.runID, in: self.engine.mesh.placement.partition(of: self.turn.path),
+            usual: self.settings.lease,
+            stored: .milliseconds(max(claim.leaseEnd ?? 0, self.turn.now) - self.turn.now)
+        ).wholeMilliseconds
     }
 
     private mutating func carryOut(_ command: RunActor.Command) -> RunActor.Verdict {
         switch command {
         case .renew(let attempt, let milliseconds) where self.isCurrent(attempt):
             guard self.record.open?.stop == nil else { return .declined }
-            self.extendLease(by: min(milliseconds, Attempt.leaseMax.wholeMilliseconds))
+            self.extendLease(by: min(milliseconds, Leases.lengthMax.wholeMilliseconds))
         case .release(let token, let reason) where self.record.open?.claim?.token == token:
             return self.release(reason)
         case .claim(let dispatch, let token, let host, let node, let code):
@@ -131,7 +144,7 @@ extension RunMachine {
         guard let open = self.record.open, let claim = open.claim else { return .stale }
         switch reason {
         case .silent:
-            guard claim.leaseEnd ?? 0 < self.turn.now else { return .declined }
+            guard self.leaseLeft == 0 else { return .declined }
             self.turn.notify(claim.host, of: .attempt(self.turn.runID))
         case .yielded, .excused:
             if claim.isExcused != true { self.record.open?.failures = max(0, open.failures - 1) }

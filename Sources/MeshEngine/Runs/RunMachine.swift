@@ -176,10 +176,8 @@ struct RunMachine {
         case .stopOverdue:
             guard let open = self.record.open, let stop = open.stop else { return }
             // The run does not end while its attempt may still begin a step.
-            guard let end = open.claim?.leaseEnd, end > self.turn.now, !self.settings.isEphemeral else {
-                return self.finish(stop)
-            }
-            self.turn.setTimer("stop", after: end - self.turn.now, RunActor.Command.stopOverdue)
+            guard case let left = self.leaseLeft, left > 0 else { return self.finish(stop) }
+            self.turn.setTimer("stop", after: left, RunActor.Command.stopOverdue)
         case .retryStalled: if self.record.open?.isParked == true { self.wake() }
         case .tryCode(let codes):
             guard self.record.open?.isParked == true, self.record.open?.stall != nil else { return }

@@ -52,7 +52,7 @@ struct ScheduleStarter: ActorHandlers, ActorHandler {
         if let id = try await self.service.existing(run, of: name, created: created, due: due) {
             return .started(run: id)
         }
-        if let deadline = request.deadline, systemWallClock() > deadline { return .missed }
+        if let deadline = request.deadline, wallClock() > deadline { return .missed }
         if request.overlap != .allow, let previous = request.previous,
             let open = try await self.service.openRun(following: previous)
         {

@@ -15,8 +15,10 @@ extension Dispatcher {
         var checked = ContinuousClock.now
         self.updateGauges()
         while (try? await Task.sleep(for: period / 4)) != nil {
+            let leaderships = self.engine.mesh.leaderships
+            self.engine.leases.follow(leaderships)
             guard self.engine.mesh.usesPartitionKeys else { continue }
-            await self.followLeaderships()
+            await self.follow(leaderships)
             let watched = self.shared.state.withLock { state in
                 state.backlog.watched.compactMap { run in state.backlog.entries[run].map { (run: run, entry: $0) } }
             }
@@ -35,8 +37,7 @@ extension Dispatcher {
     }
 
     /// Forgets a partition before it reads it, so that the notices that arrive meanwhile are newer than the keys.
-    private func followLeaderships() async {
-        let current = self.engine.mesh.leaderships
+    private func follow(_ current: [Partition: UInt64]) async {
         let gained = self.shared.state.withLock { state -> Set<Partition> in
             guard state.led != current else { return [] }
             let gained = Set(current.keys.filter { state.led[$0] != current[$0] })

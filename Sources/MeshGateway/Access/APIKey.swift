@@ -154,7 +154,7 @@ struct APIKey: Codable, Sendable {
     }
 
     var status: APIKeyView.Status {
-        self.revoked != nil ? .revoked : systemWallClock() < self.expires ?? .max ? .active : .expired
+        self.revoked != nil ? .revoked : wallClock() < self.expires ?? .max ? .active : .expired
     }
 
     var view: APIKeyView {

@@ -44,7 +44,7 @@ public struct APIKeys: Sendable {
         }
         // The system's generator is cryptographically secure.
         let secret = Self.prefix + request.name + "_" + Self.text((0..<32).map { _ in .random(in: 0 ... .max) })
-        let now = systemWallClock()
+        let now = wallClock()
         let key = APIKey(
             name: request.name, owner: request.replace == true ? existing?.owner : existing?.nextOwner,
             role: request.role, namespace: request.namespace, agents: request.agents,
@@ -67,7 +67,7 @@ public struct APIKeys: Sendable {
             throw MeshError(
                 .notFound, "there is no API key '\(name.prefix(64))'", hint: "'meshnode apikey list' lists them")
         }
-        key.revoked = key.revoked ?? systemWallClock()
+        key.revoked = key.revoked ?? wallClock()
         try await self.store(key)
         return key.view
     }

@@ -40,7 +40,7 @@ public struct JWTVerifier: Sendable {
         guard Self.list(claims["aud"]).contains(where: self.audiences.contains) else {
             throw Self.refusal("is not for the audience \(self.audiences.joined(separator: " or "))")
         }
-        let now = Double(systemWallClock()) / 1_000
+        let now = Double(wallClock()) / 1_000
         guard let expires = claims["exp"]?.double, expires < 1e11 else { throw Self.refusal("has no valid 'exp'") }
         guard now < expires + Self.leeway else { throw Self.refusal("has expired") }
         guard claims["nbf"]?.double ?? 0 <= now + Self.leeway else { throw Self.refusal("is not valid yet") }
@@ -74,7 +74,7 @@ public struct JWTVerifier: Sendable {
             caller: caller, requestsPerMinute: try limit("meshnode_requests_per_minute"),
             meshRequestsPerMinute: try limit("meshnode_mesh_requests_per_minute"),
             expires: UInt64(expires * 1_000)
-        ) { Double(systemWallClock()) / 1_000 < expires + Self.leeway }
+        ) { Double(wallClock()) / 1_000 < expires + Self.leeway }
     }
 
     /// The claims of a token whose signature is right.

@@ -22,7 +22,7 @@ public struct UsageRoutes: RouteGroup {
     private static func query(of request: RoutedRequest) throws -> UsageQuery {
         // An empty parameter is no filter.
         func parameter(_ name: String) -> String? { request.query[name].flatMap { $0.isEmpty ? nil : String($0) } }
-        let now = systemWallClock()
+        let now = wallClock()
         let until = try parameter("until").map { try UsageQuery.time($0, named: "until", now: now) } ?? now
         let since = try parameter("since").map { try UsageQuery.time($0, named: "since", now: now) }
         var query = UsageQuery(since: since ?? until - min(until, self.periodDefault), until: until)

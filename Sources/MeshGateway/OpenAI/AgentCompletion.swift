@@ -10,7 +10,7 @@ internal import MeshModels
 struct AgentCompletion: Sendable {
     private let call: ChatCall
     private let model: String
-    private let created = Int(Date.now.timeIntervalSince1970)
+    private let created = Int(wallClock() / 1_000)
     private let isStreamed: Bool
     private let includesUsage: Bool
     private let headers: HTTPFields

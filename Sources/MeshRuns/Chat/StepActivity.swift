@@ -80,7 +80,7 @@ public final class StepActivity: Sendable {
 
     /// A try begins. It has no request if the model cannot even be asked.
     package func beginTry(of model: String, at provider: String, sending request: Request? = nil) {
-        let begun = Try(model: model, provider: provider, started: systemWallClock())
+        let begun = Try(model: model, provider: provider, started: wallClock())
         self.state.withLock { notes in
             notes.request = request ?? notes.request
             // The router has begun this try already.
@@ -103,7 +103,7 @@ public final class StepActivity: Sendable {
     package func endTry(with error: AgentError?) {
         self.state.withLock { notes in
             guard let last = notes.tries.indices.last, notes.tries[last].ended == nil else { return }
-            (notes.tries[last].ended, notes.tries[last].error) = (systemWallClock(), error)
+            (notes.tries[last].ended, notes.tries[last].error) = (wallClock(), error)
         }
     }
 

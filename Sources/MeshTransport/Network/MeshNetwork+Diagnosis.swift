@@ -82,6 +82,14 @@ extension MeshNetwork {
         return report
     }
 
+    /// A member's system clock, in milliseconds since 1970.
+    public func systemTime(of node: NodeID) async -> UInt64? {
+        guard case .time(let time) = await self.ask(.whatTime, of: node, within: .milliseconds(500))?.frame else {
+            return nil
+        }
+        return time / 1_000_000
+    }
+
     /// The members that this node keeps streams to, and whether those are open.
     public func neighbours() async -> [(node: NodeID, isOpen: Bool)] {
         await self.askStreams { $0.neighbours } ?? []
