@@ -120,22 +120,24 @@ public struct AgentService: Sendable {
             try await self.checkSessionTakes(start, as: id, at: session)
         }
         // A node that is behind only stores the run.
-        let place = free == nil ? nil : self.engine.executor.reserve(id, for: request)
-        request.claim = place?.claim
+        let slot = free == nil ? nil : self.engine.executor.reserve(id, for: request)
+        request.claim = slot?.claim
         var isStored = false
         do {
             let (admission, snapshot): (RunActor.Admission, _) = try await self.actors.call(
                 run: id, .start(request), holding: session == nil ? permit : self.engine.commands.force())
             guard admission != .backlogIsFull else { throw BacklogIsFull() }
             isStored = true
-            if let place, !snapshot.isEmpty {
+            if let slot, !snapshot.isEmpty {
                 let launch = Launch(definition: request.definition, snapshot: snapshot)
-                self.engine.executor.execute(in: place) { launch }
+                self.engine.executor.execute(in: slot) { launch }
             }
             // The run enters its session by itself, but the caller's next message could overtake that. An earlier try of
             // this request may have ended before it came here.
             var isQueued = session != nil
-            if isQueued, admission == .repeated { isQueued = try await self.actors.record(of: id)?.open?.admitted == 0 }
+            if isQueued, admission == .repeated {
+                isQueued = try await self.actors.record(of: id)?.open?.gates.admitted == 0
+            }
             if let session, isQueued { try await self.enter(session, with: start, as: id) }
             return (id, admission == .started)
         } catch is BacklogIsFull {

@@ -8,7 +8,7 @@ import Testing
 
     private static var open: RunRecord {
         var record = self.ended
-        record.open = RunRecord.Open(gates: [], timeout: nil, watchers: ["w"])
+        record.open = OpenRun(gates: .init(all: []), timeout: nil, watchers: ["w"])
         return record
     }
 

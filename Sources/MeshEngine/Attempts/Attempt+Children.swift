@@ -6,7 +6,7 @@ internal import Synchronization
 extension Attempt {
     /// A run with more steps in progress spreads its further children over the partitions.
     private static let nearChildrenMax = 8
-    /// After this time the place of a child asks for its claim, in case the notice was lost.
+    /// After this time the slot of a child asks for its claim, in case the notice was lost.
     private static let launchTimeout = Duration.seconds(2)
 
     /// Records the step. If this node has room for the child, the child's start claims it.
@@ -15,40 +15,40 @@ extension Attempt {
         var (start, request) = (start, request)
         start.child = id
         let isNew = self.state.withLock { $0.children.updateValue(id, forKey: start.key) == nil }
-        guard self.record.open?.isScheduled == true, let place = engine.executor.reserve(id, for: request) else {
+        guard self.record.open?.isScheduled == true, let slot = engine.executor.reserve(id, for: request) else {
             return try await self.begin(start, .child(request))
         }
-        request.claim = place.claim
+        request.claim = slot.claim
         let placement = engine.mesh.placement
         if isNew, request.input.bytes.count + (request.variables?.bytes.count ?? 0) <= AgentLimits.inlineBytesMax / 2,
             placement.partition(of: SystemPath.run(id)) == placement.partition(of: SystemPath.run(self.id))
         {
-            return try await self.begin(start, nearChild: request, in: place)
+            return try await self.begin(start, nearChild: request, in: slot)
         }
         let (signal, snapshot) = (Signal(period: Self.launchTimeout), Lines.Box())
-        let subscription = engine.live.subscribe(to: .launch(token: place.claim.token)) { lines in
+        let subscription = engine.live.subscribe(to: .launch(token: slot.claim.token)) { lines in
             snapshot.lines.withLock { $0 = lines }
             signal.fire()
         }
         try await self.begin(start, .child(request))
-        engine.executor.execute(in: place) { [definition = request.definition] in
+        engine.executor.execute(in: slot) { [definition = request.definition] in
             defer { withExtendedLifetime(subscription) {} }
             try await signal.wait(after: 0)
-            guard signal.version > 0 else { return try await engine.executor.claim(1, in: place) }
+            guard signal.version > 0 else { return try await engine.executor.claim(1, in: slot) }
             return Launch(definition: definition, snapshot: snapshot.lines.withLock { $0 })
         }
     }
 
     /// In one partition, the commit of a turn also queues its messages, ahead of any later command. So the child need not
     /// wait for the commit of its start, nor this run for that of the step's end.
-    private func begin(_ start: StepStart, nearChild request: RunRequest, in place: Place) async throws {
+    private func begin(_ start: StepStart, nearChild request: RunRequest, in slot: Slot) async throws {
         var request = request
         (request.created, request.traceparent) = (wallClock(), self.record.trace?.traceparent())
         try await self.begin(start, .child(request))
-        place.inbox.caller.withLock { $0 = (self.inbox, start.key) }
+        slot.inbox.caller.withLock { $0 = (self.inbox, start.key) }
         let engine = self.service.engine
-        engine.executor.execute(in: place) { [request] in
-            Launch(definition: request.definition, snapshot: try RunMachine.foresee(request, as: place.run, engine))
+        engine.executor.execute(in: slot) { [request] in
+            Launch(definition: request.definition, snapshot: try RunMachine.foresee(request, as: slot.run, engine))
         }
     }
 

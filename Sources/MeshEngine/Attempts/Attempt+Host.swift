@@ -139,7 +139,7 @@ extension Attempt: RunHost {
 
     private func parent(of child: RunRequest, step: String) throws(AgentError) -> RunParent {
         let record = self.state.withLock { $0.history.record }
-        let held = (record.parent?.gates ?? []) + (record.open?.gates ?? []).map(\.path)
+        let held = (record.parent?.gates ?? []) + (record.open?.gates.all ?? []).map(\.path)
         let depth = (record.parent?.depth ?? 0) + 1
         guard depth <= AgentLimits.callDepthMax else {
             throw AgentError(.tooDeep, "agents call agents more than \(AgentLimits.callDepthMax) levels deep")
@@ -151,7 +151,7 @@ extension Attempt: RunHost {
                 .deadlock, "the call of \(child.agent) by \(self.agent) would wait for \(gate.path), which \(holders)",
                 hint: gate.isSession ? "give the child another session, or none" : "raise its max_concurrency")
         }
-        let budgets = (record.parent?.budgets ?? []) + (record.open?.budget == nil ? [] : [self.id])
+        let budgets = (record.parent?.budgets ?? []) + (record.open?.costs.budget == nil ? [] : [self.id])
         return RunParent(
             run: self.id, agent: self.agent, step: step, depth: depth, gates: held,
             budgets: budgets.isEmpty ? nil : budgets)

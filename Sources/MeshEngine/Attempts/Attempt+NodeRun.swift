@@ -7,11 +7,11 @@ extension Attempt: NodeRun {
     var owner: String? { self.record.owner }
     var remembered: RawJSON { RawJSON(encoding: self.state.withLock { $0.exchange.messages }) }
 
-    private var sessionPath: ActorPath? { self.session == nil ? nil : self.record.open?.gates.first?.actor }
+    private var sessionPath: ActorPath? { self.session == nil ? nil : self.record.open?.gates.all.first?.actor }
 
     func conversation(lastExchanges count: Int) async throws -> RawJSON {
         if let history = try await self.caseHistory(lastExchanges: count) { return history }
-        guard let path = self.sessionPath, let end = self.record.open?.history else { return RawJSON(.array([])) }
+        guard let path = self.sessionPath, let end = self.record.open?.gates.history else { return RawJSON(.array([])) }
         // Not a step: these entries cannot change while the run holds the session. A canceled run still replays them.
         let first = max(0, end - count)
         let messages = try await Task { try await self.actors.conversation(at: path, first..<end).messages }.value
@@ -34,7 +34,7 @@ extension Attempt: NodeRun {
     }
 
     func usage(withSession: Bool) async throws -> (run: Usage, session: Usage) {
-        let run = try await self.service.record(of: self.id)?.open?.usage ?? Usage()
+        let run = try await self.service.record(of: self.id)?.open?.costs.usage ?? Usage()
         guard withSession, let path = self.sessionPath else { return (run, Usage()) }
         let gate = try await self.actors.call(path, GateActor.Command.read(from: nil), as: GateActor.Record.self)
         return (run, gate.answer.usage ?? Usage())

@@ -97,7 +97,7 @@ extension Attempt {
             keepsContent: self.service.telemetry?.capturesContent == true)
         let began = wallClock()
         var end = await StepActivity.$current.withValue(activity) { await body() }
-        if activity.notes.isUnpriced, self.record.open?.budget?.cost != nil {
+        if activity.notes.isUnpriced, self.record.open?.costs.budget?.cost != nil {
             activity.warn("budget.cost does not count this step, since its model has no price")
         }
         let notes = activity.notes

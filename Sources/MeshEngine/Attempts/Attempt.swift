@@ -83,7 +83,7 @@ final class Attempt: Sendable {
         /// The function is replayed to undo its steps, and has not begun with that.
         var awaitsUndo = false
         /// The run actor was told that this node is stopping.
-        var isExcused = false
+        var isDraining = false
         /// The run that continues this one.
         var next: RunRequest?
         /// Nothing more may be recorded.
@@ -123,7 +123,7 @@ final class Attempt: Sendable {
         case wait
         /// With a reason if the run actor must be told.
         case leave(RunActor.Release?)
-        case excuse(token: String)
+        case reportDrain(token: String)
         case park(RunActor.Command)
         case finish(RunEnd, exchange: [UInt8]?)
     }
@@ -146,15 +146,15 @@ final class Attempt: Sendable {
     let state: Mutex<State>
     let recorder = StepRecorder()
 
-    init(history: RunHistory, place: Place, engine: Engine) {
+    init(history: RunHistory, slot: Slot, engine: Engine) {
         (self.id, self.agent, self.session) = (history.id, history.record.agent, history.record.session)
         (self.input, self.variables) = (history.input, history.variables)
         self.number = history.record.attempts
-        self.inbox = place.inbox
+        self.inbox = slot.inbox
         self.actors = engine.actors.persistent
         self.service = engine.service(for: .admin)
         self.state = Mutex(
-            State(history: history, leaseEnd: Self.end(ofLease: engine.settings.lease, from: place.since)))
+            State(history: history, leaseEnd: Self.end(ofLease: engine.settings.lease, from: slot.since)))
     }
 
     /// The run actor counts from a later moment, and the rest allows for its clock and for the way to a worker.
@@ -191,10 +191,10 @@ final class Attempt: Sendable {
             switch self.state.withLock({ self.decide($0) }) {
             case .wait: try await self.inbox.signal.wait(after: version)
             case .leave(let reason): return reason
-            case .excuse(let token):
-                self.state.withLock { $0.isExcused = true }
+            case .reportDrain(let token):
+                self.state.withLock { $0.isDraining = true }
                 _ = try? await self.service.actors.call(
-                    SystemPath.run(self.id), RunActor.Command.release(token: token, .excused), as: Ignored.self)
+                    SystemPath.run(self.id), RunActor.Command.release(token: token, .draining), as: Ignored.self)
             // The history lacks the steps that this attempt has taken since it was read.
             case .park where lastRead < self.state.withLock({ $0.changed }): self.inbox.invalidate()
             case .park(let command):
@@ -221,7 +221,7 @@ final class Attempt: Sendable {
     }
 
     private func logStall(in command: RunActor.Command) {
-        guard case .park(_, _, let reason?, _) = command, reason != self.record.open?.stall else { return }
+        guard case .park(_, _, let reason?, _) = command, reason != self.record.open?.stall?.reason else { return }
         self.service.logger.warning(
             "a run has stalled; start the code that began it, or use 'meshnode runs retry'",
             metadata: ["run": "\(self.id)", "agent": "\(self.agent)", "reason": "\(reason)"])
@@ -292,10 +292,10 @@ final class Attempt: Sendable {
         guard !state.isOver else { return .leave(state.shouldYield ? .yielded : .interrupted) }
         if let outcome = state.outcome {
             // Canceled children report their usage first.
-            return open.stop != nil && !open.waits.isEmpty ? .wait : self.finish(outcome, state, stop: open.stop)
+            return open.stop != nil && !open.waits.byKey.isEmpty ? .wait : self.finish(outcome, state, stop: open.stop)
         }
-        if self.actors.mesh.isDraining, !state.isExcused, open.isScheduled == true {
-            return .excuse(token: claim.token)
+        if self.actors.mesh.isDraining, !state.isDraining, open.isScheduled {
+            return .reportDrain(token: claim.token)
         }
         guard state.isIdle || state.isStuck, open.stop == nil else { return .wait }
         if state.isYielding { return .leave(.yielded) }

@@ -62,11 +62,11 @@ struct AttemptActor: ActorHandlers, ActorHandler {
     }
 
     private func execute(_ run: String, _ dispatch: Int, _ definition: StoredAgent, on channel: WorkerChannel?) async {
-        let place = Place(
+        let slot = Slot(
             for: run, room: self.engine.room.force(), lease: nil, code: nil, in: self.engine)
-        await self.engine.executor.attempt(in: place, on: channel) {
+        await self.engine.executor.attempt(in: slot, on: channel) {
             // An older run actor answers with the verdict alone. The attempt checks whose claim the record has.
-            _ = try await self.engine.executor.claim(dispatch, in: place)
+            _ = try await self.engine.executor.claim(dispatch, in: slot)
             return Launch(definition: definition, snapshot: [])
         }
     }

@@ -124,7 +124,7 @@ extension AgentService {
         var backoff = PollBackoff(for: deadline - .now)
         while let open = try await self.actors.record(of: id)?.open {
             guard try await backoff.wait() else {
-                return open.hasUndo == true || open.undoing != nil ? .undoing : .changed
+                return open.hasUndo || open.undoing != nil ? .undoing : .changed
             }
         }
         guard let error = try await self.find(id, detail: .none)?.end?.error, error.has(.undoFailed) else {

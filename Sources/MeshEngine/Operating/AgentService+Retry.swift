@@ -75,13 +75,13 @@ extension AgentService {
         let lacksVersion =
             open.claim == nil && !route.isShared && route.version != nil
             && self.engine.workers?.nodes(serving: route).isEmpty == true
-        guard open.stall != nil || lacksVersion, open.stop == nil, open.undoing == nil else {
+        guard open.stall != nil || lacksVersion, open.ending == nil else {
             throw MeshError(
                 .conflict,
                 "run \(run.id) " + (open.undoing == nil ? "has neither failed nor stalled" : "is undoing its steps"),
                 hint: open.undoing == nil ? fork : "retry it when it has ended")
         }
-        if let child = open.waits.values.compactMap(\.child).first {
+        if let child = open.waits.byKey.values.compactMap(\.child).first {
             throw MeshError(
                 .conflict, "run \(run.id) still waits for its child \(child)",
                 hint: "retry it when the child has ended, or cancel the child")
@@ -100,7 +100,7 @@ extension AgentService {
         var request = try await self.request(toRetry: history)
         (request.parent, request.lineage) = (copy.parent, copy.lineage)
         if copy.parent != nil {
-            request.timeout = history.record.timeout ?? history.record.open?.timeout ?? request.timeout
+            request.timeout = history.record.timeout ?? history.record.open?.timeout?.limit ?? request.timeout
         }
         let budgets = (copy.parent?.budgets ?? []) + (request.budget == nil ? [] : [copy.id])
         var (fork, steps, children) = (
@@ -139,7 +139,7 @@ extension AgentService {
         }
         let record = history.record
         let isAnswered = record.open != nil || record.status == .completed || record.lineage?.next != nil
-        fork.history = record.open.flatMap { $0.admitted > 0 ? $0.history : nil } ?? record.history
+        fork.history = record.open.flatMap { $0.gates.admitted > 0 ? $0.gates.history : nil } ?? record.history
         fork.isAside = record.isAside ?? (isAnswered && !copy.takesOver ? true : nil)
         request.fork = fork
         let (admission, _): (RunActor.Admission, _) = try await self.actors.call(
@@ -174,8 +174,8 @@ extension AgentService {
             agent: record.agent, input: history.input, variables: history.variables, session: record.session)
         var request = try self.engine.service(forOwnerOf: record).request(for: start)
         request.inherit(record.tags)
-        request.budget = record.budget ?? record.open?.budget
-        (request.spent, request.watchers) = (record.open?.spent, record.open?.watchers ?? [])
+        request.budget = record.budget ?? record.open?.costs.budget
+        (request.spent, request.watchers) = (record.open?.costs.spent, record.open?.watchers ?? [])
         request.attachments = try await self.copy(record.attachments)
         return request
     }

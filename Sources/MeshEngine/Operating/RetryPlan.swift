@@ -32,7 +32,7 @@ struct RetryPlan {
                 marks[index] = nil
             }
         } else if let open = history.record.open {
-            let cut = acceptsChanges ? nil : steps.firstIndex { $0.start.key == open.stallStep }
+            let cut = acceptsChanges ? nil : steps.firstIndex { $0.start.key == open.stall?.step }
             if let cut { Self.redo(cut..<cut + 1, of: steps, in: &marks) }
         } else if history.end?.error?.has(.invalidInput) == true, steps.last?.start.kind == "signal" {
             (marks[steps.count - 1], discarded) = (nil, steps.count - 1)
@@ -53,9 +53,9 @@ struct RetryPlan {
             }
             var step = step
             // What follows an undone step may have used its result.
-            let isSpare = mark == .spare || step.start.copy == .spare || isAfterGap && !undone.isEmpty
+            let isOptional = mark == .optional || step.start.copy == .optional || isAfterGap && !undone.isEmpty
             let inherited = step.start.copy ?? .exact
-            step.start.copy = isSpare ? .spare : acceptsChanges ? .loose : inherited
+            step.start.copy = isOptional ? .optional : acceptsChanges ? .loose : inherited
             self.kept.append(step)
         }
     }
@@ -78,7 +78,7 @@ struct RetryPlan {
             let isKept =
                 step.hasSucceeded && !isOuter && step.start.key != last.start.key && (isAside || range.contains(index))
                 && step.start.kind != "sleep" && !ReplayCheck.decisionKinds.contains(step.start.kind)
-            marks[index] = isKept ? .spare : nil
+            marks[index] = isKept ? .optional : nil
         }
     }
 

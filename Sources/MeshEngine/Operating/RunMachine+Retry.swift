@@ -37,9 +37,8 @@ extension RunMachine {
     /// The turn's entry has the signals that it must receive again.
     mutating func hold(for fork: RunFork) {
         (self.record.copiedCode, self.record.history, self.record.isAside) = (fork.code, fork.history, fork.isAside)
-        self.record.open?.hold = fork
-        self.record.open?.isParked = true
-        for child in fork.children { self.record.open?.waits[child.step] = .child(child.new) }
+        self.record.open?.phase = .held(fork)
+        for child in fork.children { self.record.open?.waits.byKey[child.step] = .child(child.new) }
         self.turn.state[Self.returnedKey] = self.turn.entries.first
         self.turn.setTimer("hold", after: Self.holdTimeout, RunActor.Command.discard)
     }
@@ -65,7 +64,7 @@ extension RunMachine {
             return self.turn.reply(false)
         }
         self.setNext(retry)
-        if let open = self.record.open, open.admitted > 0, let session = open.gates.first, session.isSession,
+        if let open = self.record.open, open.gates.admitted > 0, let session = open.gates.all.first, session.isSession,
             let path = session.actor
         {
             // The retry goes before the messages that came after this run.
@@ -78,8 +77,7 @@ extension RunMachine {
 
     mutating func takeOver() {
         guard let fork = self.record.open?.hold else { return }
-        self.record.open?.hold = nil
-        self.record.open?.isParked = false
+        self.record.open?.phase = .gated
         self.turn.cancelTimer("hold")
         for child in fork.children {
             self.turn.tell(

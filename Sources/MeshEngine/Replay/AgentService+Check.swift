@@ -32,7 +32,7 @@ extension AgentService {
     /// The `checked` frame; nil if the run will not be replayed.
     private func rehearse(_ id: String, on worker: CheckedWorker) async throws -> JSONValue? {
         guard let history = try await self.find(id, detail: .all), let open = history.record.open,
-            open.needsWorker == true, open.stop == nil, open.undoing == nil
+            open.needsWorker, open.ending == nil
         else { return nil }
         guard let lease = worker.open(history.agent) else { throw CancellationError() }
         defer { withExtendedLifetime(lease) {} }

@@ -97,9 +97,9 @@ struct Rehearsal {
             return .result(NodeFrame.Result(.bool(isNew)))
         case .history(let count):
             guard self.history.record.session != nil, let open = self.history.record.open,
-                let path = open.gates.first?.actor
+                let path = open.gates.all.first?.actor
             else { return .result(NodeFrame.Result([])) }
-            let range = max(0, open.history - max(0, count ?? 50))..<open.history
+            let range = max(0, open.gates.history - max(0, count ?? 50))..<open.gates.history
             return .result(
                 NodeFrame.Result(JSONValue(encoding: try await self.actors.conversation(at: path, range).messages)))
         case .file(let index):

@@ -55,7 +55,7 @@ struct ReplayCheck: Sendable {
         guard Self.decisionKinds.contains(step.start.kind) else { return }
         // Python's branches may be calls that have their keys from the branch around them. Its decisions have a digest.
         if step.start.digest != nil {
-            self.excuse { $0.index < step.index && StepKey.branch(of: $0.start.key) == branch }
+            self.exempt { $0.index < step.index && StepKey.branch(of: $0.start.key) == branch }
         }
         for (inner, steps) in self.expected where inner != branch && inner.hasPrefix(branch) {
             for (key, other) in steps where other.index < step.index { self.expected[inner]?[key]?.isOptional = true }
@@ -71,12 +71,12 @@ struct ReplayCheck: Sendable {
 
     mutating func skip(prefix: String) {
         self.progress = .now
-        self.excuse { $0.start.key.hasPrefix(prefix) }
+        self.exempt { $0.start.key.hasPrefix(prefix) }
     }
 
-    private mutating func excuse(where isExcused: (Expected) -> Bool) {
+    private mutating func exempt(where isDraining: (Expected) -> Bool) {
         self.expected = self.expected.compactMapValues { steps in
-            let rest = steps.filter { !isExcused($0.value) }
+            let rest = steps.filter { !isDraining($0.value) }
             return rest.isEmpty ? nil : rest
         }
     }

@@ -31,7 +31,7 @@ enum StepMatch {
             self = .same
             return
         }
-        let givesWay = old.copy == .spare || isAccepted && prompt != nil && old.kind == start.kind
+        let givesWay = old.copy == .optional || isAccepted && prompt != nil && old.kind == start.kind
         self = givesWay ? .replaces : .differs(RunStall(at: key, reason))
     }
 

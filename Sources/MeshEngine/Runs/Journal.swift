@@ -32,7 +32,7 @@ struct StepStart: Codable, Sendable {
     enum Copy: String, Codable, Sendable {
         case exact
         /// The function need not ask for it, and executes it anew if it differs.
-        case spare
+        case optional = "spare"
         /// The function need not ask for it. It is a child that was retried with its parent.
         case resumed
         /// The function need not ask for it, and gets its result even if the arguments differ.

@@ -62,8 +62,8 @@ extension RunMachine {
         (request.parent, request.watchers, request.keyMarker) = (
             self.record.parent, open.watchers, self.record.keyMarker
         )
-        (request.budget, request.spent, request.usage) = (open.budget, open.spent, open.usage)
-        if request.parent != nil, let due = open.timeoutDue { request.timeout = due - min(due, self.turn.now) }
+        (request.budget, request.spent, request.usage) = (open.costs.budget, open.costs.spent, open.costs.usage)
+        if request.parent != nil, let due = open.timeout?.due { request.timeout = due - min(due, self.turn.now) }
         self.setNext(next)
         let signals = self.takeSignals()
         self.turn.tell(SystemPath.run(next), RunActor.Command.start(request), entries: signals)

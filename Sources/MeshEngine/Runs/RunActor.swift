@@ -84,7 +84,7 @@ struct RunActor: CommandActor {
         /// For a drain. It does not count as a failure.
         case yielded
         /// The attempt goes on, but its node is stopping. It does not count as a failure.
-        case excused
+        case draining = "excused"
         case interrupted
         /// Its node does not answer, and may still execute it. Declined while its lease lasts.
         case silent

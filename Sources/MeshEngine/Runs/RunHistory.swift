@@ -105,7 +105,7 @@ public struct RunHistory: Sendable {
         let (tags, lineage, open) = (self.record.tags, self.record.lineage, self.end == nil ? self.record.open : nil)
         (view.labels, view.priority, view.user) = (tags?.labels ?? [:], tags?.priority ?? 0, tags?.user)
         view.version = (open?.stall == nil ? open?.claim?.code ?? self.record.code : self.record.code)?.name
-        view.stalled = open?.stall.map { RunStall(at: open?.stallStep, $0) }
+        view.stalled = open?.stall.map { RunStall(at: $0.step, $0.reason) }
         (view.forkedFrom, view.continuedFrom) = (lineage?.forkedFrom, lineage?.continuedFrom)
         if self.status == .completed { view.continuedAs = lineage?.next }
         if self.status == .failed || self.status == .canceled { view.retriedAs = lineage?.next }
@@ -137,7 +137,7 @@ public struct RunHistory: Sendable {
             return gate.isSession
                 ? "an earlier run of its session" : "one of the \(gate.capacity) slots of max_concurrency"
         }
-        if let stall = open.stall {
+        if let stall = open.stall?.reason {
             let code = self.record.writer?.name.map { "a worker of version \($0)" } ?? "the code that began it"
             let other =
                 open.undoing == nil
@@ -146,10 +146,10 @@ public struct RunHistory: Sendable {
             return "code that matches its journal: \(stall). Start \(code), or \(other)"
         }
         guard open.claim != nil || open.isParked else {
-            if open.waitsForVersion == true, self.record.attempts > 0, let version = self.record.code?.name {
+            if open.waitsForVersion, self.record.attempts > 0, let version = self.record.code?.name {
                 return "a worker of \(self.record.agent) at version \(version) with a free slot ('meshnode workers')"
             }
-            if open.needsWorker == true {
+            if open.needsWorker {
                 return "a worker of \(self.record.agent) with a free slot ('meshnode workers')"
             }
             return "a node to execute it ('meshnode explain \(SystemPath.attempt(self.record.agent, self.id))')"

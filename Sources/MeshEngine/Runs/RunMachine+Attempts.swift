@@ -14,7 +14,7 @@ extension RunMachine {
         guard let claim = self.record.open?.claim else { return }
         // An end beyond the longest lease comes from a wrong clock.
         let earlier = claim.leaseEnd.flatMap { $0 <= self.turn.now + Leases.lengthMax.wholeMilliseconds ? $0 : nil }
-        self.record.open?.claim?.leaseEnd = max(earlier ?? 0, self.turn.now + milliseconds)
+        self.record.open?.changeClaim { [now = self.turn.now] in $0.leaseEnd = max(earlier ?? 0, now + milliseconds) }
         self.engine.leases.grant(to: self.turn.runID, for: .milliseconds(milliseconds))
     }
 
@@ -46,9 +46,9 @@ extension RunMachine {
         case .end(let attempt, let step) where self.isCurrent(attempt):
             self.end(step)
         case .record(let attempt, let ordinal, var start, let end, let milliseconds) where self.isCurrent(attempt):
-            if self.record.open?.claim?.admit(ordinal) == true {
+            if self.record.open?.changeClaim({ $0.admit(ordinal) }) == true {
                 start.at = self.turn.now - min(self.turn.now, milliseconds)
-                self.record.open?.claim?.steps.append(start.key)
+                self.record.open?.changeClaim { $0.steps.append(start.key) }
                 self.append(.began(start))
                 self.noteProgress(start)
             }
@@ -56,8 +56,8 @@ extension RunMachine {
             // The next step would execute before it is begun, so this is where the attempt hears of a stop.
             if self.record.open?.stop != nil { return .declined }
         case .cancelWait(let attempt, let key) where self.isCurrent(attempt):
-            if let open = self.record.open, open.waits[key]?.child != nil, open.canceledWaits?.contains(key) != true {
-                self.record.open?.canceledWaits = (open.canceledWaits ?? []) + [key]
+            if let open = self.record.open, open.waits.byKey[key]?.child != nil, !open.waits.canceled.contains(key) {
+                self.record.open?.waits.canceled.append(key)
             }
             self.cancelWait(key)
         case .returnSignal(let attempt, let key, let signal) where self.isCurrent(attempt):
@@ -65,9 +65,9 @@ extension RunMachine {
         case .park(let attempt, let entries, let stall, let step) where self.isCurrent(attempt):
             return self.park(entries: entries, stall: stall, step: step)
         case .finish(let attempt, let end, let next) where self.isCurrent(attempt):
-            let isStopping = self.record.open?.stop != nil || self.record.open?.undoing != nil
+            let isStopping = self.record.open?.ending != nil
             if !isStopping { self.noteProgress(nil) }
-            self.record.open?.claim = nil
+            self.record.open?.phase = .queued(due: nil, wasParked: false)
             if let next, !isStopping { self.continueAsNew(next) }
             self.finish(end, exchange: self.turn.entries)
             // The run has ended, but not as the attempt said.
@@ -91,16 +91,16 @@ extension RunMachine {
     }
 
     mutating func noteStall(_ reason: String?, step: String?) {
-        guard var open = self.record.open, reason != nil || open.stall != nil else { return }
-        let tried = [open.claim?.code ?? WorkerVersion(version: nil, source: nil), open.trial].compactMap(\.self)
-        open.tried =
-            reason == nil ? nil : ((open.tried ?? []).filter { !tried.contains($0) } + tried).suffix(RunWork.triesMax)
-        (open.stall, open.stallStep, open.trial) = (reason, step, nil)
-        open.stallTried = reason == nil ? nil : open.claim?.at
-        self.record.open = open
-        guard reason != nil else { return self.turn.cancelTimer("stall") }
+        guard let open = self.record.open, reason != nil || open.stall != nil else { return }
+        self.record.open?.stall = nil
+        guard let reason else { return self.turn.cancelTimer("stall") }
+        let latest = [open.claim?.code ?? WorkerVersion(version: nil, source: nil), open.stall?.trial].compactMap(
+            \.self)
+        let tried = (open.stall?.tried ?? []).filter { !latest.contains($0) } + latest
+        self.record.open?.stall = OpenRun.Stall(
+            reason: reason, step: step, since: open.claim?.at, tried: tried.suffix(RunWork.triesMax))
         // Another node may run the code that wrote the journal. A new worker is tried at once, by the dispatcher.
-        let pause = self.settings.stallPause * (open.needsWorker == true && open.isScheduled == true ? 10 : 1)
+        let pause = self.settings.stallPause * (open.needsWorker && open.isScheduled ? 10 : 1)
         self.turn.setTimer("stall", after: pause.wholeMilliseconds, RunActor.Command.retryStalled)
     }
 
@@ -109,18 +109,22 @@ extension RunMachine {
     private func isCurrent(_ attempt: Int) -> Bool { self.record.open?.claim != nil && attempt == self.record.attempts }
 
     mutating func claim(dispatch: Int, _ claim: RunRecord.Claim) -> RunActor.Verdict {
-        guard let open = self.record.open, open.dispatch == dispatch, !open.isParked else { return .stale }
-        // Nodes of 0.2.0 claim with the token of an offer, which two of them may have received.
-        guard open.claim?.token != claim.token || open.claim?.host != claim.host else { return self.accepted }
-        if let previous = open.claim {
+        guard let open = self.record.open, open.dispatch == dispatch else { return .stale }
+        var start = AttemptStart(number: self.record.attempts + 1, host: claim.host, node: claim.node)
+        switch open.phase {
+        case .held, .gated, .parked: return .stale
+        case .queued(_, let wasParked): start.wasParked = wasParked ? true : nil
+        case .executing(let previous):
+            // Nodes of 0.2.0 claim with the token of an offer, which two of them may have received.
+            guard previous.token != claim.token || previous.host != claim.host else { return self.accepted }
             // Only a repeated turn of the attempt actor replaces an attempt, which may be alive on a node that was cut off.
-            guard open.isScheduled != true else { return .stale }
+            guard !open.isScheduled else { return .stale }
             self.turn.notify(previous.host, of: .attempt(self.turn.runID))
         }
         guard open.failures < self.settings.attemptsMax else {
             let error = AgentError(
                 .attemptsExhausted, "\(open.failures) attempts in a row were interrupted before they recorded a step",
-                hint: (open.needsWorker == true ? "the run may crash its worker. " : "")
+                hint: (open.needsWorker ? "the run may crash its worker. " : "")
                     + "'meshnode logs --all' shows why nodes or workers stopped; then 'meshnode runs retry \(self.turn.runID)'"
             )
             self.finish(open.stop ?? RunEnd(status: .failed, error: error))
@@ -129,13 +133,10 @@ extension RunMachine {
         self.record.open?.failures += 1
         self.record.attempts += 1
         self.record.status = .running
-        self.record.open?.claim = claim
-        self.record.open?.claim?.at = self.turn.now
-        self.record.open?.wasParked = nil
-        self.record.open?.due = nil
+        var claim = claim
+        claim.at = self.turn.now
+        self.record.open?.phase = .executing(claim)
         self.extendLease(by: self.settings.lease.wholeMilliseconds)
-        let start = AttemptStart(
-            number: self.record.attempts, host: claim.host, node: claim.node, wasParked: open.wasParked)
         self.append(.attempt(start))
         return self.accepted
     }
@@ -146,10 +147,10 @@ extension RunMachine {
         case .silent:
             guard self.leaseLeft == 0 else { return .declined }
             self.turn.notify(claim.host, of: .attempt(self.turn.runID))
-        case .yielded, .excused:
-            if claim.isExcused != true { self.record.open?.failures = max(0, open.failures - 1) }
-            self.record.open?.claim?.isExcused = true
-            if reason == .excused { return self.accepted }
+        case .yielded, .draining:
+            if claim.isDraining != true { self.record.open?.failures = max(0, open.failures - 1) }
+            self.record.open?.changeClaim { $0.isDraining = true }
+            if reason == .draining { return self.accepted }
         case .interrupted: break
         }
         self.dispatchAgain()
@@ -158,18 +159,20 @@ extension RunMachine {
 
     private mutating func begin(_ step: StepStart, _ wait: RunActor.Wait?, ordinal: Int) -> RunActor.Verdict {
         guard self.record.open?.stop == nil else { return .declined }
-        guard self.record.open?.claim?.admit(ordinal) == true, self.record.open?.waits[step.key] == nil else {
+        guard self.record.open?.changeClaim({ $0.admit(ordinal) }) == true,
+            self.record.open?.waits.byKey[step.key] == nil
+        else {
             return self.accepted
         }
         var (step, question) = (step, Question?.none)
         step.at = self.turn.now
         switch wait {
-        case nil: self.record.open?.claim?.steps.append(step.key)
+        case nil: self.record.open?.changeClaim { $0.steps.append(step.key) }
         case .sleep(let milliseconds):
             let end = RunActor.Command.waitEnded(StepEnd(key: step.key))
             self.turn.setTimer(Self.timer(ofSleep: step.key), after: milliseconds, end)
-            let latest = self.record.open?.waits.isEmpty == true ? 0 : self.record.open?.sleepEnd ?? 0
-            self.record.open?.sleepEnd = max(latest, self.turn.now + milliseconds)
+            let latest = self.record.open?.waits.byKey.isEmpty == true ? 0 : self.record.open?.waits.sleepEnd ?? 0
+            self.record.open?.waits.sleepEnd = max(latest, self.turn.now + milliseconds)
         case .question(let prompt, let schema, let timeout, let approvers):
             question = Question(
                 id: Self.question(at: step.key, of: self.turn.runID), prompt: prompt, schema: schema,
@@ -193,7 +196,7 @@ extension RunMachine {
         }
         if wait != nil {
             step.isWait = true
-            self.record.open?.waits[step.key] = step.child.map(RunRecord.Wait.child) ?? .timer
+            self.record.open?.waits.byKey[step.key] = step.child.map(RunRecord.Wait.child) ?? .timer
             self.noteWait(step)
         }
         self.append(.began(step))
@@ -205,7 +208,7 @@ extension RunMachine {
 
     private mutating func end(_ step: StepEnd) {
         guard let index = self.record.open?.claim?.steps.firstIndex(of: step.key) else { return }
-        self.record.open?.claim?.steps.remove(at: index)
+        self.record.open?.changeClaim { $0.steps.remove(at: index) }
         _ = self.recordEnd(of: step)
         guard let usage = step.usage else { return }
         self.addUnreported(usage, model: step.model)
@@ -217,7 +220,7 @@ extension RunMachine {
         guard let open = self.record.open else { return step }
         var step = step
         step.at = self.turn.now
-        self.record.open?.usage = open.usage + (step.usage ?? Usage())
+        self.record.open?.costs.usage = open.costs.usage + (step.usage ?? Usage())
         self.record.open?.failures = 0
         if step.undo == true { self.record.open?.hasUndo = true }
         self.append(.ended(step))
@@ -227,15 +230,13 @@ extension RunMachine {
     private mutating func park(entries: Int, stall: String?, step: String?) -> RunActor.Verdict {
         guard let open = self.record.open, open.stop == nil else { return .declined }
         if stall == nil {
-            guard entries == self.record.journal.count, !open.waits.isEmpty else { return .declined }
+            guard entries == self.record.journal.count, !open.waits.byKey.isEmpty else { return .declined }
         }
         self.noteStall(stall, step: step)
         self.reportUsage()
-        self.record.open?.claim = nil
-        self.record.open?.isParked = true
-        self.record.open?.wasParked = true
+        self.record.open?.phase = .parked
         self.record.open?.failures = 0
-        self.releasePlace()
+        self.releaseSlot()
         return self.accepted
     }
 
@@ -244,12 +245,12 @@ extension RunMachine {
     static func timer(ofSleep key: String) -> String { "sleep-" + digest(key) }
 
     mutating func endWait(_ step: StepEnd) {
-        guard self.record.open?.waits.removeValue(forKey: step.key) != nil else { return }
-        self.removeReceiver(step.key)
+        guard self.record.open?.waits.byKey.removeValue(forKey: step.key) != nil else { return }
+        self.record.open?.waits.receivers.removeAll { $0.key == step.key }
         var step = step
         // A replay must see what the function saw, also if the child completed before the cancel reached it.
-        if let canceled = self.record.open?.canceledWaits, canceled.contains(step.key) {
-            self.record.open?.canceledWaits = canceled.count == 1 ? nil : canceled.filter { $0 != step.key }
+        if let canceled = self.record.open?.waits.canceled, canceled.contains(step.key) {
+            self.record.open?.waits.canceled = canceled.filter { $0 != step.key }
             step = StepEnd(key: step.key, error: .canceled, usage: step.usage)
         }
         step = self.recordEnd(of: step)
@@ -264,7 +265,7 @@ extension RunMachine {
 
     /// A sleep or a question ends at once. A child's step ends when the child has, so that its usage is counted.
     mutating func cancelWait(_ key: String) {
-        guard let wait = self.record.open?.waits[key] else { return }
+        guard let wait = self.record.open?.waits.byKey[key] else { return }
         if let child = wait.child { return self.cancelChild(child) }
         self.turn.cancelTimer(Self.timer(ofSleep: key))
         self.endWait(StepEnd(key: key, error: .canceled))

@@ -3,7 +3,7 @@ internal import MeshCore
 
 // How a run gets through its gates, and then to an attempt.
 extension RunMachine {
-    /// A run that sleeps for less keeps its place in `max_concurrency`, so that short pauses can pace an agent.
+    /// A run that sleeps for less keeps its slot in `max_concurrency`, so that short pauses can pace an agent.
     private static let shortSleepMax: UInt64 = 10_000
 
     mutating func enterNextGate() {
@@ -22,29 +22,29 @@ extension RunMachine {
     mutating func admitted(by path: String, history: Int) {
         // A client's request to enter may reach the gate after the run has left it.
         guard let open = self.record.open else { return self.turn.leave(Gate(path: path, capacity: 1)) }
-        if open.place == .requested, open.gates.last?.path == path {
-            self.record.open?.place = nil
+        if open.gates.absence == .requested, open.gates.all.last?.path == path {
+            self.record.open?.gates.absence = nil
             if open.isParked { self.dispatch() }
             return
         }
         guard open.awaitedGate?.path == path else { return }
         let visible = min(history, self.record.history ?? history)
-        if open.admitted == 0 { self.record.open?.history = visible }
-        self.record.open?.admitted += 1
+        if open.gates.admitted == 0 { self.record.open?.gates.history = visible }
+        self.record.open?.gates.admitted += 1
         self.enterNextGate()
     }
 
-    /// A parked run gives up its place in `max_concurrency` unless it waits for work, or only for a moment.
-    mutating func releasePlace() {
-        guard let open = self.record.open, open.isParked, open.isScheduled == true, open.place == nil,
-            let limit = open.gates.last, !limit.isSession, limit.isKept != true
+    /// A parked run gives up its slot in `max_concurrency` unless it waits for work, or only for a moment.
+    mutating func releaseSlot() {
+        guard let open = self.record.open, open.isParked, open.isScheduled, open.gates.absence == nil,
+            let limit = open.gates.all.last, !limit.isSession, limit.isKept != true
         else { return }
-        let onlySleeps = open.waits.values.allSatisfy { $0 == .timer }
+        let onlySleeps = open.waits.byKey.values.allSatisfy { $0 == .timer }
         guard
-            open.questions != nil || open.stall != nil || open.receivers != nil
-                || onlySleeps && open.sleepEnd ?? 0 > self.turn.now + Self.shortSleepMax
+            open.questions != nil || open.stall != nil || !open.waits.receivers.isEmpty
+                || onlySleeps && open.waits.sleepEnd ?? 0 > self.turn.now + Self.shortSleepMax
         else { return }
-        self.record.open?.place = .released
+        self.record.open?.gates.absence = .released
         self.turn.leave(limit)
     }
 
@@ -52,12 +52,17 @@ extension RunMachine {
     mutating func dispatch(after milliseconds: UInt64 = 0) {
         guard var open = self.record.open else { return }
         open.dispatch += 1
-        open.claim = nil
-        open.isParked = false
+        let due = milliseconds > 0 ? self.turn.now + milliseconds : nil
+        switch open.phase {
+        case .parked: open.phase = .queued(due: due, wasParked: true)
+        case .queued(_, let wasParked): open.phase = .queued(due: due, wasParked: wasParked)
+        // A retry that must undo its steps before it has begun still passes its gates.
+        case .held, .gated, .executing:
+            open.phase = open.gates.next == nil ? .queued(due: due, wasParked: false) : .gated
+        }
         if self.engine.mesh.usesPartitionKeys { open.isScheduled = true }
-        open.due = milliseconds > 0 ? self.turn.now + milliseconds : nil
         self.record.open = open
-        if open.isScheduled != true { self.askAttemptActor(after: milliseconds) }
+        if !open.isScheduled { self.askAttemptActor(after: milliseconds) }
     }
 
     /// After an attempt that was interrupted. The pause grows while attempts record nothing.
@@ -68,16 +73,20 @@ extension RunMachine {
 
     /// Tells the attempt that something has changed, or gets one for a parked run. `end` is all that has changed.
     mutating func wake(with end: StepEnd? = nil) {
-        guard let open = self.record.open, open.hold == nil else { return }
-        if let claim = open.claim {
-            let lines = end.flatMap { open.isScheduled == true && $0.blob == nil ? [JSON.encode($0)] : nil }
-            return self.turn.notify(claim.host, of: .attempt(self.turn.runID), lines: lines ?? [])
+        guard let open = self.record.open else { return }
+        switch open.phase {
+        case .held, .gated, .queued: break
+        case .executing(let claim):
+            let lines = end.flatMap { open.isScheduled && $0.blob == nil ? [JSON.encode($0)] : nil }
+            self.turn.notify(claim.host, of: .attempt(self.turn.runID), lines: lines ?? [])
+        case .parked:
+            // A run that is stopping executes no step, and needs no slot.
+            guard open.gates.absence != nil, open.stop == nil else { return self.dispatch() }
+            guard open.gates.absence == .released, let limit = open.gates.all.last, let path = limit.actor else {
+                return
+            }
+            self.record.open?.gates.absence = .requested
+            self.turn.tell(path, GateActor.Command.enter(run: self.turn.runID, capacity: limit.capacity, returns: true))
         }
-        guard open.isParked else { return }
-        // A run that is stopping executes no step, and needs no place.
-        guard open.place != nil, open.stop == nil else { return self.dispatch() }
-        guard open.place == .released, let limit = open.gates.last, let path = limit.actor else { return }
-        self.record.open?.place = .requested
-        self.turn.tell(path, GateActor.Command.enter(run: self.turn.runID, capacity: limit.capacity, returns: true))
     }
 }

@@ -5,14 +5,14 @@ extension RunMachine {
     /// A question of this run or of a descendant has opened. The timeout stands still until none is open.
     mutating func asked(_ question: Question) {
         guard let open = self.record.open, open.questions?.contains(question.id) != true else { return }
-        if open.questions == nil, let due = open.timeoutDue {
+        if open.questions == nil, let due = open.timeout?.due {
             self.turn.cancelTimer("timeout")
-            self.record.open?.timeoutLeft = due - min(due, self.turn.now)
+            self.record.open?.timeout?.left = due - min(due, self.turn.now)
         }
         self.record.open?.questions = (open.questions ?? []) + [question.id]
         self.append(.asked(question))
         self.tellParent(.asked(question))
-        self.releasePlace()
+        self.releaseSlot()
         if let claim = open.claim { self.turn.notify(claim.host, of: .attempt(self.turn.runID)) }
     }
 
@@ -22,16 +22,16 @@ extension RunMachine {
         else { return }
         let rest = open.questions?.filter { !ids.contains($0) } ?? []
         self.record.open?.questions = rest.isEmpty ? nil : rest
-        if rest.isEmpty, let left = open.timeoutLeft { self.startTimeout(after: left) }
+        if rest.isEmpty, let left = open.timeout?.left { self.startTimeout(after: left) }
         self.append(.settled(questions: ids))
         self.tellParent(.settled(questions: ids))
     }
 
     /// Counts usage of this run or of a descendant against the run's budget.
     mutating func spent(_ usage: Usage) {
-        guard let open = self.record.open, let budget = open.budget else { return }
-        let total = (open.spent ?? Usage()) + usage
-        self.record.open?.spent = total
+        guard let open = self.record.open, let budget = open.costs.budget else { return }
+        let total = (open.costs.spent ?? Usage()) + usage
+        self.record.open?.costs.spent = total
         if let error = budget.error(for: total) { self.stop(RunEnd(status: .failed, error: error)) }
     }
 

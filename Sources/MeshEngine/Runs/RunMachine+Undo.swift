@@ -6,14 +6,13 @@ extension RunMachine {
 
     /// Returns false if the run can end now.
     mutating func beginUndo() -> Bool {
-        guard let open = self.record.open, let stop = open.stop, open.hasUndo == true, !self.settings.isEphemeral
+        guard let open = self.record.open, let stop = open.stop, open.hasUndo, !self.settings.isEphemeral
         else { return false }
         if let questions = open.questions { self.settled(questions) }
         if let claim = open.claim { self.turn.notify(claim.host, of: .attempt(self.turn.runID)) }
         self.noteStall(nil, step: nil)
-        self.record.open?.undoing = stop
-        self.record.open?.stop = nil
-        self.record.open?.hasUndo = nil
+        self.record.open?.ending = .undoing(stop)
+        self.record.open?.hasUndo = false
         self.record.open?.failures = 0
         self.turn.setTimer("undo", after: Self.undoTimeout, RunActor.Command.undoOverdue)
         self.dispatch()

@@ -44,11 +44,10 @@ struct RunMachine {
             turn.reply(RunActor.Admission.backlogIsFull)
             return turn
         }
-        var open = RunRecord.Open(gates: request.gates, timeout: request.timeout, watchers: request.watchers)
-        (open.budget, open.spent, open.usage) = (request.budget, request.spent, request.usage ?? Usage())
-        open.waitsForVersion = request.waitsForVersion
-        if request.needsWorker { open.needsWorker = true }
-        if isScheduled { open.isScheduled = true }
+        var open = OpenRun(gates: .init(all: request.gates), watchers: request.watchers, isScheduled: isScheduled)
+        open.timeout = request.timeout.map { OpenRun.Timeout(limit: $0) }
+        open.costs = OpenRun.Costs(budget: request.budget, spent: request.spent, usage: request.usage ?? Usage())
+        (open.needsWorker, open.waitsForVersion) = (request.needsWorker, request.waitsForVersion == true)
         let created = request.created ?? turn.now
         var record = RunRecord(
             agent: request.agent, session: request.session, parent: request.parent, fingerprint: request.fingerprint,
@@ -157,7 +156,7 @@ struct RunMachine {
             self.turn.updateIndex(slot, self.record.oldIndexEntry(of: self.turn.runID))
         case .waitEnded(let step): self.endWait(step)
         case .answer(let step, let audit):
-            if let audit, self.record.open?.waits[step.key] != nil {
+            if let audit, self.record.open?.waits.byKey[step.key] != nil {
                 self.turn.tell(AuditActor.path, AuditActor.Command.settle(id: step.token ?? step.key, [audit]))
             }
             self.endWait(step)
@@ -166,7 +165,7 @@ struct RunMachine {
         case .spent(let usage): self.spent(usage)
         case .timedOut:
             guard self.record.open?.questions == nil else { return }
-            let limit = Duration.milliseconds(self.record.open?.timeout ?? 0)
+            let limit = Duration.milliseconds(self.record.open?.timeout?.limit ?? 0)
             let error = AgentError(
                 .timeout, "the run did not end within \(limit)",
                 hint: (self.record.open?.needsWorker == true
@@ -181,8 +180,8 @@ struct RunMachine {
         case .retryStalled: if self.record.open?.isParked == true { self.wake() }
         case .tryCode(let codes):
             guard self.record.open?.isParked == true, self.record.open?.stall != nil else { return }
-            self.record.open?.trial = codes.first
-            self.record.open?.tried?.removeAll(where: codes.contains)
+            self.record.open?.stall?.trial = codes.first
+            self.record.open?.stall?.tried.removeAll(where: codes.contains)
             self.wake()
         }
     }
@@ -201,7 +200,8 @@ struct RunMachine {
                     body: Dispatcher.notice(of: run, work: bytes)))
         }
         guard let before = self.before,
-            self.record.journal.count > before.journal.count || self.record.open?.stall != before.open?.stall
+            self.record.journal.count > before.journal.count
+                || self.record.open?.stall?.reason != before.open?.stall?.reason
         else { return self.turn }
         let hasSettled = self.record.open == nil || self.record.open?.questions != before.open?.questions
         if hasSettled { self.notifyWebhooks() }
@@ -226,8 +226,8 @@ struct RunMachine {
     }
 
     mutating func startTimeout(after left: UInt64? = nil) {
-        guard let timeout = left ?? self.record.open?.timeout else { return }
-        self.record.open?.timeoutDue = self.turn.now + timeout
+        guard let timeout = left ?? self.record.open?.timeout?.limit else { return }
+        self.record.open?.timeout?.due = self.turn.now + timeout
         self.turn.setTimer("timeout", after: timeout, RunActor.Command.timedOut)
     }
 
@@ -235,11 +235,11 @@ struct RunMachine {
 
     /// The attempt gets a moment to record its partial text and its part of the conversation.
     mutating func stop(_ end: RunEnd) {
-        guard let open = self.record.open, open.stop == nil, open.undoing == nil else { return }
-        self.record.open?.stop = end
+        guard let open = self.record.open, open.ending == nil else { return }
+        self.record.open?.ending = .stopping(end)
         guard open.hold == nil else { return }
         guard self.record.attempts > 0 else { return self.finish(end) }
-        for key in open.waits.keys.sorted() { self.cancelWait(key) }
+        for key in open.waits.byKey.keys.sorted() { self.cancelWait(key) }
         self.turn.setTimer("stop", after: self.settings.stopGrace.wholeMilliseconds, RunActor.Command.stopOverdue)
         self.wake()
     }
@@ -255,15 +255,15 @@ struct RunMachine {
 
     /// Cancels the children and the timers of the open waits, and records nothing.
     mutating func dropWaits() {
-        for (key, wait) in (self.record.open?.waits ?? [:]).sorted(by: { $0.key < $1.key }) {
+        for (key, wait) in (self.record.open?.waits.byKey ?? [:]).sorted(by: { $0.key < $1.key }) {
             if let child = wait.child {
                 self.cancelChild(child)
             } else {
                 self.turn.cancelTimer(Self.timer(ofSleep: key))
             }
         }
-        self.record.open?.waits = [:]
-        self.record.open?.receivers = nil
+        self.record.open?.waits.byKey = [:]
+        self.record.open?.waits.receivers = []
     }
 
     mutating func finish(_ end: RunEnd, exchange: [[UInt8]] = []) {
@@ -277,20 +277,20 @@ struct RunMachine {
         if let files, self.record.session == nil, let owner = self.record.filesOwner {
             self.turn.tell(owner, GateActor.Command.writeFiles(files))
         }
-        for (index, gate) in open.gates.prefix(open.admitted + 1).enumerated()
-        where gate.isSession || open.place != .released {
+        for (index, gate) in open.gates.all.prefix(open.gates.admitted + 1).enumerated()
+        where gate.isSession || open.gates.absence != .released {
             let keeps = index == 0 && self.record.session != nil && end.status != .failed && self.record.isAside != true
             self.turn.leave(
                 gate, exchange: keeps ? exchange : [], files: keeps ? files : nil,
-                usage: self.record.lineage?.next == nil || end.status != .completed ? open.usage : nil,
+                usage: self.record.lineage?.next == nil || end.status != .completed ? open.costs.usage : nil,
                 attached: keeps ? end.sessionBlob : nil)
         }
         if let questions = open.questions { self.tellParent(.settled(questions: questions)) }
         if self.record.lineage?.next == nil {
-            self.tellParent(of: end, usage: open.usage)
+            self.tellParent(of: end, usage: open.costs.usage)
             self.tellOrigin(isOpen: false)
         }
-        self.reportEnd(end, usage: open.usage)
+        self.reportEnd(end, usage: open.costs.usage)
         if let claim = open.claim { self.turn.notify(claim.host, of: .attempt(self.turn.runID)) }
         if open.timeout != nil { self.turn.cancelTimer("timeout") }
         if open.stop != nil { self.turn.cancelTimer("stop") }
@@ -304,9 +304,9 @@ struct RunMachine {
         if end.outputStep != nil { end.output = nil }
         (end.parentBlob, end.files, end.sessionBlob, end.findings) = (nil, nil, nil, nil)
         self.append(.finished(end))
-        (self.record.status, self.record.budget) = (end.status, open.budget)
-        if self.record.parent != nil, end.status != .completed { self.record.timeout = open.timeout }
-        if self.record.session != nil, open.admitted > 0 { self.record.history = open.history }
+        (self.record.status, self.record.budget) = (end.status, open.costs.budget)
+        if self.record.parent != nil, end.status != .completed { self.record.timeout = open.timeout?.limit }
+        if self.record.session != nil, open.gates.admitted > 0 { self.record.history = open.gates.history }
         self.record.open = nil
         if let slot = self.record.slot { self.turn.updateIndex(slot, self.record.oldIndexEntry(of: self.turn.runID)) }
     }

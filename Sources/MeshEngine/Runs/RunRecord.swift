@@ -3,87 +3,6 @@ internal import MeshWorkers
 
 /// A run actor's state apart from its journal. This is a stored format, like `JournalEntry`.
 struct RunRecord: Codable, Sendable {
-    /// What exists only while the run is open.
-    struct Open: Codable, Sendable {
-        var gates: [Gate]
-        /// How many of the gates have admitted the run.
-        var admitted = 0
-        /// How many exchanges the session had when it admitted the run.
-        var history = 0
-        var timeout: UInt64?
-        var watchers: [String]
-        /// Counts how often the run has needed an attempt. Only a claim for the latest time is accepted.
-        var dispatch = 0
-        /// The dispatcher of its partition's leader finds its attempts; see `RunWork`.
-        var isScheduled: Bool?
-        /// The next attempt does not begin before this time.
-        var due: UInt64?
-        var claim: Claim?
-        /// Attempts in a row that recorded nothing.
-        var failures = 0
-        var isParked = false
-        /// From parking until the next claim.
-        var wasParked: Bool?
-        /// Why the code cannot continue from the journal.
-        var stall: String?
-        /// The step at which it differs, and when the attempt that found this began.
-        var stallStep: String?
-        var stallTried: UInt64?
-        /// The code on which it has stalled so far, and the code that its next attempt tries.
-        var tried: [WorkerVersion]?
-        var trial: WorkerVersion?
-        /// Some names of the signals that it has not received.
-        var unreceived: [String]?
-        /// Without a worker of its version, the run waits.
-        var waitsForVersion: Bool?
-        /// The steps that wait for a signal, in order. Never empty.
-        var receivers: [Receiver]?
-        /// A completed step must be undone if the run is stopped.
-        var hasUndo: Bool?
-        /// How the run ends once its steps are undone.
-        var undoing: RunEnd?
-        /// Of a retry whose journal is still being copied.
-        var hold: RunFork?
-        /// The steps that the run actor will end, by their keys.
-        var waits: [String: Wait] = [:]
-        /// When the last of the open sleeps ends.
-        var sleepEnd: UInt64?
-        /// Nil while it holds its place in `max_concurrency`, or has never had one.
-        var place: LimitPlace?
-        /// The steps whose child the function has canceled.
-        var canceledWaits: [String]?
-        /// The ids of the open questions, with those of descendants. Never empty.
-        var questions: [String]?
-        /// When the timeout is due, and how much of it was left when a question opened.
-        var timeoutDue: UInt64?
-        var timeoutLeft: UInt64?
-        var budget: Budget?
-        /// Against the budget. Unlike `usage`, it includes descendants that have not ended.
-        var spent: Usage?
-        /// A worker executes the function.
-        var needsWorker: Bool?
-        /// How the run ends, once it was canceled or has timed out.
-        var stop: RunEnd?
-        var usage = Usage()
-        /// The usage of the run's own steps that it has not yet sent to the ledger.
-        var unreported: [UsageRow]?
-        /// When the open sleeps and questions began, if the run is traced.
-        var waitStarts: [String: UInt64]?
-
-        private enum CodingKeys: String, CodingKey {
-            case gates, admitted, history, timeout, watchers, dispatch, isScheduled, due, claim, failures, isParked
-            case wasParked, stall, waits, sleepEnd, place, canceledWaits, questions, timeoutDue, timeoutLeft, budget
-            case spent, needsWorker, stop, usage, unreported, waitStarts, stallStep, stallTried, trial
-            case waitsForVersion, receivers, hasUndo, undoing, hold, tried, unreceived
-        }
-
-        /// The gate that must admit the run before it can go on.
-        var awaitedGate: Gate? {
-            guard self.admitted == self.gates.count else { return self.gates[self.admitted] }
-            return self.place == .requested && self.isParked ? self.gates.last : nil
-        }
-    }
-
     /// What ends a step that outlives its attempt. It is stored as the child's id, or as an empty text.
     enum Wait: Codable, Equatable, Sendable {
         case child(String)
@@ -110,13 +29,6 @@ struct RunRecord: Codable, Sendable {
         private enum CodingKeys: String, CodingKey { case key, name }
     }
 
-    enum LimitPlace: String, Codable, Sendable {
-        /// The run has given it up while it is parked.
-        case released
-        /// The run could continue, and has asked for it again.
-        case requested
-    }
-
     /// The attempt that may record steps.
     struct Claim: Codable, Sendable {
         /// Random for each execution, so that a repeated claim gets the same attempt.
@@ -134,10 +46,11 @@ struct RunRecord: Codable, Sendable {
         var code: WorkerVersion?
         var at: UInt64?
         /// Its node is stopping, so it does not count as a failure.
-        var isExcused: Bool?
+        var isDraining: Bool?
 
         private enum CodingKeys: String, CodingKey {
-            case token, host, node, steps, begunBelow, begun, leaseEnd, code, at, isExcused
+            case token, host, node, steps, begunBelow, begun, leaseEnd, code, at
+            case isDraining = "isExcused"
         }
 
         /// Returns false for an ordinal that was seen before.
@@ -165,7 +78,7 @@ struct RunRecord: Codable, Sendable {
     var order: String?
     var slot: Int?
     var trace: RunTrace?
-    @Boxed var open: Open?
+    @Boxed var open: OpenRun?
     /// See `RunRequest`.
     var owner: String?
     var tokensPerDay: Int?

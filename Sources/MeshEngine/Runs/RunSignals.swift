@@ -73,14 +73,14 @@ extension RunMachine {
             return self.turn.reply(SignalReceipt.stored)
         }
         if let successor = self.record.lineage?.successor { return self.turn.reply(SignalReceipt.moved(to: successor)) }
-        guard let open = self.record.open, open.stop == nil, open.undoing == nil else {
+        guard let open = self.record.open, open.ending == nil else {
             let status = (self.record.open?.stop ?? self.record.open?.undoing)?.status ?? self.record.status
             return self.turn.reply(SignalReceipt.ended(status))
         }
         queue.waiting.append(signal)
         // A signal that the run waits for always fits, or others could block it for ever.
         guard
-            open.receivers?.contains(where: { $0.name == signal.name }) == true
+            open.waits.receivers.contains(where: { $0.name == signal.name })
                 || queue.waiting.count <= SignalQueue.countMax
                     && queue.waiting.reduce(0, { $0 + $1.name.utf8.count + $1.input.bytes.count })
                         <= SignalQueue.bytesMax
@@ -92,8 +92,7 @@ extension RunMachine {
     }
 
     mutating func addReceiver(_ key: String, of name: String, timeout: UInt64?) {
-        let receivers = (self.record.open?.receivers ?? []) + [RunRecord.Receiver(key: key, name: name)]
-        self.record.open?.receivers = receivers
+        self.record.open?.waits.receivers.append(RunRecord.Receiver(key: key, name: name))
         guard let timeout else { return }
         let error = AgentError(
             .signalTimeout, "the signal \(name) did not come within \(Duration.milliseconds(timeout))")
@@ -101,14 +100,9 @@ extension RunMachine {
             Self.timer(ofSleep: key), after: timeout, RunActor.Command.waitEnded(StepEnd(key: key, error: error)))
     }
 
-    mutating func removeReceiver(_ key: String) {
-        guard let rest = self.record.open?.receivers?.filter({ $0.key != key }) else { return }
-        self.record.open?.receivers = rest.isEmpty ? nil : rest
-    }
-
     mutating func deliverSignals() {
         var queue = self.signals
-        for receiver in self.record.open?.receivers ?? [] {
+        for receiver in self.record.open?.waits.receivers ?? [] {
             guard let index = queue.waiting.firstIndex(where: { $0.name == receiver.name }) else { continue }
             let signal = queue.waiting.remove(at: index)
             self.save(queue)

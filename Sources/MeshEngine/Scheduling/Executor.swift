@@ -6,7 +6,7 @@ internal import Synchronization
 
 /// Executes attempts on this node.
 ///
-/// An attempt first gets a `Place`, and then claims its run: with the run's start, or after a dispatcher has offered the
+/// An attempt first gets a `Slot`, and then claims its run: with the run's start, or after a dispatcher has offered the
 /// run. So a run that waits for room or for a worker holds nothing and loses no attempts.
 struct Executor: MeshService {
     struct Offer: Codable, Sendable {
@@ -107,12 +107,12 @@ struct Executor: MeshService {
             .notAvailable, "no worker serves \(agent)", hint: "start one, or make a durable call, which waits for it")
     }
 
-    // MARK: Places
+    // MARK: Slots
 
-    /// A place for a run that is about to start, if it could begin here at once without overtaking others.
-    func reserve(_ run: String, for request: RunRequest) -> Place? {
+    /// A slot for a run that is about to start, if it could begin here at once without overtaking others.
+    func reserve(_ run: String, for request: RunRequest) -> Slot? {
         if let call = self.engine.directCall(of: run) {
-            return Place(
+            return Slot(
                 for: run, room: self.engine.room.force(), lease: call.lease,
                 code: call.lease.channel.versions[request.agent], in: self.engine)
         }
@@ -127,7 +127,7 @@ struct Executor: MeshService {
         else { return nil }
         let lease = route.flatMap { self.engine.workers?.takeSlot(for: $0, yieldsToOthers: true) }
         guard lease != nil || !needsWorker else { return nil }
-        return Place(
+        return Slot(
             for: run, room: room, lease: lease, code: lease?.channel.versions[agent], in: self.engine
         )
     }
@@ -141,11 +141,11 @@ struct Executor: MeshService {
         let route = needsWorker ? self.engine.route(of: offer.agent, offer.need) : nil
         let lease = route.flatMap { self.engine.workers?.takeSlot(for: $0, yieldsToOthers: false) }
         guard lease != nil || !needsWorker,
-            let (place, permit) = await self.admit(offer, lease: lease, on: lease?.channel)
+            let (slot, permit) = await self.admit(offer, lease: lease, on: lease?.channel)
         else {
             return false
         }
-        self.execute(in: place) { try await self.claim(offer.dispatch, in: place, holding: permit) }
+        self.execute(in: slot) { try await self.claim(offer.dispatch, in: slot, holding: permit) }
         return true
     }
 
@@ -162,12 +162,12 @@ struct Executor: MeshService {
                     && (waited < .seconds(1) || self.unavailability(of: offer.agent) == nil)
             }
             try? await hub.withChannel(to: .route(route), keepsWaiting: isWanted) { channel in
-                guard isCurrent(), let (place, permit) = await self.admit(offer, lease: nil, on: channel) else {
+                guard isCurrent(), let (slot, permit) = await self.admit(offer, lease: nil, on: channel) else {
                     return
                 }
                 answer.yield(true)
-                await self.attempt(in: place, on: channel) {
-                    try await self.claim(offer.dispatch, in: place, holding: permit)
+                await self.attempt(in: slot, on: channel) {
+                    try await self.claim(offer.dispatch, in: slot, holding: permit)
                 }
             }
         }
@@ -176,7 +176,7 @@ struct Executor: MeshService {
 
     /// A claim waits its turn among the node's commands, so a node that is behind begins no further attempts.
     private func admit(_ offer: Offer, lease: WorkerLease?, on channel: WorkerChannel?) async -> (
-        Place, Permits.Permit
+        Slot, Permits.Permit
     )? {
         var room = self.engine.room.take()
         if room == nil, offer.waits {
@@ -187,38 +187,38 @@ struct Executor: MeshService {
         else { return nil }
         let code = channel?.versions[offer.agent]
         return (
-            Place(for: offer.run, offer: offer.token, room: room, lease: lease, code: code, in: self.engine), permit
+            Slot(for: offer.run, offer: offer.token, room: room, lease: lease, code: code, in: self.engine), permit
         )
     }
 
     // MARK: Attempts
 
-    /// Nil if the run needs no attempt, or has another one. A repeat with the same place gets the same attempt.
-    func claim(_ dispatch: Int, in place: Place, holding permit: Permits.Permit? = nil) async throws -> Launch? {
+    /// Nil if the run needs no attempt, or has another one. A repeat with the same slot gets the same attempt.
+    func claim(_ dispatch: Int, in slot: Slot, holding permit: Permits.Permit? = nil) async throws -> Launch? {
         let command = RunActor.Command.claim(
-            dispatch: dispatch, token: place.claim.token, host: place.claim.host, node: place.claim.node,
-            code: place.claim.code)
+            dispatch: dispatch, token: slot.claim.token, host: slot.claim.host, node: slot.claim.node,
+            code: slot.claim.code)
         let (verdict, lines): (RunActor.Verdict, _) = try await self.engine.actors.persistent.call(
-            run: place.run, command, holding: permit)
+            run: slot.run, command, holding: permit)
         guard case .accepted = verdict, let definition = lines.first else { return nil }
         return Launch(definition: try JSON.decode(from: definition), snapshot: Array(lines.dropFirst()))
     }
 
     /// Executes the run in a task of its own, once `launch` has claimed it.
-    func execute(in place: Place, _ launch: @escaping @Sendable () async throws -> Launch?) {
-        self.engine.tasks.spawn { await self.attempt(in: place, on: place.lease?.channel, launch) }
+    func execute(in slot: Slot, _ launch: @escaping @Sendable () async throws -> Launch?) {
+        self.engine.tasks.spawn { await self.attempt(in: slot, on: slot.lease?.channel, launch) }
     }
 
     /// Returns when the attempt has ended.
-    func attempt(in place: Place, on channel: WorkerChannel?, _ launch: () async throws -> Launch?) async {
+    func attempt(in slot: Slot, on channel: WorkerChannel?, _ launch: () async throws -> Launch?) async {
         let actors = self.engine.actors.persistent
         var release = RunActor.Release?.some(.interrupted)
         do {
             guard let launch = try await launch(),
-                let history = try await actors.history(of: place.run, startingWith: launch.snapshot),
-                history.record.open?.claim?.token == place.claim.token
+                let history = try await actors.history(of: slot.run, startingWith: launch.snapshot),
+                history.record.open?.claim?.token == slot.claim.token
             else { return }
-            let attempt = Attempt(history: history, place: place, engine: self.engine)
+            let attempt = Attempt(history: history, slot: slot, engine: self.engine)
             release = try await attempt.run { [catalog = self.engine.catalog] run in
                 let agent = try catalog.load(launch.definition)
                 guard let channel else { return try await agent.function(run) }
@@ -229,12 +229,12 @@ struct Executor: MeshService {
         } catch {
             guard !Task.isCancelled else { return }
             self.engine.logger.warning(
-                "an attempt ended early", metadata: ["run": "\(place.run)", "reason": "\(error)"])
+                "an attempt ended early", metadata: ["run": "\(slot.run)", "reason": "\(error)"])
         }
         // If this is lost, the run's leader finds the attempt missing.
         guard let release, self.mesh.usesPartitionKeys else { return }
-        let command = RunActor.Command.release(token: place.claim.token, release)
-        _ = try? await self.engine.actors.call(SystemPath.run(place.run), command, as: Ignored.self)
+        let command = RunActor.Command.release(token: slot.claim.token, release)
+        _ = try? await self.engine.actors.call(SystemPath.run(slot.run), command, as: Ignored.self)
     }
 }
 

@@ -62,33 +62,33 @@ struct RunWork: Codable, Equatable, Sendable {
 
 extension RunRecord {
     var work: RunWork? {
-        guard let open = self.open, open.isScheduled == true else { return nil }
+        guard let open = self.open, open.isScheduled else { return nil }
         let stage: RunWork.Stage
-        if let claim = open.claim {
-            stage = .claimed(host: claim.host, token: claim.token)
-        } else if let gate = open.awaitedGate {
-            stage = .gated(suspect: self.parent?.gates.isEmpty == false ? gate.path : nil)
-        } else if open.isParked {
-            guard open.stall != nil else { return nil }
-            stage = .stalled(since: open.stallTried ?? 0, tried: open.tried ?? [])
-        } else {
-            stage = .ready(due: open.due)
+        switch open.phase {
+        case .executing(let claim): stage = .claimed(host: claim.host, token: claim.token)
+        case .queued(let due, _): stage = .ready(due: due)
+        case .held: return nil
+        case .parked where open.awaitedGate == nil:
+            guard let stall = open.stall else { return nil }
+            stage = .stalled(since: stall.since ?? 0, tried: stall.tried)
+        case .gated, .parked:
+            stage = .gated(suspect: self.parent?.gates.isEmpty == false ? open.awaitedGate?.path : nil)
         }
         return RunWork(
             agent: self.agent, owner: self.owner, created: self.created, dispatch: open.dispatch,
-            needsWorker: open.needsWorker == true, hasBegun: self.attempts > 0, stage: stage,
-            need: open.needsWorker == true ? self.need(open) : nil, priority: self.tags?.priority)
+            needsWorker: open.needsWorker, hasBegun: self.attempts > 0, stage: stage,
+            need: open.needsWorker ? self.need(open) : nil, priority: self.tags?.priority)
     }
 
     /// A run whose attempts keep ending without a step may be crashing its workers, so it gets less and less company.
-    private func need(_ open: Open) -> RunWork.Need? {
+    private func need(_ open: OpenRun) -> RunWork.Need? {
         guard self.attempts > 0 || open.undoing != nil else {
             return self.code?.version.map { RunWork.Need(version: $0) }
         }
-        let code = open.trial ?? self.code
+        let code = open.stall?.trial ?? self.code
         return RunWork.Need(
             version: code?.name, source: code?.version == nil ? nil : code?.source, hasBegun: true,
-            waits: open.waitsForVersion,
+            waits: open.waitsForVersion ? true : nil,
             suspicion: open.failures < 2 ? nil : open.failures == 2 ? 1 : AgentRoute.suspicionMax)
     }
 }

@@ -50,8 +50,9 @@ struct WaitGraph: Equatable {
                 guard !node.awaited.contains(id) else { return nil }
                 node.gate = gate.isSession ? "its session" : "max_concurrency \(gate.capacity)"
             } else {
-                node.awaited = open.waits.values.compactMap(\.child).sorted()
-                guard open.isParked, open.stall == nil, !open.waits.isEmpty, node.awaited.count == open.waits.count
+                node.awaited = open.waits.byKey.values.compactMap(\.child).sorted()
+                guard open.isParked, open.stall == nil, !open.waits.byKey.isEmpty,
+                    node.awaited.count == open.waits.byKey.count
                 else { return nil }
                 unread += node.awaited
             }

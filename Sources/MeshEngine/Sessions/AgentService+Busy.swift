@@ -50,7 +50,7 @@ extension AgentService {
     /// The gate decides between two messages that have both found the session free.
     private func awaitAdmission(of id: String) async throws {
         var backoff = PollBackoff(for: .seconds(10))
-        while try await self.actors.record(of: id)?.open?.admitted == 0, try await backoff.wait() {}
+        while try await self.actors.record(of: id)?.open?.gates.admitted == 0, try await backoff.wait() {}
         guard let run = try await self.find(id, detail: .none), run.attempt == nil, let error = run.end?.error,
             error.has(.conflict)
         else { return }

@@ -88,7 +88,7 @@ extension AgentContract {
 extension RunRecord {
     /// The `GateActor` that has this run's files.
     var filesOwner: ActorPath? {
-        guard self.session == nil else { return self.open?.gates.first?.actor }
+        guard self.session == nil else { return self.open?.gates.all.first?.actor }
         // An SDK that reports no source reads the agent's files, for every user.
         let knowsUsers = (self.open?.claim?.code ?? self.code)?.source != nil
         return (knowsUsers ? self.userFilesPath : nil) ?? SystemPath.files(self.agent)

@@ -8,21 +8,21 @@ extension RunMachine {
 
     /// Counts one of the run's own steps. A child reports its usage itself.
     mutating func addUnreported(_ usage: Usage, model: String?) {
-        var rows = self.record.open?.unreported ?? []
+        var rows = self.record.open?.costs.unreported ?? []
         let row = UsageRow(agent: self.record.agent, model: model, key: self.record.owner, usage: usage)
         if let index = rows.firstIndex(where: { $0.model == model }) {
             rows[index].add(row)
         } else {
             rows.append(row)
         }
-        self.record.open?.unreported = rows
+        self.record.open?.costs.unreported = rows
         if rows.count >= Self.unreportedMax { self.reportUsage() }
     }
 
     /// The message commits with the turn that forgets the rows, so the ledger gets them exactly once.
     mutating func reportUsage() {
-        guard let rows = self.record.open?.unreported else { return }
-        self.record.open?.unreported = nil
+        guard let rows = self.record.open?.costs.unreported else { return }
+        self.record.open?.costs.unreported = nil
         guard !self.settings.isEphemeral else { return self.report(.usage(rows)) }
         let hour = UsageHour(milliseconds: self.turn.now)
         let placement = self.engine.mesh.placement
@@ -35,7 +35,7 @@ extension RunMachine {
     /// Before the run is closed.
     mutating func reportEnd(_ end: RunEnd, usage: Usage) {
         self.reportUsage()
-        for key in (self.record.open?.waitStarts ?? [:]).keys.sorted() {
+        for key in (self.record.open?.waits.starts ?? [:]).keys.sorted() {
             self.reportWait(StepEnd(key: key, error: .canceled))
         }
         let (record, now) = (self.record, self.turn.now)
@@ -56,14 +56,14 @@ extension RunMachine {
     /// A sleep or a question has begun. A child has a span of its own.
     mutating func noteWait(_ step: StepStart) {
         guard step.child == nil, let trace = self.record.trace, trace.isSampled, trace.span != nil else { return }
-        var starts = self.record.open?.waitStarts ?? [:]
+        var starts = self.record.open?.waits.starts ?? [:]
         starts[step.key] = self.turn.now
-        self.record.open?.waitStarts = starts
+        self.record.open?.waits.starts = starts
     }
 
     /// Before the question is settled.
     mutating func reportWait(_ step: StepEnd) {
-        guard let start = self.record.open?.waitStarts?.removeValue(forKey: step.key) else { return }
+        guard let start = self.record.open?.waits.starts?.removeValue(forKey: step.key) else { return }
         let (run, now) = (self.turn.runID, self.turn.now)
         let isQuestion = self.record.open?.questions?.contains(Self.question(at: step.key, of: run)) == true
         let kind = isQuestion ? "question" : "sleep"

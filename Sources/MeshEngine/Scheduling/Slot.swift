@@ -4,7 +4,7 @@ internal import MeshWorkers
 internal import Synchronization
 
 /// Room for one attempt on this node. While it exists, the node tells the run's leader that the attempt is alive.
-final class Place: Sendable {
+final class Slot: Sendable {
     let run: String
     let claim: RunRecord.Claim
     /// Before any claim for it was sent.

@@ -1,0 +1,91 @@
+internal import MeshAPI
+internal import MeshWorkers
+
+// The stored format is one flat object. Older releases read it too, and leave out the keys that they do not know.
+extension OpenRun: Codable {
+    private enum CodingKeys: String, CodingKey {
+        case gates, admitted, history, timeout, watchers, dispatch, isScheduled, due, claim, failures, isParked
+        case wasParked, stall, waits, sleepEnd, place, canceledWaits, questions, timeoutDue, timeoutLeft, budget
+        case spent, needsWorker, stop, usage, unreported, waitStarts, stallStep, stallTried, trial
+        case waitsForVersion, receivers, hasUndo, undoing, hold, tried, unreceived
+    }
+
+    init(from decoder: any Decoder) throws {
+        let fields = try decoder.container(keyedBy: CodingKeys.self)
+        func required<Value: Decodable>(_ key: CodingKeys) throws -> Value {
+            try fields.decode(Value.self, forKey: key)
+        }
+        func optional<Value: Decodable>(_ key: CodingKeys) throws -> Value? {
+            try fields.decodeIfPresent(Value.self, forKey: key)
+        }
+        func flag(_ key: CodingKeys) throws -> Bool { try optional(key) ?? false }
+        self.gates = try Gates(
+            all: required(.gates), admitted: required(.admitted), history: required(.history), absence: optional(.place)
+        )
+        (self.watchers, self.dispatch, self.failures) = try (
+            required(.watchers), required(.dispatch), required(.failures)
+        )
+        if let claim: RunRecord.Claim = try optional(.claim) {
+            self.phase = .executing(claim)
+        } else if try flag(.isParked) {
+            self.phase = try optional(.hold).map(Phase.held) ?? .parked
+        } else if self.gates.next == nil {
+            self.phase = try .queued(due: optional(.due), wasParked: flag(.wasParked))
+        }
+        self.ending = try optional(.undoing).map(Ending.undoing) ?? optional(.stop).map(Ending.stopping)
+        self.stall = try optional(.stall).map {
+            try Stall(
+                reason: $0, step: optional(.stallStep), since: optional(.stallTried), tried: optional(.tried) ?? [],
+                trial: optional(.trial))
+        }
+        self.waits = try Waits(
+            byKey: required(.waits), sleepEnd: optional(.sleepEnd), canceled: optional(.canceledWaits) ?? [],
+            receivers: optional(.receivers) ?? [], starts: optional(.waitStarts))
+        self.timeout = try optional(.timeout).map {
+            try Timeout(limit: $0, due: optional(.timeoutDue), left: optional(.timeoutLeft))
+        }
+        self.costs = try Costs(
+            budget: optional(.budget), spent: optional(.spent), usage: required(.usage),
+            unreported: optional(.unreported))
+        (self.isScheduled, self.needsWorker) = try (flag(.isScheduled), flag(.needsWorker))
+        (self.waitsForVersion, self.hasUndo) = try (flag(.waitsForVersion), flag(.hasUndo))
+        (self.questions, self.unreceived) = try (optional(.questions), optional(.unreceived))
+    }
+
+    func encode(to encoder: any Encoder) throws {
+        var fields = encoder.container(keyedBy: CodingKeys.self)
+        func put<each Value: Encodable>(_ pair: repeat (CodingKeys, (each Value)?)) throws {
+            for (key, value) in repeat each pair { try fields.encodeIfPresent(value, forKey: key) }
+        }
+        func flag(_ key: CodingKeys, _ isSet: Bool) throws { if isSet { try fields.encode(true, forKey: key) } }
+        func list(_ key: CodingKeys, _ list: [some Encodable]) throws {
+            if !list.isEmpty { try fields.encode(list, forKey: key) }
+        }
+        switch self.phase {
+        case .held(let fork): try put((.isParked, true), (.hold, fork))
+        case .gated: try put((.isParked, false))
+        case .queued(let due, let wasParked):
+            try put((.isParked, false), (.due, due), (.wasParked, wasParked ? true : nil))
+        case .executing(let claim): try put((.isParked, false), (.claim, claim))
+        case .parked: try put((.isParked, true), (.wasParked, true))
+        }
+        let (gates, waits, costs) = (self.gates, self.waits, self.costs)
+        try put((.gates, gates.all), (.admitted, gates.admitted), (.history, gates.history), (.place, gates.absence))
+        try put((.waits, waits.byKey), (.sleepEnd, waits.sleepEnd), (.waitStarts, waits.starts))
+        try list(.canceledWaits, waits.canceled)
+        try list(.receivers, waits.receivers)
+        try put((.budget, costs.budget), (.spent, costs.spent), (.usage, costs.usage), (.unreported, costs.unreported))
+        try put((.timeout, self.timeout?.limit), (.timeoutDue, self.timeout?.due), (.timeoutLeft, self.timeout?.left))
+        if let stall = self.stall {
+            try put((.stall, stall.reason), (.stallStep, stall.step), (.stallTried, stall.since), (.trial, stall.trial))
+            try list(.tried, stall.tried)
+        }
+        try put(
+            (.stop, self.stop), (.undoing, self.undoing), (.questions, self.questions), (.unreceived, self.unreceived))
+        try put((.watchers, self.watchers), (.dispatch, self.dispatch), (.failures, self.failures))
+        try flag(.isScheduled, self.isScheduled)
+        try flag(.needsWorker, self.needsWorker)
+        try flag(.waitsForVersion, self.waitsForVersion)
+        try flag(.hasUndo, self.hasUndo)
+    }
+}

@@ -1,0 +1,129 @@
+internal import MeshAPI
+internal import MeshWorkers
+
+/// What a run's record has only while the run is open. `OpenRun+Coding.swift` has its stored format.
+struct OpenRun: Sendable {
+    enum Phase: Sendable {
+        /// A retry whose journal is still being copied.
+        case held(RunFork)
+        /// Not every gate has admitted it yet.
+        case gated
+        /// It needs an attempt, which does not begin before `due`.
+        case queued(due: UInt64?, wasParked: Bool)
+        case executing(RunRecord.Claim)
+        /// It needs no attempt until a wait ends or, if it has stalled, until there is other code to try.
+        case parked
+    }
+
+    /// How a run ends that was canceled or has timed out. It still passes through phases to get there.
+    enum Ending: Sendable {
+        case stopping(RunEnd)
+        case undoing(RunEnd)
+    }
+
+    struct Gates: Sendable {
+        enum Absence: String, Codable, Sendable {
+            /// The run has given up its slot while it is parked.
+            case released
+            /// The run could continue, and has asked for a slot again.
+            case requested
+        }
+
+        var all: [Gate]
+        /// How many have admitted the run.
+        var admitted = 0
+        /// How many exchanges the session had when it admitted the run.
+        var history = 0
+        /// Nil while it holds its slot in `max_concurrency`, or has never had one.
+        var absence: Absence?
+
+        var next: Gate? { self.all.dropFirst(self.admitted).first }
+    }
+
+    /// It lasts through further attempts, until one of them gets past the journal.
+    struct Stall: Sendable {
+        var reason: String
+        /// The step at which the code differs, and when the attempt that found this began.
+        var step: String?
+        var since: UInt64?
+        /// The code on which the run has stalled so far, and the code that its next attempt tries.
+        var tried: [WorkerVersion] = []
+        var trial: WorkerVersion?
+    }
+
+    /// The steps that the run actor will end.
+    struct Waits: Sendable {
+        var byKey: [String: RunRecord.Wait] = [:]
+        /// When the last of the sleeps ends.
+        var sleepEnd: UInt64?
+        /// Those whose child the function has canceled.
+        var canceled: [String] = []
+        /// Those that wait for a signal, in order.
+        var receivers: [RunRecord.Receiver] = []
+        /// When the sleeps and questions began, if the run is traced.
+        var starts: [String: UInt64]?
+    }
+
+    struct Timeout: Sendable {
+        var limit: UInt64
+        var due: UInt64?
+        /// What was left of it when a question opened.
+        var left: UInt64?
+    }
+
+    struct Costs: Sendable {
+        var budget: Budget?
+        /// Counts against the budget. Unlike `usage`, it includes descendants that have not ended.
+        var spent: Usage?
+        var usage = Usage()
+        /// The usage of the run's own steps that it has not yet sent to the ledger.
+        var unreported: [UsageRow]?
+    }
+
+    var phase = Phase.gated
+    var ending: Ending?
+    var stall: Stall?
+    var gates: Gates
+    var waits = Waits()
+    var timeout: Timeout?
+    var costs = Costs()
+    var watchers: [String]
+    /// Counts how often the run has needed an attempt. Only a claim for the latest time is accepted.
+    var dispatch = 0
+    /// Attempts in a row that recorded nothing.
+    var failures = 0
+    /// The dispatcher of its partition's leader finds its attempts. Otherwise `AttemptActor` does.
+    var isScheduled = false
+    var needsWorker = false
+    /// Without a worker of its version, the run waits.
+    var waitsForVersion = false
+    /// A completed step must be undone if the run is stopped.
+    var hasUndo = false
+    /// The ids of the open questions, with those of descendants. Never empty.
+    var questions: [String]?
+    /// Some names of the signals that it has not received.
+    var unreceived: [String]?
+
+    var claim: RunRecord.Claim? { if case .executing(let claim) = self.phase { claim } else { nil } }
+    var hold: RunFork? { if case .held(let fork) = self.phase { fork } else { nil } }
+    var isParked: Bool { if case .parked = self.phase { true } else { false } }
+    var stop: RunEnd? { if case .stopping(let end) = self.ending { end } else { nil } }
+    var undoing: RunEnd? { if case .undoing(let end) = self.ending { end } else { nil } }
+
+    /// The gate that must admit the run before it can go on.
+    var awaitedGate: Gate? {
+        switch self.phase {
+        case .gated: self.gates.next
+        case .parked: self.gates.absence == .requested ? self.gates.all.last : nil
+        case .held, .queued, .executing: nil
+        }
+    }
+
+    /// Returns nil unless an attempt is executing.
+    @discardableResult
+    mutating func changeClaim<Result>(_ change: (inout RunRecord.Claim) -> Result) -> Result? {
+        guard case .executing(var claim) = self.phase else { return nil }
+        defer { self.phase = .executing(claim) }
+        return change(&claim)
+    }
+}
