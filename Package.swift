@@ -110,6 +110,10 @@ let programs: [Target] = [
         ] + nio, linking: daemonRuntime),
     program("meshlibbench", ["MeshActors", "Mesh"]),
     tests("Mesh", ["Mesh", logging, lifecycle]),
+    .executableTarget(
+        name: "runsim",
+        dependencies: ["MeshEngine", "MeshRuntime", arguments, logging] + collections, path: "Tests/runsim",
+        swiftSettings: settings),
     program("meshsim", ["MeshCore", "MeshSimulation", arguments], linking: staticRuntime),
     program(
         "meshbench",

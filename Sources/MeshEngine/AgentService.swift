@@ -84,7 +84,7 @@ public struct AgentService: Sendable {
             return mesh.placement.id(like: id, beside: session)
         }
         let stem = String(id.dropLast())
-        return "0123456789abcdef".shuffled().prefix(Self.idDrawsMax).lazy.map { stem + String($0) }
+        return Chance.shuffled("0123456789abcdef").prefix(Self.idDrawsMax).lazy.map { stem + String($0) }
             .first { mesh.leads(mesh.placement.partition(of: SystemPath.run($0))) } ?? id
     }
 

@@ -84,7 +84,7 @@ struct Executor: MeshService {
         }
         let placement = self.placement(of: agent)
         guard !placement.isEmpty else {
-            let others = self.mesh.members.filter { $0 != local }.shuffled()
+            let others = Chance.shuffled(self.mesh.members.filter { $0 != local })
             return self.mesh.isDraining ? others : [local] + others
         }
         let hosts = self.mesh.hosts(for: SystemPath.attempt(agent, run), placement)

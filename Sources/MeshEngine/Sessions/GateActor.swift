@@ -63,7 +63,7 @@ struct GateActor: CommandActor {
     }
 
     static let sessionWaitingMax = 4_096
-    private static let key = "gate"
+    static let key = "gate"
     /// A shorter queue needs no pages.
     private static let frontMax = 16
     /// Further runs that return join the back.

@@ -32,7 +32,7 @@ package enum SystemPath: String {
     }
 }
 
-package func randomID() -> String { hexadecimal(.random(in: 0 ... .max)) + hexadecimal(.random(in: 0 ... .max)) }
+package func randomID() -> String { hexadecimal(Chance().next()) + hexadecimal(Chance().next()) }
 
 extension SystemPath {
     package static func episodes(ofSession path: ActorPath) -> ActorPath {

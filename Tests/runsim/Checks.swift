@@ -1,0 +1,183 @@
+import MeshAPI
+import MeshCore
+import MeshRuns
+import MeshStore
+import Synchronization
+
+@testable import MeshEngine
+
+enum Promise: String, CaseIterable {
+    case oneExecutor = "one executor for each attempt"
+    case fencing = "a replaced attempt begins no step"
+    case recordedOnce = "a recorded step does not execute again"
+    case once = "a once step executes at most once"
+    case everyRunEnds = "every accepted run ends"
+    case results = "a run completes with what its steps recorded"
+    case signals = "each signal is received once and in order"
+    case dueTimes = "each due time starts one run"
+    case sleeps = "no sleep ends early"
+    case gates = "gates keep their limits"
+}
+
+struct Violation {
+    var promise: Promise
+    var detail: String
+}
+
+/// Compares what the functions do with what the journals say.
+final class Checks: @unchecked Sendable {
+    struct Run {
+        var program = 0
+        var entries = 0
+        var attempts = 0
+        var entered: Set<Int> = []
+        var executed: Set<String> = []
+        var starts: [String: StepStart] = [:]
+        var ends: [String: StepEnd] = [:]
+        var sleeps: [String: UInt64] = [:]
+        var signals = 0
+        var end: RunEnd?
+    }
+
+    /// Of two nodes' agreed times, in milliseconds.
+    private static let skewMax: UInt64 = 400
+
+    var runs: [String: Run] = [:]
+    var hasClockJumped = false
+    private(set) var dueTimes: [String] = []
+    private(set) var executions = 0
+    private(set) var violation: Violation?
+    private unowned let world: World
+
+    init(in world: World) { self.world = world }
+
+    /// A planted bug must be caught by its own check, even if another would notice it first.
+    func require(_ holds: Bool, _ promise: Promise, _ detail: @autoclosure () -> String) {
+        guard !holds, self.violation == nil, promise == .everyRunEnds || self.world.flaw?.promise ?? promise == promise
+        else { return }
+        self.violation = Violation(promise: promise, detail: detail())
+    }
+
+    // MARK: Functions
+
+    private var hasCrashed: Bool { Scheduler.shared.current?.engine == nil }
+
+    func entered(_ attempt: Attempt) {
+        guard !self.hasCrashed else { return }
+        let isFirst = self.runs[attempt.id, default: Run()].entered.insert(attempt.number).inserted
+        self.require(isFirst, .oneExecutor, "attempt \(attempt.number) of \(attempt.id)")
+    }
+
+    /// Returns a number that no other execution has.
+    func executing(_ key: String, isOnce: Bool, in attempt: Attempt) -> Int {
+        guard !self.hasCrashed, let run = self.runs[attempt.id] else { return 0 }
+        var step: String { "\(key) in attempt \(attempt.number) of \(attempt.id)" }
+        self.world.note("n\(Scheduler.shared.current?.index ?? 0) executes \(step)")
+        self.require(run.attempts <= attempt.number && run.end == nil, .fencing, step)
+        self.require(run.ends[key] == nil, .recordedOnce, step)
+        self.require(!isOnce || !run.executed.contains(key), .once, step)
+        self.runs[attempt.id]?.executed.insert(key)
+        self.executions += 1
+        return self.executions
+    }
+
+    // MARK: Journals
+
+    func observe(_ path: ActorPath, _ state: ActorState) {
+        guard case let segments = path.segments, segments[1] == "run", case let id = String(segments[2]) else { return }
+        var run = self.runs[id] ?? Run()
+        defer { self.runs[id] = run }
+        while let line = state[SegmentedLog.key(run.entries)] {
+            run.entries += 1
+            switch try? JSON.decode(JournalEntry.self, from: line) {
+            case .accepted(let input, _, _):
+                run.program = input.value.integer ?? 0
+                if run.program == 0 { self.scheduled(id) }
+            case .attempt(let start):
+                run.attempts = start.number
+                self.checkGates(of: id)
+            case .began(let start): run.starts[start.key] = start
+            case .ended(let end): self.ended(end, in: &run, id)
+            case .finished(let end): run.end = end
+            case .asked, .settled, nil: break
+            }
+        }
+    }
+
+    private func record(of id: String) -> RunRecord? {
+        self.world.partitions.actors[SystemPath.run(id)]?[RunActor.recordKey].flatMap {
+            try? JSON.decode(RunRecord.self, from: $0)
+        }
+    }
+
+    private func ended(_ end: StepEnd, in run: inout Run, _ id: String) {
+        self.require(
+            run.ends.updateValue(end, forKey: end.key) == nil, .recordedOnce, "\(end.key) of \(id) has two ends")
+        guard end.error == nil, let start = run.starts[end.key] else { return }
+        if let length = run.sleeps[end.key], !self.hasClockJumped {
+            self.require(end.at + Self.skewMax >= start.at + length, .sleeps, "\(end.key) of \(id)")
+        }
+        guard start.kind == "signal" else { return }
+        self.require(end.result?.value == .integer(run.signals), .signals, "\(end.key) of \(id)")
+        run.signals += 1
+    }
+
+    private func scheduled(_ id: String) {
+        let due = self.record(of: id)?.tags?.labels?["scheduled_for"] ?? ""
+        func milliseconds(_ time: String) -> Int {
+            let parts = time.split { !$0.isNumber }.suffix(4).compactMap { Int($0) }
+            return zip(parts, [3_600_000, 60_000, 1_000, 1]).map(*).reduce(0, +)
+        }
+        let follows = self.dueTimes.last.map { milliseconds(due) - milliseconds($0) == Workload.period } ?? true
+        let isDue = self.hasClockJumped || due <= wallTime(wallClock() + Self.skewMax)
+        self.require(follows && isDue, .dueTimes, "\(due) after \(self.dueTimes)")
+        self.dueTimes.append(due)
+    }
+
+    /// A session has one run that has begun, and a limit one that executes steps.
+    private func checkGates(of id: String) {
+        guard let own = self.record(of: id)?.open, !own.gates.all.isEmpty else { return }
+        for (other, run) in self.runs where other != id && run.attempts > 0 && run.end == nil {
+            guard let open = self.record(of: other)?.open else { continue }
+            for gate in own.gates.all where open.gates.all.contains(where: { $0.path == gate.path }) {
+                let bothExecute = open.claim != nil && open.ending == nil && own.ending == nil
+                self.require(!gate.isSession && !bothExecute, .gates, "\(id) and \(other) are in \(gate.path)")
+            }
+        }
+    }
+
+    // MARK: The end
+
+    /// What is still to happen.
+    var unsettled: String? {
+        if let open = self.runs.first(where: { $1.end == nil }) { return "run \(open.key) is open" }
+        guard self.world.workload.pending.isEmpty, self.world.partitions.isQuiet else { return "a request is open" }
+        for (path, state) in self.world.partitions.actors where ["session", "limit"].contains(path.segments[1]) {
+            let gate = state[GateActor.key].flatMap { try? JSON.decode(GateActor.Record.self, from: $0) }
+            if let run = gate?.running.first { return "run \(run) still holds \(path)" }
+        }
+        let busy = self.world.nodes.first { $0.engine?.tokens.withLock { $0.isEmpty } == false }
+        return busy.map { "n\($0.index) still holds a slot" }
+    }
+
+    func judgeResults() {
+        var started: Set<Int> = []
+        // This limit is the documented end of a run whose attempts are all interrupted, and it cancels the run's relatives.
+        let isExhausted = self.runs.values.contains { $0.end?.error?.has(.attemptsExhausted) == true }
+        for (id, run) in self.runs {
+            let program = self.world.workload.programs[run.program]
+            self.require(
+                run.program == 0 || started.insert(run.program).inserted, .recordedOnce, "\(id) is a second run")
+            guard run.end?.status == .completed else {
+                self.require(
+                    !program.mustComplete || isExhausted, .results, "\(id): \(run.end?.error?.message ?? "canceled")")
+                continue
+            }
+            self.require(run.signals == program.signals, .signals, "\(id) has received \(run.signals)")
+            for case let pair? in (run.end?.output?.value.array ?? []).map(\.array) {
+                self.require(
+                    run.ends[pair[0].text]?.result?.value ?? .null == pair[1], .results, "\(pair[0].text) of \(id)")
+            }
+        }
+    }
+}

@@ -1,0 +1,83 @@
+import MeshAPI
+import MeshCore
+import MeshStore
+
+@testable import MeshEngine
+
+/// A planted bug. Each changes what an actor's turn sees or does, so the engine needs no switch for it.
+enum Flaw: String, CaseIterable {
+    /// As in 0.2.0, the claim of a second node passes for a repeat of the first.
+    case sharedClaim
+    case ignoredLease
+    case snapshotWithoutEnds
+    case snapshotWithoutStarts
+    case unstoredWork
+    case droppedResult
+    case repeatedSignal
+    case repeatedDueTime
+    case shortSleep
+    case wideGate
+
+    var promise: Promise {
+        switch self {
+        case .sharedClaim: .oneExecutor
+        case .ignoredLease: .fencing
+        case .snapshotWithoutEnds: .recordedOnce
+        case .snapshotWithoutStarts: .once
+        case .unstoredWork: .everyRunEnds
+        case .droppedResult: .results
+        case .repeatedSignal: .signals
+        case .repeatedDueTime: .dueTimes
+        case .shortSleep: .sleeps
+        case .wideGate: .gates
+        }
+    }
+
+    func change(_ body: inout [UInt8], _ state: inout ActorState) {
+        typealias Command = RunActor.Command
+        switch (self, try? JSON.decode(Command.self, from: body)) {
+        case (.sharedClaim, .claim(let dispatch, let token, let host, _, _)):
+            guard var record = try? JSON.decode(RunRecord.self, from: state[RunActor.recordKey] ?? []),
+                record.open?.dispatch == dispatch
+            else { return }
+            record.open?.changeClaim { ($0.token, $0.host) = (token, host) }
+            state[RunActor.recordKey] = JSON.encode(record)
+        case (.ignoredLease, .release(let token, .silent)):
+            body = JSON.encode(Command.release(token: token, .interrupted))
+        case (.droppedResult, .end(let attempt, let step)):
+            body = JSON.encode(Command.end(attempt: attempt, step: StepEnd(key: step.key)))
+        case (.repeatedSignal, .signal(let signal, _)): body = JSON.encode(Command.signal(signal, token: randomID()))
+        case (.shortSleep, .begin(let attempt, let ordinal, let step, .sleep(let length))):
+            body = JSON.encode(
+                Command.begin(attempt: attempt, ordinal: ordinal, step: step, wait: .sleep(milliseconds: length / 2)))
+        case (.wideGate, nil):
+            guard case .enter(let run, _, _, _, _, _, _) = try? JSON.decode(GateActor.Command.self, from: body) else {
+                return
+            }
+            body = JSON.encode(GateActor.Command.enter(run: run, capacity: 2))
+        default: break
+        }
+    }
+
+    func change(_ answer: inout TurnAnswer) {
+        if self == .unstoredWork { answer.partitionChanges = [] }
+        guard self == .snapshotWithoutEnds || self == .snapshotWithoutStarts else { return }
+        let lines = Lines.split(answer.reply).map { line in
+            switch (self, try? JSON.decode(JournalEntry.self, from: line)) {
+            case (.snapshotWithoutEnds, .ended(let end)) where end.result != nil:
+                JSON.encode(JournalEntry.settled(questions: []))
+            case (.snapshotWithoutStarts, .began(let start)) where start.isWait != true:
+                JSON.encode(JournalEntry.settled(questions: []))
+            default: line
+            }
+        }
+        answer.reply = Array(lines.joined(separator: [0x0A]))
+    }
+
+    /// Each try of the schedule's starter gives its run another id.
+    func change(hosted body: inout [UInt8]) {
+        guard self == .repeatedDueTime, var start = try? JSON.decode(ScheduleStart.self, from: body) else { return }
+        start.created = UInt64(Scheduler.shared.now)
+        body = JSON.encode(start)
+    }
+}

@@ -1,0 +1,158 @@
+import MeshCore
+import MeshStore
+import Synchronization
+
+@testable import MeshEngine
+
+/// The nodes of one seed, the network between them, and the faults that befall both.
+final class World: @unchecked Sendable {
+    private enum Fault: CaseIterable {
+        case freeze, crash, election, brokenLink, falseSuspicion, drain, slowDisk, clockJump
+    }
+
+    /// In milliseconds: no fault begins after the first, and all runs must have ended by the second.
+    private static let (faultsEnd, deadline) = (12_000, 400_000)
+
+    let flaw: Flaw?
+    private(set) var settings = AgentSettings()
+    private(set) var nodes: [SimulatedNode] = []
+    /// The nodes that gossip takes for dead.
+    private(set) var suspects: [Int] = []
+    private(set) var isOver = false
+    private(set) lazy var partitions = Partitions(in: self)
+    private(set) lazy var workload = Workload(in: self)
+    private(set) lazy var checks = Checks(in: self)
+    private var brokenLinks: [[Int]] = []
+    private var percent = (lost: 0, doubled: 0, late: 0)
+    private var slowDisks = 0
+    private var lives = 0
+    private let narrates: Bool
+    private let scheduler = Scheduler.shared
+
+    init(seed: UInt64, flaw: Flaw? = nil, narrates: Bool = false) {
+        (self.flaw, self.narrates) = (flaw, narrates)
+        let scheduler = self.scheduler
+        scheduler.reset(seed: seed)
+        Chance.seeded.withLock { $0 = RandomSource(seed: ~seed) }
+        self.settings.activationsMax = scheduler.pick([1, 2, 100])
+        self.settings.commandsMax = scheduler.pick([2, 64])
+        self.settings.parkAfter = .milliseconds(scheduler.pick([200, 2_000]))
+        self.percent = (scheduler.pick([0, 0, 3, 15]), scheduler.pick([0, 10]), scheduler.pick([0, 0, 3, 15]))
+        self.nodes = (0..<3).map(self.start)
+        for partition in self.partitions.all { self.partitions.elect(scheduler.pick(self.nodes), in: partition) }
+        // Half of the kinds are left out of each seed, since some faults hide the effects of others.
+        let kinds = Fault.allCases.filter { _ in scheduler.chance(50) } + [.freeze]
+        for _ in 0..<scheduler.draw(1...8) {
+            scheduler.after(scheduler.draw(0...scheduler.pick([3_000, Self.faultsEnd]))) {
+                self.inflict(scheduler.pick(kinds))
+            }
+        }
+        scheduler.after(Self.faultsEnd) { self.percent = (0, 0, 0) }
+        self.workload.begin()
+    }
+
+    func run() -> Violation? {
+        self.finishIfSettled()
+        while !self.isOver, self.checks.violation == nil, self.scheduler.step() {}
+        let violation = self.checks.violation
+        self.isOver = true
+        for node in self.nodes { node.crash() }
+        while self.scheduler.step() {}
+        return violation
+    }
+
+    private func finishIfSettled() {
+        guard !self.isOver else { return }
+        guard let unsettled = self.checks.unsettled else {
+            self.isOver = true
+            return self.checks.judgeResults()
+        }
+        self.checks.require(self.scheduler.now < 1_000 * Self.deadline, .everyRunEnds, unsettled)
+        self.scheduler.after(500) { self.finishIfSettled() }
+    }
+
+    func note(_ line: @autoclosure () -> String) {
+        if self.narrates, !self.isOver { print(self.scheduler.now / 1_000, line()) }
+    }
+
+    var latency: Int { self.scheduler.draw(self.scheduler.chance(self.percent.late) ? 0...6_000 : 0...3) }
+    var commitTime: Int { self.scheduler.draw(self.slowDisks > 0 ? 0...3_000 : 0...10) }
+
+    func send(from sender: SimulatedNode, to receiver: SimulatedNode, _ arrive: @escaping () -> Void) {
+        guard sender.engine != nil else { return }
+        let deliver = { if receiver.engine != nil { arrive() } }
+        guard sender !== receiver else { return self.scheduler.after(0, on: receiver, deliver) }
+        guard !self.brokenLinks.contains([sender.index, receiver.index]), !self.scheduler.chance(self.percent.lost)
+        else { return }
+        self.scheduler.after(self.latency, on: receiver, deliver)
+        if self.scheduler.chance(self.percent.doubled) {
+            self.scheduler.after(self.scheduler.draw(0...3_000), on: receiver, deliver)
+        }
+    }
+
+    // MARK: Faults
+
+    private func start(_ index: Int) -> SimulatedNode {
+        self.lives += 1
+        return SimulatedNode(index, life: self.lives, in: self)
+    }
+
+    private func inflict(_ fault: Fault) {
+        let scheduler = self.scheduler
+        let (node, length) = (scheduler.pick(self.nodes), scheduler.draw(100...scheduler.pick([2_000, 6_000, 14_000])))
+        guard node.engine != nil else { return }
+        self.note("! \(fault) n\(node.index) for \(length) ms")
+        switch fault {
+        case .freeze:
+            node.thaw = max(node.thaw, scheduler.now + 1_000 * Int64(length))
+            self.miss(node, for: length)
+        case .crash:
+            node.crash()
+            self.miss(node, for: length)
+            scheduler.after(length) { if !self.isOver { self.nodes[node.index] = self.start(node.index) } }
+        case .election: if node.isRunning { self.partitions.elect(node, in: scheduler.pick(self.partitions.all)) }
+        case .brokenLink:
+            let link = [node.index, (node.index + scheduler.draw(1...2)) % 3]
+            let directions = scheduler.chance(50) ? [link] : [link, link.reversed()]
+            self.brokenLinks += directions
+            scheduler.after(length) { self.brokenLinks.removeAll(where: directions.contains) }
+            if scheduler.chance(50) { self.suspect(node, for: length) }
+        case .falseSuspicion: self.suspect(node, for: length)
+        case .drain:
+            node.isDraining = true
+            scheduler.after(length) { node.isDraining = false }
+        case .slowDisk:
+            self.slowDisks += 1
+            scheduler.after(length) { self.slowDisks -= 1 }
+        case .clockJump:
+            // One wrong clock does not move the agreed time (`ClockAgreementTests`), so this sets all of them.
+            self.checks.hasClockJumped = true
+            scheduler.epoch += Int64(scheduler.pick([-length, 3 * length]))
+            self.partitions.clockChanged()
+        }
+    }
+
+    private func suspect(_ node: SimulatedNode, for length: Int) {
+        self.suspects.append(node.index)
+        self.scheduler.after(length) { self.suspects.removeAll { $0 == node.index } }
+    }
+
+    /// Gossip and Raft each notice a silent node in their own time.
+    private func miss(_ node: SimulatedNode, for length: Int) {
+        let detection = self.scheduler.draw(500...5_000)
+        if detection < length { self.scheduler.after(detection) { self.suspect(node, for: length - detection) } }
+        for partition in self.partitions.all { self.replace(node, in: partition) }
+    }
+
+    private func replace(_ node: SimulatedNode, in partition: Partition) {
+        self.scheduler.after(self.scheduler.draw(200...1_500)) {
+            guard node.leads(partition), !node.isRunning, !self.isOver else { return }
+            let candidate = self.scheduler.pick(self.nodes)
+            if candidate.isRunning {
+                self.partitions.elect(candidate, in: partition)
+            } else {
+                self.replace(node, in: partition)
+            }
+        }
+    }
+}
