@@ -22,18 +22,28 @@ public protocol MeshClient: Sendable {
     func definition(named name: String) -> ActorDefinition?
     /// The current definitions whose handler is `.named` with this kind, sorted by name.
     func definitions(ofKind kind: String) -> [ActorDefinition]
+
+    /// Whether every member understands `TurnAnswer.partitionChanges`. Once true, it stays true.
+    var usesPartitionKeys: Bool { get }
+    /// False for a mesh in memory, whose turns may have any size.
+    var isDurable: Bool { get }
+    /// Nil for a mesh without actors of users.
+    var administration: (any ActorAdministration)? { get }
+    /// Whether this node believes that it leads the actor's partition.
+    func leads(actor path: ActorPath) -> Bool
+}
+
+extension MeshClient {
+    public var isDurable: Bool { true }
+    public var administration: (any ActorAdministration)? { nil }
 }
 
 /// A mesh that also shows how it is partitioned, for a layer that keeps its data beside the actors that change it.
 public protocol PartitionedMesh: MeshClient {
     var placement: Placement { get }
-    /// Whether every member understands `TurnAnswer.partitionChanges`. Once true, it stays true.
-    var usesPartitionKeys: Bool { get }
     /// The partitions that this node leads. The number changes with each election.
     var leaderships: [Partition: UInt64] { get }
 
-    /// Whether this node believes that it leads the partition.
-    func leads(_ partition: Partition) -> Bool
     /// Reads up to `limit` keys with a prefix, in order from `start`. Throws `unavailable` unless this node leads.
     func entries(prefix: String, from start: String, limit: Int, in partition: Partition) async throws -> [StorageEntry]
     /// The members that may host the work named by `path`, best first.

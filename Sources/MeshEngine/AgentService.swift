@@ -85,7 +85,7 @@ public struct AgentService: Sendable {
         }
         let stem = String(id.dropLast())
         return Chance.shuffled("0123456789abcdef").prefix(Self.idDrawsMax).lazy.map { stem + String($0) }
-            .first { mesh.leads(mesh.placement.partition(of: SystemPath.run($0))) } ?? id
+            .first { mesh.leads(actor: SystemPath.run($0)) } ?? id
     }
 
     private func begin(_ start: RunStart, as id: String) async throws -> (id: String, isNew: Bool) {

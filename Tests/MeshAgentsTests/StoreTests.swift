@@ -17,6 +17,8 @@ private final class LossyMesh: MeshClient {
     var members: [NodeID] { self.memory.members }
     var isDraining: Bool { false }
     func name(of node: NodeID) -> String { "alpha" }
+    var usesPartitionKeys: Bool { true }
+    func leads(actor path: ActorPath) -> Bool { true }
     func requireExtensions() {}
     func definition(named name: String) -> ActorDefinition? { nil }
     func definitions(ofKind kind: String) -> [ActorDefinition] { [] }

@@ -92,7 +92,7 @@ final class TestMesh: PartitionedMesh {
     var placement: Placement { self.memory.placement }
     var usesPartitionKeys: Bool { self.isUpgraded.load(ordering: .relaxed) }
     var leaderships: [Partition: UInt64] { self.memory.leaderships }
-    func leads(_ partition: Partition) -> Bool { true }
+    func leads(actor path: ActorPath) -> Bool { true }
     func hosts(for path: ActorPath, _ placement: ActorPlacement) -> [NodeID] { self.members }
     func requireExtensions() {}
     func definition(named name: String) -> ActorDefinition? { self.memory.definition(named: name) }

@@ -14,6 +14,8 @@ private final class Nodes: Sendable {
 
         var members: [NodeID] { self.nodes.services.withLock { $0.keys.sorted() } }
         func name(of node: NodeID) -> String { "n\(node.low)" }
+        var usesPartitionKeys: Bool { true }
+        func leads(actor path: ActorPath) -> Bool { true }
         func requireExtensions() {}
         func call(_ message: OutgoingMessage) async throws -> MessageReply { throw CancellationError() }
         func definition(named name: String) -> ActorDefinition? { nil }

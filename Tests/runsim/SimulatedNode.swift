@@ -61,6 +61,7 @@ final class SimulatedNode: PartitionedMesh, @unchecked Sendable {
     var leaderships: [Partition: UInt64] = [:]
 
     func leads(_ partition: Partition) -> Bool { self.leaderships[partition] != nil }
+    func leads(actor path: ActorPath) -> Bool { self.leads(self.placement.partition(of: path)) }
     func name(of node: NodeID) -> String { "n\(node.low)" }
     func requireExtensions() {}
     func hosts(for path: ActorPath, _ placement: ActorPlacement) -> [NodeID] { self.members }

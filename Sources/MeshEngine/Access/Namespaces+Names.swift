@@ -102,7 +102,7 @@ extension Namespaces {
     }
 
     private func checkHasNoData(_ pattern: PathPattern) async throws {
-        guard let actors = self.mesh as? any ActorAdministration else { return }
+        guard let actors = self.mesh.administration else { return }
         var cursor: String?
         for _ in 0..<Self.actorPagesMax {
             let page = try await actors.storedActors(prefix: pattern.prefix, after: cursor)

@@ -53,7 +53,7 @@ package struct Namespaces: Sendable {
     package func checkUpgraded(for feature: String = "namespaces") async throws {
         // A node that has just started learns the mesh's version in a moment.
         var backoff = PollBackoff(for: .seconds(3))
-        while (self.mesh as? any PartitionedMesh)?.usesPartitionKeys == false {
+        while !self.mesh.usesPartitionKeys {
             guard try await backoff.wait() else {
                 throw MeshError(
                     .conflict, "\(feature) need every member at this release",

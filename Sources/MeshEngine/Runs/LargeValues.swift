@@ -51,8 +51,7 @@ extension ActorClient {
         holding permit: Permits.Permit? = nil
     ) async throws -> (answer: Answer, entries: [[UInt8]]) {
         var line = JSON.encode(command)
-        // An in-memory mesh has no limit on a turn.
-        if line.count > AgentLimits.inlineBytesMax, !(self.mesh is InMemoryMesh) {
+        if line.count > AgentLimits.inlineBytesMax, self.mesh.isDurable {
             line = JSON.encode(try await self.storingLargeValues(of: command, hasParent: hasParent))
         }
         let body = entries.reduce(into: line) { $0 += [0x0A] + $1 }
@@ -61,8 +60,7 @@ extension ActorClient {
         let reply = try await self.send(
             body, to: path,
             failed: { isLasting in
-                let mesh = self.mesh as? any PartitionedMesh
-                if isLasting || mesh.map({ $0.leads($0.placement.partition(of: path)) }) != true { permit?.release() }
+                if isLasting || !self.mesh.leads(actor: path) { permit?.release() }
             })
         return try Lines.answer(Answer.self, in: reply)
     }

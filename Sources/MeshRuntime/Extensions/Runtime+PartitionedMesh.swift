@@ -18,8 +18,11 @@ extension Runtime: PartitionedMesh {
         return terms
     }
 
-    public func leads(_ partition: Partition) -> Bool {
-        self.partitions.surroundings.lane(of: partition)?.service.leads(partition) == true
+    public var administration: (any ActorAdministration)? { self }
+
+    public func leads(actor path: ActorPath) -> Bool {
+        let partition = self.placement.partition(of: path)
+        return self.partitions.surroundings.lane(of: partition)?.service.leads(partition) == true
     }
 
     public func entries(

@@ -27,6 +27,7 @@ package final class InMemoryMesh: PartitionedMesh {
 
     package let localNode: NodeID
     package let isDraining = false
+    package let isDurable = false
     package let usesPartitionKeys = true
     package let placement = Placement(cluster: ClusterID(high: 0, low: 0), partitions: 1)
     package let leaderships = [Partition(index: 0): UInt64(1)]
@@ -78,7 +79,7 @@ package final class InMemoryMesh: PartitionedMesh {
     package var members: [NodeID] { [self.localNode] }
     package func name(of node: NodeID) -> String { self.name }
     package func requireExtensions() {}
-    package func leads(_ partition: Partition) -> Bool { true }
+    package func leads(actor path: ActorPath) -> Bool { true }
     package func definition(named name: String) -> ActorDefinition? { self.definitions(name) }
     package func definitions(ofKind kind: String) -> [ActorDefinition] { [] }
     package func hosts(for path: ActorPath, _ placement: ActorPlacement) -> [NodeID] { [self.localNode] }
