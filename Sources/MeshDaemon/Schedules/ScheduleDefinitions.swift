@@ -63,7 +63,7 @@ struct ScheduleDefinitions: Sendable {
             for applied in self.runtime.appliedDefinitions(prefix: ScheduleSpec.keyPrefix)
             where versions[applied.name] != applied.version {
                 guard let path = try? ActorPath("/meshnode/" + applied.name),
-                    self.runtime.leads(self.runtime.placement.partition(of: path))
+                    self.runtime.leads(actor: path)
                 else { continue }
                 if let warning = await self.update(applied.name) {
                     guard !Task.isCancelled, warned.insert(applied.name).inserted else { continue }

@@ -74,9 +74,9 @@ struct ReplayCheck: Sendable {
         self.exempt { $0.start.key.hasPrefix(prefix) }
     }
 
-    private mutating func exempt(where isDraining: (Expected) -> Bool) {
+    private mutating func exempt(where isExempt: (Expected) -> Bool) {
         self.expected = self.expected.compactMapValues { steps in
-            let rest = steps.filter { !isDraining($0.value) }
+            let rest = steps.filter { !isExempt($0.value) }
             return rest.isEmpty ? nil : rest
         }
     }
