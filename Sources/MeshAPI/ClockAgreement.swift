@@ -13,6 +13,13 @@ package struct ClockAgreement: Sendable {
 
     package init(origin: Int64? = nil) { self.origin = origin }
 
+    /// For nodes that start with clocks of which no two agree. A clock that is before `floor`, a time that the mesh has
+    /// already seen, is wrong. Of the others the earliest does least harm, since it makes nothing fire or expire early.
+    package init(choosingAmong clocks: [Reading], floor: Int64) {
+        let origins = clocks.map(\.lowerBound).sorted()
+        self.origin = origins.first { $0 >= floor } ?? origins.last
+    }
+
     /// Takes the median. Two clocks that differ decide nothing, so the time then goes on as before, as it does without peers.
     package mutating func compare(own: Reading, peers: [Reading]) {
         guard !peers.isEmpty else { return }

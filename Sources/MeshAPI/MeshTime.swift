@@ -3,7 +3,7 @@ internal import Synchronization
 
 /// The time on which the mesh agrees, in milliseconds since 1970. Every time that is stored or compared comes from here.
 ///
-/// It is the system's time on a node without other members, and outside the daemon.
+/// It is the system's time until the node has compared clocks, and outside the daemon.
 @Sendable public func wallClock() -> UInt64 {
     MeshTime.origin.map { UInt64(clamping: $0 + MeshTime.uptime) } ?? systemWallClock()
 }

@@ -2,15 +2,27 @@ internal import MeshAPI
 public import MeshCore
 internal import Synchronization
 
-/// Tells other members whether this node's definitions are current, and if so, its time.
+/// Tells other members whether this node's definitions are current, and its time.
 final class CatchUpService: MeshService {
+    struct Answer: Codable {
+        var isCurrent: Bool
+        /// Nil while the node has only its own clock, which may be wrong.
+        var time: UInt64?
+
+        private enum CodingKeys: String, CodingKey {
+            case isCurrent = "current"
+            case time
+        }
+    }
+
     static let serviceName = "catch-up"
 
     let isCatchingUp = Atomic(false)
     var name: String { Self.serviceName }
 
     func answer(_ request: [UInt8]) async -> [UInt8] {
-        self.isCatchingUp.load(ordering: .acquiring) ? [] : JSON.encode(wallClock())
+        let time = MeshTime.origin == nil ? nil : wallClock()
+        return JSON.encode(Answer(isCurrent: !self.isCatchingUp.load(ordering: .acquiring), time: time))
     }
 
     func receive(notice: [UInt8]) {}
@@ -58,12 +70,20 @@ extension Runtime {
         }
     }
 
-    /// The time that a member uses. Nil if it is catching up itself, or is too old to say.
+    /// The time that a member uses. Nil if it has none yet, or is too old to say.
     public func agreedTime(of peer: NodeID) async -> UInt64? {
-        try? JSON.decode(
-            UInt64.self,
-            from: await self.services.request([], of: CatchUpService.serviceName, on: peer, timeout: Self.catchUpLinger)
-        )
+        try? await self.catchUpState(of: peer, within: Self.catchUpLinger).time
+    }
+
+    /// Whether this node holds every replica of its mesh. Gossip cannot tell, since a member that restarts has `left`.
+    public var holdsEveryReplica: Bool {
+        guard let meta = self.partitions.meta.authority?.state else { return false }
+        return meta.placement.allSatisfy { $0.replicas.allSatisfy { $0 == self.localNode } }
+    }
+
+    private func catchUpState(of peer: NodeID, within timeout: Duration) async throws -> CatchUpService.Answer {
+        let body = try await self.services.request([], of: CatchUpService.serviceName, on: peer, timeout: timeout)
+        return try JSON.decode(CatchUpService.Answer.self, from: body)
     }
 
     /// Returns for each member that has answered whether its definitions were current.
@@ -92,9 +112,7 @@ extension Runtime {
     private func fetch(from peer: NodeID) async -> Progress {
         let isCurrent: Bool
         do {
-            isCurrent =
-                try await self.services.request(
-                    [], of: CatchUpService.serviceName, on: peer, timeout: Self.catchUpTimeout) != []
+            isCurrent = try await self.catchUpState(of: peer, within: Self.catchUpTimeout).isCurrent
         } catch {
             // An older member has no such service, and serves from the moment it joins.
             isCurrent = (error as? MeshError)?.code == .notFound

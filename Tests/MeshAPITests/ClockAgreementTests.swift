@@ -39,6 +39,13 @@ import Testing
         #expect(errors.contains { $0 > self.bound })
     }
 
+    @Test("of two clocks that differ at a start, the earliest counts that is not in the mesh's past") func tie() {
+        for wrong: Int64 in [-86_400_000, -61_000, 1_000, 86_400_000] {
+            #expect(ClockAgreement(choosingAmong: [wrong...wrong, 0...1], floor: -60_000).origin == 0)
+        }
+        #expect(ClockAgreement(choosingAmong: [0...0, 5_000...5_000], floor: 9_000).origin == 5_000)
+    }
+
     @Test("the time follows when most clocks are set, and a starting node takes it from two others") func majority() {
         for var agreement in [ClockAgreement(origin: 0), ClockAgreement()] {
             agreement.compare(own: 0...0, peers: [9_000...9_001, 9_000...9_002])

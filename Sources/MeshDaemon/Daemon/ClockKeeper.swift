@@ -10,9 +10,12 @@ struct ClockKeeper {
     private static let period = Duration.seconds(5)
     /// How often the node looks whether its own clock or its peers have changed, which makes it compare at once.
     private static let glance = Duration.milliseconds(250)
-    /// How long a starting node waits for a clock that agrees with another.
+    /// How long a starting node waits for the mesh's time.
     private static let startGrace = Duration.seconds(5)
+    /// The agreed time is saved when it differs by so many milliseconds from the saved one.
+    private static let saveDistance: Int64 = 60_000
 
+    let directory: DataDirectory
     let network: MeshNetwork
     let runtime: Runtime
     let logger = Logger(label: "clock")
@@ -25,41 +28,46 @@ struct ClockKeeper {
 
     /// Until the task is cancelled.
     func run() async throws {
-        var agreement = ClockAgreement()
-        var (undecidedSince, wasOff) = (ContinuousClock.Instant?.none, false)
+        var (agreement, wasOff, saved) = (ClockAgreement(), false, self.directory.savedTime ?? 0)
         while true {
             let (peers, own) = (self.peers, MeshTime.systemOrigin)
-            agreement.compare(own: own, peers: await self.read(peers, self.network.systemTime))
-            if peers.isEmpty {
-                // A node that is only cut off keeps the agreed time.
-                if agreement.origin != nil, await self.isOnlyMember { agreement = ClockAgreement() }
-            } else if agreement.origin == nil {
-                let since = undecidedSince ?? .now
-                undecidedSince = since
-                // A member that was here before may know which of two clocks is right.
-                let known = self.runtime.isCatchingUp ? await self.read(peers, self.runtime.agreedTime).first : nil
-                let isDecided = !self.runtime.isCatchingUp || .now - since >= Self.startGrace
-                agreement = ClockAgreement(origin: (known ?? (isDecided ? own : nil))?.lowerBound)
+            let clocks = await self.read(peers, self.network.systemTime)
+            agreement.compare(own: own, peers: clocks)
+            // A node whose peers are only stopped or cut off keeps the agreed time.
+            if peers.isEmpty, self.runtime.holdsEveryReplica {
+                self.reportJump(by: agreement.error(of: own))
+                agreement.compare(own: own, peers: [own])
+            } else if agreement.origin == nil, !clocks.isEmpty {
+                // A member that was here before knows which of two clocks is right.
+                let known = await self.read(peers, self.runtime.agreedTime)
+                agreement = ClockAgreement(
+                    choosingAmong: known.isEmpty ? clocks + [own] : known, floor: saved - MeshTime.uptime)
             }
             MeshTime.origin = agreement.origin
             self.report(wasOff: &wasOff)
-            let (error, due) = (agreement.error(of: own), ContinuousClock.now + Self.period)
+            guard let origin = agreement.origin else {
+                try await Task.sleep(for: .milliseconds(20))
+                continue
+            }
+            if !clocks.isEmpty, abs(origin + MeshTime.uptime - saved) >= Self.saveDistance {
+                saved = origin + MeshTime.uptime
+                // It only settles a tie at the next start, and a disk that fails is reported elsewhere.
+                try? self.directory.save(time: saved)
+            }
+            let error = agreement.error(of: own)
+            let due = ContinuousClock.now + (clocks.count == peers.count ? Self.period : .seconds(1))
             repeat {
-                let isStarting = agreement.origin == nil && self.runtime.isCatchingUp
-                try await Task.sleep(for: isStarting ? .milliseconds(10) : Self.glance)
-            } while agreement.origin != nil && .now < due && peers == self.peers
+                try await Task.sleep(for: Self.glance)
+            } while .now < due && peers == self.peers
                 && abs(agreement.error(of: MeshTime.systemOrigin) - error) <= ClockAgreement.tolerance
         }
     }
 
-    /// Returns once the node has the mesh's time, or has no member to ask for it.
+    /// Returns once the node has the mesh's time, or no member tells it.
     func untilAgreed() async throws {
-        while MeshTime.origin == nil, !self.peers.isEmpty { try await Task.sleep(for: .milliseconds(5)) }
-    }
-
-    private var isOnlyMember: Bool {
-        get async {
-            await self.network.members().allSatisfy { $0.state == .left || $0.description.id == self.runtime.localNode }
+        let deadline = ContinuousClock.now + Self.startGrace
+        while MeshTime.origin == nil, !self.peers.isEmpty, .now < deadline {
+            try await Task.sleep(for: .milliseconds(5))
         }
     }
 
@@ -77,6 +85,13 @@ struct ClockKeeper {
             for await case let reading? in group { readings.append(reading) }
             return readings
         }
+    }
+
+    private func reportJump(by milliseconds: Int64) {
+        guard abs(milliseconds) >= 1_000 else { return }
+        self.logger.warning(
+            "the system clock was set, and a mesh of one node follows it",
+            metadata: ["by_s": "\(milliseconds / 1_000)", "hint": "check the next times in 'meshnode schedule list'"])
     }
 
     private func report(wasOff: inout Bool) {

@@ -15,6 +15,8 @@ extension Daemon {
     /// Changes that come together are told together.
     static let coalescing = Duration.seconds(1)
 
+    var clock: ClockKeeper { ClockKeeper(directory: self.directory, network: self.network, runtime: self.runtime) }
+
     /// Without an answer a joining node tries for ever and a resuming one serves alone. `onReady` is called once, when
     /// messages are taken; then the seeds are kept in touch with as long as the node runs.
     func enterMesh(_ workers: WorkerHub, onReady: () -> Void) async throws {
@@ -22,13 +24,15 @@ extension Daemon {
         let remembered = try self.memory.load()
         self.state.remember(remembered)
         if !remembered.isEmpty { self.network.rejoin(remembered) }
+        // The remembered members may have moved, and those that stopped before this node are not remembered.
+        async let greeted: Void = self.network.greet(self.mesh.plan == .resume ? seeds : [])
         if !seeds.isEmpty, self.mesh.plan == .join {
             try await self.network.join(seeds: seeds)
             let id = JSONValue.string(self.mesh.identity.id.description)
             self.audit.note(AuditEntry(.memberJoined, self.configuration.name, details: ["id": id]))
             try await self.catchUp(workers, remembered: 0)
-        } else if !remembered.isEmpty, await self.untilJoined(within: Self.rejoinGrace) {
-            try await self.catchUp(workers, remembered: remembered.count)
+        } else if !remembered.isEmpty || !seeds.isEmpty, await self.untilJoined(within: Self.rejoinGrace) {
+            try await self.catchUp(workers, remembered: max(1, remembered.count))
         }
         await self.memory.save()
         self.runtime.isCatchingUp = false
@@ -37,6 +41,7 @@ extension Daemon {
         self.logger.info(
             "in the mesh",
             metadata: ["members": "\(self.network.placeable.count)", "mesh": "\(self.mesh.cluster)"])
+        await greeted
         // A seed is a lasting acquaintance, for a node that knows its mesh as well.
         try await self.network.stayAcquainted(with: seeds) { refusal in
             self.state.warn("\(refusal); remove it from --join, or check which mesh it belongs to")
@@ -46,7 +51,7 @@ extension Daemon {
     /// Fetches what this node answers from its own memory: definitions, API keys, the mesh's version and its workers.
     private func catchUp(_ workers: WorkerHub, remembered: Int) async throws {
         let sources = try await self.runtime.catchUp(remembered: remembered, grace: Self.rejoinGrace)
-        try await ClockKeeper(network: self.network, runtime: self.runtime).untilAgreed()
+        try await self.clock.untilAgreed()
         // Without the version, a request to another member would wait for a mesh that may not be bootstrapped yet.
         if self.runtime.usesPartitionKeys { await workers.fetchReports(of: sources) }
     }

@@ -176,7 +176,7 @@ package struct Daemon: Sendable {
             self.part("the orphan guard") { await self.guardian.run() },
             self.part("telemetry") { await agents.telemetry?.run() },
             self.part("the network", isEssential: true) { await self.network.run() },
-            self.part("the clock") { try await ClockKeeper(network: self.network, runtime: self.runtime).run() },
+            self.part("the clock") { try await self.clock.run() },
             self.part("the runtime", isEssential: true) { await self.runtime.run() },
             self.part("runs") { await agents.run() },
             self.part("the audit log") { await self.audit.run() },

@@ -15,6 +15,7 @@ internal import MeshTransport
 /// | `sealing.keys`   | what decrypts stored credentials, for keys that were removed       | 0600 |
 /// | `admin.token`    | bearer token of the HTTP API                                       | 0600 |
 /// | `members`        | who was in the mesh, for a restart without `--join`                | 0600 |
+/// | `time`           | a recent time of the mesh, in milliseconds since 1970              | 0600 |
 /// | `founder`        | this node made its mesh, and its partitions are still to begin     | 0600 |
 /// | `unusable`       | why no daemon may start here: a copy, or an unfinished restore     | 0600 |
 /// | `addresses.json` | what was bound                                                     | 0644 |
@@ -30,7 +31,7 @@ package struct DataDirectory: Sendable {
     package var apiSocket: String { self.path + "/api.sock" }
 
     private enum Name: String {
-        case lock, boot, members, keyring, founder
+        case lock, boot, members, keyring, founder, time
         case nodeKey = "node.key"
         case meshToken = "mesh.token"
     }
@@ -120,6 +121,13 @@ package struct DataDirectory: Sendable {
 
     func rememberedMembers() throws -> [UInt8]? { try FileIO.read(self.file(.members), limit: 16 << 20) }
     func remember(members: [UInt8]) throws { try FileIO.replace(self.file(.members), with: members) }
+
+    /// Nil if the file is missing or damaged.
+    var savedTime: Int64? {
+        (try? Self.text(self.file(.time), limit: 64)).flatMap { Int64($0) }.flatMap { 0..<1 << 48 ~= $0 ? $0 : nil }
+    }
+
+    func save(time: Int64) throws { try FileIO.replace(self.file(.time), with: Array("\(time)\n".utf8)) }
 
     /// This node made its mesh, and the partitions of the mesh are still to begin. Not to be told from what else the directory
     /// holds: who lost its database must not begin them a second time.

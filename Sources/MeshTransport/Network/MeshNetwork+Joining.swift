@@ -31,6 +31,13 @@ extension MeshNetwork {
         }
     }
 
+    /// Tries all seeds once, at the same time. `stayAcquainted` reports those that refuse.
+    public func greet(_ seeds: [HostAndPort]) async {
+        await withDiscardingTaskGroup { group in
+            for seed in seeds { group.addTask { _ = try? await self.knock(at: seed) } }
+        }
+    }
+
     /// Somebody else may knock here first: of nodes that all wait for each other, one has to be let in.
     private func isJoined(within pause: Duration) async throws -> Bool {
         let deadline = Instant.now() + pause
