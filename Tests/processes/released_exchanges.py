@@ -29,13 +29,13 @@ FREE_TEXTS = ("message", "hint", "waiting_for", "next")
 class Socket:
     """A worker's WebSocket, without the SDK."""
 
-    def __init__(self, node: Node) -> None:
+    def __init__(self, node: Node, route: str = "connect") -> None:
         self.loop, self.frames = asyncio.new_event_loop(), list[Frame]()
-        self.loop.run_until_complete(self.connect(node))
+        self.loop.run_until_complete(self.connect(node, route))
 
-    async def connect(self, node: Node) -> None:
+    async def connect(self, node: Node, route: str) -> None:
         self.session = aiohttp.ClientSession(connector=aiohttp.UnixConnector(str(node.data / "api.sock")))
-        self.socket = await self.session.ws_connect("http://localhost/v1/workers/connect")
+        self.socket = await self.session.ws_connect(f"http://localhost/v1/workers/{route}")
 
     def send(self, frame: Frame) -> None:
         self.loop.run_until_complete(self.socket.send_str(json.dumps(frame)))
@@ -64,12 +64,19 @@ class Conversation:
 
     def normalized(self, value: Any, field: str = "") -> Any:
         """Ids of runs become their names. Other ids, times and free texts become placeholders."""
+        if field == "features":
+            # A later node may offer more.
+            return dict.fromkeys(value, True)
+        if field == "stalled" and isinstance(value, dict):
+            value = {**value, "reason": self.normalized(value["reason"], "message")}
         if isinstance(value, dict):
             return {name: self.normalized(each, name) for name, each in value.items()}
         if isinstance(value, list):
             return [self.normalized(each) for each in value]
         if field in ("revision", "modified") and isinstance(value, int):
             return "<number>"
+        if field == "score":
+            return round(value, 4)
         if not isinstance(value, str):
             return value
         if field in FREE_TEXTS:

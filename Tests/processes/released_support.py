@@ -4,6 +4,7 @@ import contextlib
 import errno
 import http.client
 import json
+import shutil
 import struct
 import subprocess
 import tarfile
@@ -19,8 +20,8 @@ from sdk_support import sockets, spawn_python
 from support import PATIENCE, ROOT, Failure, Mesh, Node, Spawned, wait_until
 
 FIXTURES = ROOT / "Tests" / "fixtures"
-# Open runs keep their definitions, and so this address of their model and tools.
-SERVER_ADDRESS = ("127.67.0.1", 17967)
+# Open runs keep their definitions, and so these addresses of their model and tools.
+SERVER_ADDRESS, FEATURE_SERVER_ADDRESS = ("127.67.0.1", 17967), ("127.67.0.2", 17967)
 TOOL_ARGUMENTS = '{"zeta": 1.0, "alpha": [2.50, 1e3, {"y": 1, "x": 12345678901234567890}]}'
 
 
@@ -49,13 +50,13 @@ class Services:
     Tools answer with `phase`. The tool `slow` waits for `gate`.
     """
 
-    def __init__(self, phase: str) -> None:
-        self.phase, self.gate = phase, threading.Event()
-        self.server = wait_until(f"no other test listens on {SERVER_ADDRESS}", self.listen, 5 * PATIENCE)
+    def __init__(self, phase: str, address: tuple[str, int] = SERVER_ADDRESS) -> None:
+        self.phase, self.address, self.gate = phase, address, threading.Event()
+        self.server = wait_until(f"no other test listens on {address}", self.listen, 5 * PATIENCE)
 
     def listen(self) -> ScriptedServer | None:
         try:
-            return ScriptedServer(ModelHandler, [self.reply], SERVER_ADDRESS)
+            return ScriptedServer(ModelHandler, [self.reply], self.address)
         except OSError as error:
             if error.errno != errno.EADDRINUSE:
                 raise
@@ -89,14 +90,18 @@ def released_sdk(mesh: Mesh, release: Path) -> dict[str, str]:
     return {"PYTHONPATH": str(mesh.folder / "sdk")}
 
 
-def start_plans(mesh: Mesh, node: Node, **environment: str) -> Spawned:
-    """Starts the worker of the saved runs."""
-    arguments = ["-B", "-m", "meshnode", "worker", FIXTURES / "run_agents.py"]
+def start_plans(mesh: Mesh, node: Node, file: str = "run_agents.py", **environment: str) -> Spawned:
+    """Starts the worker of the saved runs. It runs a copy, so that no stored traceback names the checkout."""
+    arguments = ["-B", "-m", "meshnode", "worker", shutil.copy(FIXTURES / file, mesh.folder)]
     worker = spawn_python(mesh, *arguments, MESHNODE_NODE=sockets([node]), **environment)
     wait_until("the worker is attached", lambda: "serving" in worker.text() or worker.process.poll() is not None)
     if worker.process.poll() is not None:
         raise Failure(f"the worker exited with {worker.process.returncode}:\n{worker.text()}")
     return worker
+
+
+def document(kind: str, name: str, spec: dict[str, Any]) -> dict[str, Any]:
+    return {"apiVersion": "meshnode/v1", "kind": kind, "metadata": {"name": name}, "spec": spec}
 
 
 def effects(mesh: Mesh) -> list[str]:

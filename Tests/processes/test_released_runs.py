@@ -5,20 +5,16 @@ Tests/fixtures/make_run_directories.py started them, and Tests/fixtures/run_agen
 
 import collections
 import json
-import lzma
-import tarfile
 import unittest
 from typing import Any
 
-from released_support import FIXTURES, Clock, Services, differences, effects, need, released_sdk, send, start_plans
-from support import Failure, MeshCase
+from released_case import HOUR, NEW, OLD, ReleasedCase
+from released_support import FIXTURES, Services, differences, effects, need, released_sdk, send, start_plans
 
 # isort: split
 from agent_client import follow, list_runs
 
-RELEASE = FIXTURES / "67b6fa7"
 USAGE = "/v1/usage?by=agent,model,key&since=2026-03-01&until=2026-03-03"
-OLD, NEW, HOUR = "old", "new", 3600
 OUTPUTS = {
     "sleeping": [OLD, None, NEW],
     "asking": [OLD, "raised old", OLD, "old 600000", 7, NEW],
@@ -26,7 +22,6 @@ OUTPUTS = {
     "parent": [OLD, [[OLD], [OLD, [[OLD, 7, NEW]]]], NEW],
     "owned-asking": [OLD, 7, NEW],
     "guard": [OLD, 7, NEW],
-    "behind-guard": [NEW],
     "approval": "old new said new",
     "flow": [NEW],
     "absent": [NEW],
@@ -44,64 +39,22 @@ OUTPUTS = {
 }
 LIMITED_STEPS = ["limit0.1", "limit1.0", "limit1.1", "limit2.0", "limit2.1", "limit3.0"]
 OTHER_STEPS = [
-    *("sleeping.2", "asking.5", "segments.2", "parent.2", "leaf.2", "owned-asking.2", "guard.2", "behind-guard.0"),
+    *("sleeping.2", "asking.5", "segments.2", "parent.2", "leaf.2", "owned-asking.2", "guard.2"),
     *("flow-end.0", "absent.0", "executing.2", "executing.3", "once.2", "session0.1"),
 ]
 
 
-def lasting(view: dict[str, Any]) -> dict[str, Any]:
-    """What a restart does not change of a run."""
-    if view["ended"]:
-        return view
-    changing = {"attempts", "waiting_for", *([] if view["questions"] else ["status"])}
-    steps = [step for step in view["steps"] if step["ended"]]
-    return {**{name: value for name, value in view.items() if name not in changing}, "steps": steps}
-
-
-class ReleasedRuns(MeshCase):
-    def get(self, path: str, **options: Any) -> Any:
-        return need(self.node, "GET", path, **options)
-
-    def view(self, name: str) -> Any:
-        return self.get(f"/v1/runs/{self.runs[name]}")
-
-    def open(self, archive: str) -> None:
-        with tarfile.open(RELEASE / archive) as files:
-            files.extractall(self.mesh.folder)
-        self.saved = json.loads(lzma.decompress((RELEASE / "runs.json.xz").read_bytes()))
-        self.runs = dict(self.saved["runs"])
-        self.services = Services(NEW)
-        self.addCleanup(self.services.close)
-        self.clock = Clock(self.mesh.folder, self.saved["time"] + 60)
-        self.node = self.mesh.node("saved", "--http", f"{self.mesh.address}:0", environment=self.clock.environment)
-        self.succeed(self.mesh.command("data", "verify", "--data", self.node.data))
-        self.node.start()
-
-    def restart(self, seconds_later: float) -> None:
-        self.assertEqual(self.node.stop(), 0)
-        self.succeed(self.mesh.command("data", "verify", "--data", self.node.data))
-        self.clock.set(self.saved["time"] + seconds_later)
-        self.node.start()
-
-    def eventually_equal(self, read: Any, expected: Any) -> None:
-        """Lists and usage may follow a run's end by a moment."""
-        try:
-            self.node.wait_until("the values are equal", lambda: read() == expected, 30)
-        except Failure:
-            self.assertEqual(read(), expected)
-
+class ReleasedRuns(ReleasedCase):
     def check_stored_answers(self) -> None:
-        answers = {path: self.get(path) for path in self.saved["answers"]}
-        self.assertEqual(differences(self.saved["answers"], answers), [])
-        for run, view in self.saved["views"].items():
-            if view["session"] != "long":
-                found = self.get(f"/v1/runs/{run}")
-                found["steps"] = [step for step in found["steps"] if step["ended"] or view["ended"]]
-                self.assertEqual(differences(lasting(view), found, str(view["input"])[:60]), [])
+        self.check_saved_answers()
         steps = self.get(f"/v1/runs/{self.runs['calling']}/steps")["steps"]
         step = self.get(f"/v1/runs/{self.runs['calling']}/steps/model%230")
-        self.assertEqual((step, step["input"]), (steps[0], None))
-        self.assertTrue(step["model"] and step["output"]["tool_calls"] and step["notes"], step)
+        self.assertTrue(step["model"] and step["output"]["tool_calls"], step)
+        if self.release != "67b6fa7":
+            self.assertEqual(step["input"]["messages"][-1]["content"], "quick slow")
+        else:
+            self.assertEqual((step, step["input"]), (steps[0], None))
+            self.assertTrue(step["notes"], step)
         events = list(follow([self.node], self.runs["tree"]))
         self.assertEqual([event.name for event in events].count("completed"), 4)
 
@@ -119,11 +72,7 @@ class ReleasedRuns(MeshCase):
         self.assertEqual(send(self.node, "GET", "/v1/whoami", key=gone)[0], 401)
         owned = [run["id"] for run in self.get("/v1/runs", key=shop)["runs"]]
         self.assertEqual(owned, [self.runs["owned-asking"], self.runs["owned"]])
-        for request in self.saved["requests"]:
-            options = {"headers": {**request["headers"], "Prefer": "respond-async"}, "key": request["key"]}
-            repeated = need(self.node, "POST", request["path"], request["body"], **options)
-            self.assertEqual(repeated["id"], self.runs[request["name"]], request["name"])
-        self.assertEqual(send(self.node, "POST", request["path"], {"input": {"other": 1}}, **options)[0], 409)
+        self.check_repeated_requests()
 
     def check_list(self, count: int) -> list[dict[str, Any]]:
         """The list has each run once and the newest first, with any page size and filter."""
@@ -156,16 +105,12 @@ class ReleasedRuns(MeshCase):
         for name, answer in {**answers, "approval": True, "flow": True}.items():
             question = self.saved["views"][self.runs[name]]["question"]["id"]
             need(self.node, "POST", f"/v1/runs/{self.runs[name]}/resume", {"input": answer, "question": question})
-        for name, output in OUTPUTS.items():
-            try:
-                self.node.wait_until(f"{name} ends", lambda name=name: self.view(name)["ended"])
-            except Failure as failure:
-                self.fail(f"{failure}\n{str(self.view(name))[-3000:]}")
-            view = self.view(name)
-            self.assertEqual((view["status"], view["error"], view["output"]), ("completed", None, output), name)
+        # Since 0.2.0 a run gives up its slot while it asks, so the run behind it has ended in the recording.
+        waited = ["behind-guard.0"] if self.release == "67b6fa7" else []
+        self.check_outputs({**OUTPUTS, "behind-guard": [NEW if waited else OLD]})
 
         executed = effects(self.mesh)
-        self.assertCountEqual(executed, LIMITED_STEPS + OTHER_STEPS)
+        self.assertCountEqual(executed, LIMITED_STEPS + OTHER_STEPS + waited)
         self.assertEqual([step for step in executed if step.startswith("limit")], LIMITED_STEPS)
         calls = [len(self.services.requests(path)) for path in ("/quick", "/risky", "/v1/chat/completions")]
         self.assertEqual(calls, [0, 1, 2])
@@ -191,7 +136,8 @@ class ReleasedRuns(MeshCase):
         self.eventually_equal(self.usage, sums)
 
     def check_archive(self, archive: str, environment: dict[str, str]) -> None:
-        self.open(archive)
+        self.release = archive.split("/")[0]
+        self.open(FIXTURES / archive, Services(NEW))
         count = len(self.saved["views"])
         self.check_stored_answers()
         self.check_keys()
@@ -207,17 +153,27 @@ class ReleasedRuns(MeshCase):
         self.eventually_equal(lambda: [run["id"] for run in list_runs(self.node) if not run["ended"]], [])
         self.check_usage(self.check_list(count + 3))
 
-    def test_a_killed_node_of_67b6fa7_with_its_sdk(self) -> None:
-        self.check_archive("killed.tar.xz", released_sdk(self.mesh, RELEASE))
-
-    def test_a_stopped_node_of_67b6fa7_with_this_sdk_until_its_runs_expire(self) -> None:
-        self.check_archive("stopped.tar.xz", {})
+    def check_expiry(self) -> None:
         usage = self.usage()
         self.restart(8 * 24 * HOUR)
         self.eventually_equal(lambda: len(list_runs(self.node)), 0)
         self.assertEqual(send(self.node, "GET", f"/v1/runs/{self.runs['completed']}")[0], 404)
         self.assertEqual(self.usage(), usage)
         self.assertEqual(self.get("/v1/agents/plan/files/notes.txt?session=notes"), "one two 1 2 ")
+
+    def test_a_killed_node_of_67b6fa7_with_its_sdk(self) -> None:
+        self.check_archive("67b6fa7/killed.tar.xz", released_sdk(self.mesh, FIXTURES / "67b6fa7"))
+
+    def test_a_stopped_node_of_67b6fa7_with_this_sdk_until_its_runs_expire(self) -> None:
+        self.check_archive("67b6fa7/stopped.tar.xz", {})
+        self.check_expiry()
+
+    def test_a_killed_node_of_fb4f305_with_its_sdk(self) -> None:
+        self.check_archive("fb4f305/killed.tar.xz", released_sdk(self.mesh, FIXTURES / "fb4f305"))
+
+    def test_a_stopped_node_of_fb4f305_with_this_sdk_until_its_runs_expire(self) -> None:
+        self.check_archive("fb4f305/stopped.tar.xz", {})
+        self.check_expiry()
 
 
 if __name__ == "__main__":
