@@ -1,39 +1,114 @@
-"""A mesh of 67b6fa7 is upgraded one node at a time, under a load of runs, and loses none."""
+"""A mesh of 0.1 or 0.2.0 is upgraded one node at a time, under a load of runs, and loses none."""
 
 import os
 import pathlib
 import unittest
+from typing import Any
 
-from released_support import FIXTURES, released_sdk
+from released_support import FIXTURES, effects, need, released_sdk, start_plans
 from run_load import RunLoad
 from support import MeshCase, Node
 
+# Plans of Tests/fixtures/feature_agents.py, each with its output and the steps that it executes.
+PLANS = {
+    "parallel": (
+        [{"gather": [["step", "receive", "step"], [{"child": ["step"]}, "ask"]]}],
+        [[["new", 1, "new"], [["new"], "yes"]]],
+        ["{}.0.0.0", "{}.0.0.2", "{}.0.1.0.0"],
+    ),
+    "continued": (["step", "ask", {"continue": ["receive", "step"]}], [1, "new"], ["{}.0", "{}.2.1"]),
+    "retried": (["step", "fail once"], ["new", "new"], ["{}.0", "{}.1", "{}.1"]),
+    "undone": (["undo", "ask"], None, ["{}.0", "undo:{}.0:new"]),
+}
+
 
 class UpgradeRuns(MeshCase):
+    def create(self, release: str, binary: str) -> None:
+        """The workers stay on the release's SDK."""
+        self.new, self.old = self.mesh.binary, str(pathlib.Path(binary).resolve())
+        self.mesh.binary, self.sdk = self.old, released_sdk(self.mesh, FIXTURES / release)
+        self.nodes = [self.mesh.create("alpha"), self.mesh.join("beta"), self.mesh.join("gamma")]
+        self.mesh.wait_replicas()
+        self.load: RunLoad | None = None
+
+    def wait_for_progress(self) -> None:
+        if self.load:
+            self.load.wait_for_progress()
+
     def restart(self, node: Node, binary: str) -> None:
         address = node.address
         self.assertEqual(node.stop(), 0)
-        self.load.wait_for_progress()
+        self.wait_for_progress()
         self.mesh.binary = binary
         node.start("--bind", address)
         self.mesh.wait_members(3)
         self.mesh.wait_replicas()
         node.wait_until("the next node can go", lambda: node.command("status", "--replicated").returncode == 0)
-        self.load.wait_for_progress()
+        self.wait_for_progress()
 
-    def test_rolling_upgrade(self) -> None:
-        new, self.mesh.binary = self.mesh.binary, str(pathlib.Path(os.environ["MESHNODE_67B6FA7"]).resolve())
-        nodes = [self.mesh.create("alpha"), self.mesh.join("beta"), self.mesh.join("gamma")]
-        self.mesh.wait_replicas()
-        # The workers stay on the release's SDK.
-        self.load = RunLoad(self.mesh, nodes, seed=1, **released_sdk(self.mesh, FIXTURES / "67b6fa7"))
+    def upgrade_under_load(self) -> None:
+        alpha, beta, gamma = self.nodes
+        self.load = RunLoad(self.mesh, self.nodes, seed=1, **self.sdk)
         with self.load.running():
-            for node in nodes[1], nodes[0], nodes[2]:
+            for node in beta, alpha, gamma:
                 print(f"upgrading {node.name} after {len(self.load.accepted)} runs", flush=True)
-                self.restart(node, new)
+                self.restart(node, self.new)
             self.load.wait_for_progress()
         self.assertEqual(self.load.broken_promises(), [])
-        self.succeed(nodes[0].command("partitions", "--verify"))
+        self.succeed(alpha.command("partitions", "--verify"))
+
+    def begin_plan(self, node: Node, kind: str, name: str) -> str:
+        """Returns the run's id once it has failed, or asks and has recorded its other steps."""
+        run = need(node, "POST", "/v1/agents/plan/run", {"input": {"name": name, "do": PLANS[kind][0]}})
+        self.assertEqual(run["status"], "failed" if kind == "retried" else "input_required", run)
+        path = f"/v1/runs/{run['id']}"
+        if kind == "continued":
+            need(node, "POST", f"{path}/signals/go", {"input": 1})
+        if kind == "parallel":
+            node.wait_until("both branches wait", lambda: len(need(node, "GET", path)["steps"]) == 4)
+        return run["id"]
+
+    def end_plan(self, node: Node, kind: str, run: str) -> None:
+        if kind == "parallel":
+            need(node, "POST", f"/v1/runs/{run}/signals/go", {"input": 1})
+        verb, body = {"retried": ("retry", {}), "undone": ("cancel", None)}.get(kind, ("resume", {"input": "yes"}))
+        view = self.last_view(node, need(node, "POST", f"/v1/runs/{run}/{verb}", body)["id"])
+        status = "canceled" if kind == "undone" else "completed"
+        self.assertEqual((view["status"], view["output"]), (status, PLANS[kind][1]), view)
+
+    def last_view(self, node: Node, run: str) -> Any:
+        view = node.wait_until(
+            f"{run} ends", lambda: (found := need(node, "GET", f"/v1/runs/{run}"))["ended"] and found
+        )
+        return self.last_view(node, view["continued_as"]) if "continued_as" in view else view
+
+    def test_from_67b6fa7_under_load(self) -> None:
+        self.create("67b6fa7", os.environ["MESHNODE_67B6FA7"])
+        self.upgrade_under_load()
+
+    def test_from_fb4f305_under_load(self) -> None:
+        self.create("fb4f305", os.environ["MESHNODE_FB4F305"])
+        self.upgrade_under_load()
+
+    def test_signals_undo_retries_and_continuations_pass_between_fb4f305_and_this_build(self) -> None:
+        """Runs begin at each node before each restart, and end through another node after it. One node goes back."""
+        self.create("fb4f305", os.environ["MESHNODE_FB4F305"])
+        for node in self.nodes:
+            start_plans(self.mesh, node, "feature_agents.py", PHASE="new", VERSION="1", **self.sdk)
+        (alpha, beta, gamma), steps = self.nodes, []
+        restarts = [(beta, self.new), (alpha, self.new), (beta, self.old), (gamma, self.new), (beta, self.new)]
+        for number, restart in enumerate(restarts):
+            begun = []
+            for first, second in (alpha, beta), (beta, gamma), (gamma, alpha):
+                for kind, (_, _, patterns) in PLANS.items():
+                    name = f"{kind}-{first.name}-{number}"
+                    begun.append((second, kind, self.begin_plan(first, kind, name)))
+                    steps += [pattern.format(name) for pattern in patterns]
+            self.restart(*restart)
+            for run in begun:
+                self.end_plan(*run)
+            self.assertCountEqual(effects(self.mesh), steps)
+        self.succeed(alpha.command("partitions", "--verify"))
 
 
 if __name__ == "__main__":
