@@ -157,7 +157,7 @@ public struct AgentService: Sendable {
         try self.caller.checkMayChange()
         let (name, input, variables, session) = (start.agent, start.input, start.variables, self.session(of: start))
         if let draft = start.draft {
-            try self.engine.checkUpgraded(for: "drafts")
+            try self.engine.mesh.require(.drafts)
             try draft.checkPlacement(of: name, in: self.namespaces.mesh)
         }
         let own = start.draft?.stored ?? start.spec.map { StoredAgent(kind: "Agent", spec: $0) }
@@ -185,7 +185,7 @@ public struct AgentService: Sendable {
         (request.tags, request.code) = (try RunTags.of(start), agent.deployment?.code)
         if agent.deployment?.waits == true { request.waitsForVersion = true }
         if request.tags != nil || start.onBusy != .queue {
-            try self.engine.checkUpgraded(for: "labels, priority, user and on_busy")
+            try self.engine.mesh.require(.tags)
         }
         request.tags = try self.completing(request.tags, of: start, for: agent)
         if let session {

@@ -34,6 +34,10 @@ public struct AgentSettings: Sendable {
     public var telemetry: Telemetry?
     /// The models that workers may call, besides those of agents.
     public var models: NamedModels?
+    /// For each attempt of a run that is part of an evaluation.
+    package var interceptor: @Sendable (Evaluation) -> any StepInterceptor = { _ in
+        preconditionFailure("the engine has no interceptor")
+    }
     /// Workers are asked for the arguments of every step that they execute.
     public var recordsArguments = false
     /// The runs exist in memory only, and execute at most once.

@@ -62,14 +62,6 @@ public final class Engine: Sendable {
     /// For what a run starts.
     func service(forOwnerOf record: RunRecord) -> AgentService { self.service(for: self.caller(ownerOf: record)) }
 
-    /// A member of protocol 7 would drop what it does not know from a run.
-    func checkUpgraded(for feature: String) throws(MeshError) {
-        guard !self.mesh.usesPartitionKeys else { return }
-        throw MeshError(
-            .conflict, "\(feature) need every member at this release",
-            hint: "finish the upgrade; 'meshnode members' shows the versions")
-    }
-
     /// Throws `unavailable` until every member can run agents.
     public func checkAvailable() async throws { try await self.mesh.requireExtensions() }
 
@@ -79,7 +71,7 @@ public final class Engine: Sendable {
             HandlerKind(
                 name: path.rawValue, execution: .inline(actor), mailboxLimit: 1_000_000, idleTimeout: .seconds(20))
         }
-        let mayUsePages: @Sendable () -> Bool = { [mesh = self.mesh] in mesh.usesPartitionKeys }
+        let mayUsePages: @Sendable () -> Bool = { [mesh = self.mesh] in mesh.supports(.gatePages) }
         var services: [any MeshService] = [
             self.live, self.providerKeys, self.dispatcher, self.executor, QueryService<RunIndex>(mesh: self.mesh),
             QueryService<UsageSums>(mesh: self.mesh), QueryService<RunIDs>(mesh: self.mesh),

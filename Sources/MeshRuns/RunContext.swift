@@ -101,12 +101,12 @@ public final class RunContext: Sendable {
     @_disfavoredOverload
     package func ask(
         _ prompt: String, schema: JSONValue = [:], timeout: Duration? = nil, approvers: Approvers? = nil,
-        key: String? = nil
+        approving tool: String? = nil, key: String? = nil
     ) async throws -> Answer {
         // The prompt has no digest: it may quote the time, or a release may reword it.
-        try await self.host.ask(
-            prompt, schema: schema, timeout: timeout, approvers: approvers,
-            as: self.start("question", key: key, input: schema))
+        var step = self.start("question", key: key, input: schema)
+        step.approvedTool = tool
+        return try await self.host.ask(prompt, schema: schema, timeout: timeout, approvers: approvers, as: step)
     }
 
     /// The recorded time, in milliseconds since 1970.
@@ -130,7 +130,7 @@ public final class RunContext: Sendable {
     ) async throws -> [Value] {
         let contexts = elements.map { _ in self.branch() }
         // A worker's canceled branches stop at once, so a replay could see another error first unless that is recorded.
-        let host = contexts.count > 1 ? self.host as? any ReplayingHost : nil
+        let host = contexts.count > 1 ? self.host.replaying : nil
         // In a branch of its own, the step can be added to a journal that has gone past the failure without it.
         var failure: String { "\(contexts[0].scope)failed/branch" }
         if let host, let index = try await host.recordedResult(of: failure)?.integer {
@@ -181,7 +181,7 @@ public final class RunContext: Sendable {
             if elements.indices.contains(winner) {
                 return try await self.replay(only: winner, of: elements, contexts, body)
             }
-            try await (self.host as? any ReplayingHost)?
+            try await self.host.replaying?
                 .stall(at: start.key, because: "branch \(winner) has won the race, and no longer exists")
         }
         func wins(_ result: Result<Value, any Error>) -> Bool {
@@ -203,7 +203,7 @@ public final class RunContext: Sendable {
         only index: Int, of elements: [Element], _ contexts: [RunContext],
         _ body: @escaping @Sendable (Element, RunContext) async throws -> Value
     ) async throws -> Value {
-        if let host = self.host as? any ReplayingHost {
+        if let host = self.host.replaying {
             for (element, context) in zip(elements, contexts) where context !== contexts[index] {
                 await host.collectUndos(below: context.scope) { _ = try? await body(element, context) }
                 context.skipRest()
@@ -213,7 +213,7 @@ public final class RunContext: Sendable {
     }
 
     /// Tells a host that checks replays that this branch takes no further steps.
-    package func skipRest() { (self.host as? any ReplayingHost)?.skip(self.scope) }
+    package func skipRest() { self.host.replaying?.skip(self.scope) }
 
     /// The outcomes of all branches, in the order in which they ended.
     private func branches<Element: Sendable, Value: Sendable>(
@@ -277,7 +277,7 @@ public final class RunContext: Sendable {
     {
         self.lastReceive.withLock { $0 = nil }
         return StepIdentity(
-            key: key ?? "\(self.scope)\(kind)#\(self.count(kind))", kind: kind, name: name, input: input)
+            key: key ?? "\(self.scope)\(kind)#\(self.count(kind))", kind: StepKind(kind), name: name, input: input)
     }
 }
 

@@ -11,6 +11,8 @@ package protocol RunHost: AnyObject, Sendable {
     var isOver: Bool { get }
     /// Nil in a worker and in a process without a mesh.
     var node: (any NodeRun)? { get }
+    /// Nil unless the node checks its replays.
+    var replaying: (any ReplayingHost)? { get }
 
     /// Returns the step's recorded result, or executes `body` and records its result.
     func step<Value: Codable & Sendable>(_ step: StepIdentity, once: Bool, _ body: (RunStep) async throws -> Value)
@@ -34,6 +36,7 @@ package protocol RunHost: AnyObject, Sendable {
 extension RunHost {
     package var node: (any NodeRun)? { nil }
 
+    package var replaying: (any ReplayingHost)? { nil }
     package func addBranches(_ count: Int) {}
 
     package func returnSignal(of key: String) async {}
@@ -48,16 +51,24 @@ package protocol StepOutput: AnyObject, Sendable {
     func chunk(_ text: String, key: String)
     func reset(key: String)
     func progress(_ value: JSONValue, key: String)
+    /// Streams a model's reasoning to readers. It is not recorded, and is no part of the step's text.
+    func reasoning(_ text: String)
+}
+
+extension StepOutput {
+    package func reasoning(_ text: String) {}
 }
 
 /// What a replay recognizes a step by.
 package struct StepIdentity: Sendable {
     package var key: String
-    package var kind: String
+    package var kind: StepKind
     package var name: String?
     package var input: JSONValue?
+    /// Of a question that asks to approve the call of this tool.
+    package var approvedTool: String?
 
-    package init(key: String, kind: String, name: String?, input: JSONValue?) {
+    package init(key: String, kind: StepKind, name: String?, input: JSONValue?) {
         (self.key, self.kind, self.name, self.input) = (key, kind, name, input)
     }
 

@@ -224,7 +224,7 @@ struct SchedulingTests {
             let attempt = try #require(run.host as? Attempt)
             if attempt.number == 1 { await Task { try? await eventually { !thawed.all.isEmpty } }.value }
             defer { effects.add("left \(attempt.number)") }
-            return try await attempt.execute(StepStart(key: "pay", kind: "step"), mode: .lazy) { _ in
+            return try await attempt.execute(StepStart(key: "pay", kind: .step), mode: .lazy) { _ in
                 effects.add("paid \(attempt.number)")
                 return .null
             }.result?.value ?? .null

@@ -117,7 +117,7 @@ final class Checks: @unchecked Sendable {
         if let length = run.sleeps[end.key], !self.hasClockJumped {
             self.require(end.at + Self.skewMax >= start.at + length, .sleeps, "\(end.key) of \(id)")
         }
-        guard start.kind == "signal" else { return }
+        guard start.kind == .signal else { return }
         self.require(end.result?.value == .integer(run.signals), .signals, "\(end.key) of \(id)")
         run.signals += 1
     }

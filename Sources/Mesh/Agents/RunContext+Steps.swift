@@ -34,7 +34,7 @@ extension RunContext {
         let options = StepOptions(once: once, isUndoable: undo != nil)
         let done = try await host.tries(of: self.start(name), options, timeout: timeout, retry: retry, body)
         guard let undo else { return done.value }
-        let undoing = StepIdentity(key: WorkerFrame.undoPrefix + done.key, kind: "undo", name: name, input: nil)
+        let undoing = StepIdentity(key: WorkerFrame.undoPrefix + done.key, kind: .undo, name: name, input: nil)
         host.addUndo(of: done.key) { host in
             _ = try await host.tries(of: undoing, StepOptions(), timeout: timeout, retry: retry) { step in
                 try await undo(done.value, step)
@@ -65,7 +65,7 @@ extension AgentHost {
                 number += 1
                 (step.key, options.firstTry) = ("\(first.key)~\(number)", first.key)
                 try await self.sleep(
-                    for: pause, as: StepIdentity(key: "\(step.key)~wait", kind: "sleep", name: nil, input: nil))
+                    for: pause, as: StepIdentity(key: "\(step.key)~wait", kind: .sleep, name: nil, input: nil))
             }
         }
     }

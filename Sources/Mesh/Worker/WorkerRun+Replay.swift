@@ -4,6 +4,7 @@ internal import Synchronization
 
 // Replays on changed code, and the replay that undoes a canceled run.
 extension WorkerRun: ReplayingHost {
+    var replaying: (any ReplayingHost)? { self }
     var mayAddSteps: Bool { self.start.changed != true && self.start.undo == nil && self.setup.checks == nil }
 
     func skip(_ scope: String) {

@@ -11,7 +11,7 @@ extension Agent {
             spec.contract, inputSchema: spec.inputSchema, timeout: spec.timeout, concurrencyMax: spec.concurrencyMax,
             holdsSlot: spec.holdsSlot
         ) { original in
-            if spec.recordsSteps == false { original.stopRecording() }
+            if spec.recordsSteps == false { original.host.node?.stopRecording() }
             if let rules = spec.guardrails.forSteps { original.record(guardrails: rules) }
             return try await spec.channels.replying(to: original, using: tools.http) {
                 let run = try await spec.guardrails.input(of: original)
@@ -42,9 +42,9 @@ extension Agent {
             return value
         }
         guard spec.contract.recordsSteps == false else { return }
-        self.function = { [function = self.function] run in
-            run.stopRecording()
-            return try await function(run)
+        self.function = { [function = self.function] run, attempt in
+            run.host.node?.stopRecording()
+            return try await function(run, attempt)
         }
     }
 }

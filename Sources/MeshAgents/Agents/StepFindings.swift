@@ -16,7 +16,8 @@ final class StepFindings: Sendable {
     {
         let found = StepFindings()
         let value = try await Self.$current.withValue(found) { try await body() }
-        try await run.record(files: found.files.withLock { $0 }, sources: found.sources.withLock { $0 }, of: step)
+        try await run.host.node?.record(
+            files: found.files.withLock { $0 }, sources: found.sources.withLock { $0 }, of: step)
         return value
     }
 

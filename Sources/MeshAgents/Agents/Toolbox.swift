@@ -107,7 +107,7 @@ struct Toolbox: Sendable {
     private func approve(_ tool: ToolSpec, _ arguments: JSONValue, key: String, in run: RunContext) async throws {
         let answer = try await run.ask(
             "Approve the call of \(tool.name) with \(arguments.json)?", schema: ["type": "boolean"],
-            timeout: tool.approvalTimeout, approvers: tool.approvers, key: key + "/approval")
+            timeout: tool.approvalTimeout, approvers: tool.approvers, approving: tool.name, key: key + "/approval")
         guard answer.input != true else { return }
         let reason = answer.comment.map { ": \($0)" } ?? ""
         let said = "\(answer.by ?? "a person") rejected the call of \(tool.name)\(reason)"

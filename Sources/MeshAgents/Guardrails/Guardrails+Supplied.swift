@@ -45,7 +45,7 @@ extension Guardrails {
         let judged = Set(system + results)
         let earlier = messages.indices.filter { !judged.contains($0) }
         try await self.filter(&messages, at: earlier[...], known: known, key: "guardrail/earlier", in: run)
-        try await run.filterCaseHistory {
+        try await run.host.node?.filterCaseHistory {
             try await self.filter(&$0, at: Array($0.indices)[...], known: known, key: "guardrail/history", in: run)
         }
         var variables = run.variables.merging(SuppliedConversation(messages).variables) { $1 }

@@ -172,10 +172,3 @@ struct Pattern: Sendable {
         }
     }
 }
-
-extension RunContext {
-    /// Shows a problem as a failed step, and lets the run continue.
-    func warn(_ problem: AgentError, kind: String, name: String? = nil, key: String? = nil) async throws {
-        do { _ = try await self.step(kind, name: name, key: key) { _ -> Bool in throw problem } } catch is AgentError {}
-    }
-}

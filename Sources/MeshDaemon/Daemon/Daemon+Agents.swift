@@ -16,6 +16,7 @@ extension Daemon {
         var settings = AgentSettings()
         settings.retention = self.configuration.runRetention
         settings.recordsArguments = ProcessInfo.processInfo.environment["MESHNODE_RECORD_ARGUMENTS"] == "1"
+        settings.interceptor = { CaseInterceptor($0) }
         settings.backlogMax = self.configuration.maxBacklog
         settings.webhookAddresses = AddressGuard(allowing: self.configuration.pushHosts)
         settings.fileAddresses = AddressGuard(allowing: self.configuration.fileHosts)

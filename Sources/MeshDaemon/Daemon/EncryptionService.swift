@@ -44,7 +44,7 @@ struct EncryptionService: MeshService {
     @discardableResult
     private func fetchKeys() async -> Bool {
         // Members of the release before have no such service.
-        guard self.mesh.usesPartitionKeys else { return false }
+        guard self.mesh.supports(.encryptedWebhooks) else { return false }
         let told = await withTaskGroup(of: [UInt8]?.self) { group in
             for member in self.mesh.members.filter({ $0 != self.mesh.localNode }).shuffled().prefix(8) {
                 group.addTask {

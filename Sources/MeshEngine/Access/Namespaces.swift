@@ -49,18 +49,6 @@ package struct Namespaces: Sendable {
         self.mesh.allDefinitions.resolve(path)?.definition?.team
     }
 
-    /// An older member would ignore a namespace, and give its keys the whole mesh.
-    package func checkUpgraded(for feature: String = "namespaces") async throws {
-        // A node that has just started learns the mesh's version in a moment.
-        var backoff = PollBackoff(for: .seconds(3))
-        while !self.mesh.usesPartitionKeys {
-            guard try await backoff.wait() else {
-                throw MeshError(
-                    .conflict, "\(feature) need every member at this release",
-                    hint: "finish the upgrade; 'meshnode members' shows the versions")
-            }
-        }
-    }
 }
 
 extension ActorDefinition {

@@ -11,7 +11,7 @@ public struct Agent: Sendable {
     public var concurrencyMax: Int?
     /// A run counts against `concurrencyMax` also while it waits for a person or sleeps.
     public var holdsSlot: Bool
-    public var function: @Sendable (RunContext) async throws -> JSONValue
+    package var function: @Sendable (RunContext, Attempt) async throws -> JSONValue
     /// The `spec.model` of a `kind: Agent`, which workers may call by the agent's name.
     package var model: (any ChatModel)?
     /// The keys of the definitions that its runs use, other than agents: RAG pipelines and served models.
@@ -28,7 +28,7 @@ public struct Agent: Sendable {
         self.timeout = timeout
         self.concurrencyMax = concurrencyMax
         self.holdsSlot = holdsSlot
-        self.function = function
+        self.function = { run, _ in try await function(run) }
     }
 }
 

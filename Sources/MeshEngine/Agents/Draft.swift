@@ -52,10 +52,6 @@ extension RunRecord {
     }
 }
 
-extension RunContext {
-    package var isTrial: Bool { (self.host as? Attempt)?.record.isTrial == true }
-}
-
 extension StoredAgent {
     /// The node knows the secrets of applied definitions only.
     func addSecrets() {

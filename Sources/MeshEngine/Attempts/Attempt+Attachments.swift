@@ -29,8 +29,24 @@ extension Attempt {
         return JSON.encode(messages)
     }
 
-    /// Those of the run's input, without their bytes.
-    fileprivate var inputFiles: [ChatFile] { self.record.attachments?.own ?? [] }
+    package var inputFiles: [ChatFile] { self.record.attachments?.own ?? [] }
+    package var earlierFiles: [ChatFile] {
+        self.record.attachments.map { Array($0.files.prefix($0.earlier ?? 0)) } ?? []
+    }
+
+    package func bytes(of file: ChatFile) async throws -> [UInt8]? { try await self.actors.bytes(of: file) }
+
+    package func files(ofStep key: String) -> [ChatFile] {
+        self.state.withLock { $0.findings[key] ?? $0.history.steps[key]?.end?.findings }?.attachments?.files ?? []
+    }
+
+    package func record(files: [ChatFile], sources: [RunSource], of step: RunStep) async throws {
+        guard !files.isEmpty || !sources.isEmpty else { return }
+        let findings = Findings(
+            attachments: files.isEmpty ? nil : try await self.actors.store(files),
+            sources: sources.isEmpty ? nil : RunSource.merging(sources))
+        self.state.withLock { $0.findings[step.key] = findings }
+    }
 
     /// A child that gets the run's input also gets its files. The run ends after the child, and keeps their blob.
     func attachments(forChildWith input: JSONValue) -> Attachments? {
@@ -68,40 +84,5 @@ extension Attempt {
         else { return nil }
         let sources = Array(history.sources.prefix(Self.inheritedSourcesMax))
         return Findings(sources: sources.isEmpty ? nil : sources, isTruncated: history.endsTruncated ? true : nil)
-    }
-}
-
-// The files and sources of a run on a node.
-extension RunContext {
-    private var attempt: Attempt? { self.host as? Attempt }
-
-    /// Those of the run's input, without their bytes.
-    package var files: [ChatFile] { self.attempt?.inputFiles ?? [] }
-
-    /// Those of the earlier messages that the caller has supplied, in order.
-    package var earlierFiles: [ChatFile] {
-        self.attempt?.record.attachments.map { Array($0.files.prefix($0.earlier ?? 0)) } ?? []
-    }
-
-    /// Those that a step has returned.
-    package func files(ofStep key: String) -> [ChatFile] {
-        let findings = self.attempt?.state.withLock { $0.findings[key] ?? $0.history.steps[key]?.end?.findings }
-        return findings?.attachments?.files ?? []
-    }
-
-    package func bytes(of file: ChatFile) async throws -> [UInt8] {
-        guard let bytes = try await self.attempt?.actors.bytes(of: file) else {
-            throw AgentError(.notFound, "it is no longer stored")
-        }
-        return bytes
-    }
-
-    /// Stores the files. They and the sources are recorded with the step's end.
-    package func record(files: [ChatFile], sources: [RunSource], of step: RunStep) async throws {
-        guard !files.isEmpty || !sources.isEmpty, let attempt = self.attempt else { return }
-        let findings = Findings(
-            attachments: files.isEmpty ? nil : try await attempt.actors.store(files),
-            sources: sources.isEmpty ? nil : RunSource.merging(sources))
-        attempt.state.withLock { $0.findings[step.key] = findings }
     }
 }

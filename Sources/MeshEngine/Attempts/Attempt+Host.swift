@@ -1,17 +1,19 @@
-internal import MeshAPI
+package import MeshAPI
 internal import MeshCore
 internal import MeshDocuments
 internal import Synchronization
 
 // What a `RunContext` does in the daemon.
 extension Attempt: RunHost {
-    var node: (any NodeRun)? { self }
-    var isOver: Bool { self.isStopping || self.state.withLock { $0.isOver } }
+    package var node: (any NodeRun)? { self }
+    package var isOver: Bool { self.isStopping || self.state.withLock { $0.isOver } }
 
-    func step<Value: Codable & Sendable>(_ step: StepIdentity, once: Bool, _ body: (RunStep) async throws -> Value)
+    package func step<Value: Codable & Sendable>(
+        _ step: StepIdentity, once: Bool, _ body: (RunStep) async throws -> Value
+    )
         async throws -> RunContext.Recorded<Value>
     {
-        if let end = try await self.standIn(for: StepStart(step), input: step.input) { return try Self.recorded(end) }
+        if let end = try await self.substitute(for: StepStart(step), step) { return try Self.recorded(end) }
         return try Self.recorded(
             try await self.execute(StepStart(step), mode: once ? .once : .plain) {
                 if let input = step.input { StepActivity.current?.note(input: input) }
@@ -19,18 +21,18 @@ extension Attempt: RunHost {
             })
     }
 
-    func addBranches(_ count: Int) { self.change { $0.branches += count } }
+    package func addBranches(_ count: Int) { self.change { $0.branches += count } }
 
-    func call(_ child: ChildCall, as step: StepIdentity) async throws -> JSONValue {
+    package func call(_ child: ChildCall, as step: StepIdentity) async throws -> JSONValue {
         var start = StepStart(step)
         if self.state.withLock({ $0.hidesChildren }) { start.isHidden = true }
-        if let end = try await self.standIn(for: start, input: child.input) { return try Self.recorded(end).value }
+        if let end = try await self.substitute(for: start, step) { return try Self.recorded(end).value }
         let end = try await self.wait(start) {
             var request = try self.service.engine.service(forOwnerOf: self.record).request(
                 for: RunStart(
                     agent: child.agent, input: child.input, variables: child.variables, session: child.session))
             request.inherit(self.record.tags)
-            self.passEvaluation(to: &request, at: start)
+            self.interceptor?.prepare(child: &request, at: start, in: self)
             request.parent = try self.parent(of: request, step: start.key)
             request.budget = child.budget
             request.attachments = self.attachments(forChildWith: child.input)
@@ -40,18 +42,20 @@ extension Attempt: RunHost {
         return try Self.recorded(end).value
     }
 
-    func sleep(for duration: Duration, as step: StepIdentity) async throws {
-        if try await self.standIn(for: StepStart(step)) != nil { return }
+    package func sleep(for duration: Duration, as step: StepIdentity) async throws {
+        if try await self.substitute(for: StepStart(step)) != nil { return }
         let end = try await self.wait(StepStart(step)) { .sleep(milliseconds: duration.timerMilliseconds) }
         _ = try Self.recorded(end) as RunContext.Recorded<JSONValue>
     }
 
-    func ask(_ prompt: String, schema: JSONValue, timeout: Duration?, approvers: Approvers?, as step: StepIdentity)
+    package func ask(
+        _ prompt: String, schema: JSONValue, timeout: Duration?, approvers: Approvers?, as step: StepIdentity
+    )
         async throws -> Answer
     {
         let approvers = approvers == Approvers() ? nil : approvers
         let prompt = Secrets.redactor.redact(prompt)
-        if let end = try await self.standIn(for: StepStart(step), input: schema, prompt: prompt) {
+        if let end = try await self.substitute(for: StepStart(step), step, prompt: prompt) {
             return try Self.recorded(end).value
         }
         let end = try await self.wait(StepStart(step), prompt: prompt) {
@@ -66,13 +70,13 @@ extension Attempt: RunHost {
                 throw AgentError(.invalidArgument, "the schema of the question is invalid: \(error)")
             }
             if let problem = approvers?.problem { throw AgentError(.invalidArgument, "approvers \(problem)") }
-            if approvers != nil { try self.service.engine.checkUpgraded(for: "questions that name who may answer") }
+            if approvers != nil { try self.service.engine.mesh.require(.approvers) }
             return .question(prompt: prompt, schema: schema, timeout: timeout?.timerMilliseconds, approvers: approvers)
         }
         return try Self.recorded(end).value
     }
 
-    func receive(_ name: String, timeout: Duration?, as step: StepIdentity) async throws -> JSONValue {
+    package func receive(_ name: String, timeout: Duration?, as step: StepIdentity) async throws -> JSONValue {
         self.state.withLock { $0.receives[step.key] = name }
         do { return try Self.recorded(try await self.signal(name, timeout: timeout, as: step)).value } catch {
             // The signal may have come just before the cancel.
@@ -81,7 +85,7 @@ extension Attempt: RunHost {
         }
     }
 
-    func returnSignal(of key: String) async {
+    package func returnSignal(of key: String) async {
         guard let name = self.state.withLock({ $0.receives.removeValue(forKey: key) }) else { return }
         if self.recordedEnd(of: key) == nil { await self.refresh() }
         guard let end = self.recordedEnd(of: key), end.error == nil else { return }
@@ -90,13 +94,13 @@ extension Attempt: RunHost {
     }
 
     private func signal(_ name: String, timeout: Duration?, as step: StepIdentity) async throws -> StepEnd {
-        if let end = try await self.standIn(for: StepStart(step)) { return end }
+        if let end = try await self.substitute(for: StepStart(step)) { return end }
         return try await self.wait(StepStart(step)) {
             guard !self.service.settings.isEphemeral else {
                 throw AgentError(.notDurable, "an ephemeral run cannot wait for a signal", hint: "make a durable call")
             }
             try RunSignal.check(name: name)
-            try self.service.engine.checkUpgraded(for: "signals")
+            try self.service.engine.mesh.require(.signals)
             return .signal(name: name, timeout: timeout?.timerMilliseconds)
         }
     }
@@ -106,7 +110,7 @@ extension Attempt: RunHost {
         guard !self.service.settings.isEphemeral else {
             throw AgentError(.notDurable, "an ephemeral run cannot continue as a new run", hint: "make a durable call")
         }
-        try self.service.engine.checkUpgraded(for: "runs that continue as new")
+        try self.service.engine.mesh.require(.continuations)
         let record = self.record
         let start = RunStart(agent: self.agent, input: input, variables: self.variables, session: self.session)
         // The contract may be that of other code by now. If the input does not fit that code, the new run stalls.
@@ -116,10 +120,11 @@ extension Attempt: RunHost {
         self.state.withLock { [next] in $0.next = next }
     }
 
-    func recordedResult(of key: String) -> JSONValue? { self.recordedEnd(of: key)?.result?.value }
+    package func recordedResult(of key: String) -> JSONValue? { self.recordedEnd(of: key)?.result?.value }
 
     /// The run has this run's agent name, and `flow` as its definition.
-    func detach(_ flow: FlowNode, _ input: JSONValue, variables: [String: JSONValue], id: String) async throws -> String
+    package func detach(_ flow: FlowNode, _ input: JSONValue, variables: [String: JSONValue], id: String) async throws
+        -> String
     {
         let value = JSONValue.array([input, .object(variables)])
         try value.checkSize(as: "the input of divert_to")

@@ -17,15 +17,20 @@ extension Attempt {
     /// A lazy step shows in its run within this time.
     private static let announceAfter = Duration.milliseconds(50)
 
+    func substitute(for start: StepStart, _ step: StepIdentity? = nil, prompt: String? = nil) async throws -> StepEnd? {
+        self.isDryRun ? nil : try await self.interceptor?.substitute(for: start, step, prompt: prompt, in: self)
+    }
+
     /// The end of a step that this attempt executes itself.
     func execute(_ start: StepStart, mode: StepMode = .plain, _ body: (RunStep) async throws -> JSONValue) async throws
         -> StepEnd
     {
         let known = try await self.knownStep(start)
         if let end = known?.end { return self.noted(end) }
+        try await self.stopIfDryRun(at: start)
         if mode == .background {
             var start = start
-            self.recorder.mark(&start)
+            self.observer.mark(&start)
             return try await self.executeLazily(start, body)
         }
         return try await self.whileBusy(with: start) { start in
@@ -36,11 +41,13 @@ extension Attempt {
             let step = try await self.withLiveStep(start) { live in
                 try await self.begin(start, nil)
                 guard mode != .once || known == nil else {
-                    return await self.observing(start) { StepEnd(key: start.key, error: .outcomeUnknown(start)) }
+                    return await self.observer.observe(start, of: self) {
+                        StepEnd(key: start.key, error: .outcomeUnknown(start))
+                    }
                 }
                 try await self.holdLease()
                 let step = RunStep(key: start.key, idempotencyKey: self.idempotencyKey(of: start), live: live)
-                return await self.observing(start) { await self.end(of: step, live, body) }
+                return await self.observer.observe(start, of: self) { await self.end(of: step, live, body) }
             }
             try await self.commit(.end(attempt: self.number, step: step.end), reporting: step)
             return self.noted(step.end)
@@ -80,7 +87,7 @@ extension Attempt {
             let step = RunStep(key: start.key, idempotencyKey: self.idempotencyKey(of: start), live: live) {
                 announcer.start()
             }
-            return await self.observing(start) { await self.end(of: step, live, body) }
+            return await self.observer.observe(start, of: self) { await self.end(of: step, live, body) }
         }
         let lasted = (ContinuousClock.now - since).wholeMilliseconds
         let end = self.noted(step.end)
@@ -88,29 +95,6 @@ extension Attempt {
             .record(attempt: self.number, ordinal: ordinal, start: start, end: end, milliseconds: lasted),
             reporting: step)
         return end
-    }
-
-    /// Gives the step's requests its trace context, and collects what they report.
-    private func observing(_ start: StepStart, _ body: () async -> StepEnd) async -> Telemetry.Step {
-        let activity = StepActivity(
-            traceparent: self.record.trace?.traceparent(of: start.key),
-            keepsContent: self.service.telemetry?.capturesContent == true)
-        let began = wallClock()
-        var end = await StepActivity.$current.withValue(activity) { await body() }
-        if activity.notes.isUnpriced, self.record.open?.costs.budget?.cost != nil {
-            activity.warn("budget.cost does not count this step, since its model has no price")
-        }
-        let notes = activity.notes
-        if end.usage != nil { end.model = notes.model?.clipped(to: 128) }
-        if start.undo == true, end.error == nil { end.undo = true }
-        if notes.finishReason == "length" { end.isTruncated = true }
-        if !notes.warnings.isEmpty {
-            end.warnings = notes.warnings.map { Secrets.redactor.redact($0).clipped(to: 512) }
-        }
-        if start.isUnrecorded != true, !self.service.settings.isEphemeral {
-            end.record = self.recorder.record(notes, error: end.error, of: self)
-        }
-        return Telemetry.Step(start: start, end: end, notes: notes, began: began, ended: wallClock())
     }
 
     /// Readers learn of a step from the journal, so its buffer exists first.
@@ -131,6 +115,7 @@ extension Attempt {
     {
         let known = try await self.knownStep(start, prompt: prompt)
         if let end = known?.end { return end }
+        try await self.stopIfDryRun(at: start)
         if known?.start.isWait != true {
             let wait: RunActor.Wait
             do { wait = try makeWait() } catch {
@@ -172,7 +157,7 @@ extension Attempt {
         try Task.checkCancellation()
         let isDraining = self.actors.mesh.isDraining
         var start = start
-        self.recorder.mark(&start)
+        self.observer.mark(&start)
         let (stops, isFull) = self.state.withLock { state in
             if state.busy + state.awaited.count > 0 { start.isBeside = true }
             if isDraining && state.ordinal > 0 || state.shouldYield { state.isYielding = true }
@@ -200,6 +185,12 @@ extension Attempt {
         try await self.suspend()
     }
 
+    private func stopIfDryRun(at start: StepStart) async throws {
+        guard self.isDryRun else { return }
+        self.change { $0.stoppedKeys.append(start.key) }
+        try await self.suspend()
+    }
+
     /// Until the function is canceled, which happens at the latest when the attempt ends.
     func suspend() async throws -> Never {
         while true { try await self.inbox.signal.wait(after: self.inbox.signal.version) }
@@ -207,7 +198,7 @@ extension Attempt {
 
     func begin(_ start: StepStart, _ wait: RunActor.Wait?) async throws {
         try await self.commit(.begin(attempt: self.number, ordinal: self.nextOrdinal(), step: start, wait: wait))
-        if start.guardrails != nil { self.recorder.keep(guardrails: nil) }
+        if start.guardrails != nil { self.observer.keep(guardrails: nil) }
     }
 
     private func nextOrdinal() -> Int {
@@ -221,7 +212,7 @@ extension Attempt {
     func commit(_ command: RunActor.Command, reporting step: Telemetry.Step? = nil, lease: Duration? = nil)
         async throws
     {
-        guard !self.state.withLock({ $0.isOver }) else { throw CancellationError() }
+        guard !self.isDryRun, !self.state.withLock({ $0.isOver }) else { throw CancellationError() }
         let leaseEnd = Self.end(ofLease: lease ?? self.service.settings.lease, from: .now)
         let verdict = try? await Task.immediate(operation: { try await self.send(command) }).value
         // The end of a step is recorded even if the answer is `declined`.

@@ -1,5 +1,5 @@
 internal import Logging
-internal import MeshAPI
+package import MeshAPI
 internal import MeshCore
 internal import Synchronization
 
@@ -7,7 +7,7 @@ internal import Synchronization
 ///
 /// The function runs in a task of its own, and takes its steps in `Attempt+Steps.swift`. This file supervises it: it
 /// follows the run actor, and decides when the attempt finishes the run, parks it or leaves it to another node.
-final class Attempt: Sendable {
+package final class Attempt: Sendable {
     /// Wakes the supervisor and the waiting branches.
     final class Inbox: Sendable {
         let signal: Signal
@@ -96,9 +96,7 @@ final class Attempt: Sendable {
         /// The latest step that had text, and the latest one that was canceled with text.
         var lastText: StepEnd?
         var partialText: StepEnd?
-        /// Of the case that the run is evaluated with.
-        var recording: Recording?
-        /// That case's conversation after the agent's input rules.
+        /// The conversation of the run's case after the agent's input rules.
         var filteredHistory: [ChatMessage]?
 
         var busy: Int { self.busyKeys.count }
@@ -134,27 +132,33 @@ final class Attempt: Sendable {
     /// How long a replay may be silent before it reaches the steps that it must undo.
     private static let undoSilenceMax = Duration.seconds(10)
 
-    let id: String
-    let agent: String
-    let session: String?
-    let input: JSONValue
-    let variables: [String: JSONValue]
+    package let id: String
+    package let agent: String
+    package let session: String?
+    package let input: JSONValue
+    package let variables: [String: JSONValue]
     let number: Int
     let inbox: Inbox
     let actors: ActorClient
     let service: AgentService
     let state: Mutex<State>
-    let recorder = StepRecorder()
+    let observer = StepObserver()
+    let interceptor: (any StepInterceptor)?
+    /// It has claimed nothing, and only replays the journal.
+    let isDryRun: Bool
 
-    init(history: RunHistory, slot: Slot, engine: Engine) {
+    /// Without a slot it is a dry run.
+    init(history: RunHistory, slot: Slot?, engine: Engine) {
+        self.isDryRun = slot == nil
+        self.interceptor = history.record.tags?.evaluation.map(engine.settings.interceptor)
         (self.id, self.agent, self.session) = (history.id, history.record.agent, history.record.session)
         (self.input, self.variables) = (history.input, history.variables)
-        self.number = history.record.attempts
-        self.inbox = slot.inbox
+        self.number = history.record.attempts + (slot == nil ? 1 : 0)
+        self.inbox = slot?.inbox ?? Inbox(period: .milliseconds(100))
         self.actors = engine.actors.persistent
         self.service = engine.service(for: .admin)
         self.state = Mutex(
-            State(history: history, leaseEnd: Self.end(ofLease: engine.settings.lease, from: slot.since)))
+            State(history: history, leaseEnd: Self.end(ofLease: engine.settings.lease, from: slot?.since ?? .now)))
     }
 
     /// The run actor counts from a later moment, and the rest allows for its clock and for the way to a worker.
@@ -162,8 +166,9 @@ final class Attempt: Sendable {
         sent + lease * 0.75
     }
 
+    var history: RunHistory { self.state.withLock { $0.history } }
     var record: RunRecord { self.state.withLock { $0.history.record } }
-    var isStopping: Bool { self.state.withLock { $0.history.record.open?.stop != nil } }
+    package var isStopping: Bool { self.state.withLock { $0.history.record.open?.stop != nil } }
 
     /// Returns nil if the run has ended, is parked or has another attempt.
     func run(_ body: @escaping @Sendable (RunContext) async throws -> JSONValue) async throws -> RunActor.Release? {
@@ -268,6 +273,7 @@ final class Attempt: Sendable {
 
     /// A run actor that cannot be reached does not interrupt the step in progress.
     func refresh() async {
+        guard !self.isDryRun else { return }
         let count = self.state.withLock { $0.history.count }
         do {
             let page = try await self.service.actors.journal(of: self.id, from: count)

@@ -16,7 +16,7 @@ final class AttemptStep: StepOutput {
         self.live.add(text: text)
     }
 
-    fileprivate func reasoning(_ text: String) {
+    func reasoning(_ text: String) {
         self.announce()
         self.live.add(reasoning: text)
     }
@@ -30,9 +30,6 @@ final class AttemptStep: StepOutput {
 }
 
 extension RunStep {
-    /// Streams a model's reasoning to readers. It is not recorded, and is no part of the step's text.
-    package func reasoning(_ text: String) { (self.output as? AttemptStep)?.reasoning(text) }
-
     convenience init(key: String, idempotencyKey: String, live: LiveStep, announce: @escaping @Sendable () -> Void = {})
     {
         self.init(

@@ -28,11 +28,10 @@ struct CaseRun: Codable, Sendable {
 
     private enum CodingKeys: String, CodingKey { case subject, isLive, liveTools, allowsChangedCalls, judge, version }
 
-    func verdict(in run: RunContext) async throws -> CaseVerdict {
-        guard let attempt = run.host as? Attempt else { throw AgentError(.unsupported, "only a node evaluates cases") }
+    func verdict(in run: RunContext, _ attempt: Attempt) async throws -> CaseVerdict {
         let test = try EvaluationCase(run.input)
         let isLive = self.isLive || test.recorded == nil
-        let end = try await attempt.wait(StepStart(key: Self.key, kind: "agent", name: run.agent)) {
+        let end = try await attempt.wait(StepStart(key: Self.key, kind: .agent, name: run.agent)) {
             .child(self.request(for: test, isLive: isLive, below: attempt))
         }
         if attempt.isStopping { throw CancellationError() }
@@ -145,8 +144,7 @@ extension Agent {
 
     package init(evaluating spec: [UInt8]) throws {
         let definition = try JSON.decode(CaseRun.self, from: spec)
-        self.init(AgentContract(name: definition.subject.agent)) {
-            JSONValue(encoding: try await definition.verdict(in: $0))
-        }
+        self.init(AgentContract(name: definition.subject.agent)) { _ in .null }
+        self.function = { JSONValue(encoding: try await definition.verdict(in: $0, $1)) }
     }
 }

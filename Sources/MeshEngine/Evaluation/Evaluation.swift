@@ -1,5 +1,5 @@
 /// A run's part in the evaluation of one case. Its descendants inherit it. A stored format, like `JournalEntry`.
-struct Evaluation: Codable, Equatable, Sendable {
+package struct Evaluation: Codable, Equatable, Sendable {
     /// The run that has the case as its input, and judges it. Nil in that run itself.
     var run: String?
     /// The keys of the steps that lead from the evaluated run to this one.

@@ -30,7 +30,7 @@ package struct RecordedCall: Sendable {
 
     /// The digest of `arguments` in a step of the daemon.
     private var plainDigest: String? {
-        StepIdentity(key: "", kind: "", name: self.name, input: self.arguments).inputDigest
+        StepIdentity(key: "", kind: .tool, name: self.name, input: self.arguments).inputDigest
     }
 
     func isNamed(_ name: String) -> Bool { self.name == name || self.alias == name }

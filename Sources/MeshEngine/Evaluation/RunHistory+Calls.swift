@@ -3,24 +3,24 @@ internal import MeshCore
 
 // The steps of a run as the calls that a case records.
 extension RunHistory {
-    private static let builtinKinds: Set = ["now", "random", "uuid", "sleep"]
+    private static let builtinKinds: Set<StepKind> = [.now, .random, .uuid, .sleep]
     /// The steps of a worker that need no entry. All others may change something outside.
-    private static let harmlessKinds: Set = [
-        "model", "body", "timeout", "race", "sequence", "zip", "recover", "undo", "graph", ReplayCheck.patchKind,
+    private static let harmlessKinds: Set<StepKind> = [
+        .model, .body, .timeout, .race, .sequence, .zip, .recover, .undo, .graph, .patch,
     ]
 
     /// The call that a step makes, without its outcome. Nil for a step that always executes.
     func call(of start: StepStart, prompt: String? = nil, below path: [String]) -> RecordedCall? {
-        var call = RecordedCall(kind: .tool, name: start.name ?? start.kind)
+        var call = RecordedCall(kind: .tool, name: start.name ?? start.kind.rawValue)
         call.step = (path + [start.key]).joined(separator: " > ")
         switch start.kind {
-        case let kind where Self.builtinKinds.contains(kind): (call.kind, call.name) = (.builtin, kind)
-        case "question" where start.node == nil:
+        case let kind where Self.builtinKinds.contains(kind): (call.kind, call.name) = (.builtin, kind.rawValue)
+        case .question where start.node == nil:
             (call.kind, call.name) = (.question, prompt ?? self.question(at: start.key)?.prompt ?? "")
-        case "signal" where start.node == nil: call.kind = .signal
+        case .signal where start.node == nil: call.kind = .signal
         case let kind:
             // A refused call and a client's tool have no digest.
-            let isDaemonsTool = ["tool", "agent"].contains(kind) && start.digest != nil && !start.isClassifier
+            let isDaemonsTool = [.tool, .agent].contains(kind) && start.digest != nil && !start.isClassifier
             let isHarmless = Self.harmlessKinds.contains(kind) || start.isPydanticModel
             guard start.node == nil ? isDaemonsTool : !isHarmless else { return nil }
             let asked = self.request(for: start) ?? self.frameworkRequest(for: start)
@@ -28,7 +28,7 @@ extension RunHistory {
             // Neither the name nor the digest of such a step is the tool's.
             if start.isPydanticTool { (call.name, call.digest) = (call.alias ?? call.name, nil) }
             let arguments = asked?["arguments"]?.string.flatMap { try? JSON.decode(JSONValue.self, from: $0.utf8) }
-            call.arguments = start.arguments ?? (kind == "agent" ? nil : arguments)
+            call.arguments = start.arguments ?? (kind == .agent ? nil : arguments)
         }
         return call
     }
@@ -39,7 +39,7 @@ extension RunHistory {
         let scope = cut.map { String(start.key[...$0]) } ?? ""
         let last = start.key.dropFirst(scope.count)
         func calls(of step: Step?) -> [JSONValue] {
-            step?.start.kind == "model" ? step?.end?.result?.value["calls"]?.array ?? [] : []
+            step?.start.kind == .model ? step?.end?.result?.value["calls"]?.array ?? [] : []
         }
         if let index = Int(last) {
             return calls(of: self.steps[String(scope.dropLast())]).dropFirst(max(0, index)).first
@@ -55,9 +55,9 @@ extension RunHistory {
     fileprivate func completing(_ call: RecordedCall, from step: Step) -> RecordedCall {
         var (call, end) = (call, step.end)
         // A remote agent answers in the last of its steps.
-        let isRemote = step.start.kind == "tool" && step.start.node == nil && end?.result?.value["state"] != nil
+        let isRemote = step.start.kind == .tool && step.start.node == nil && end?.result?.value["state"] != nil
         if isRemote {
-            end = self.orderedSteps.last { $0.start.kind == "a2a" && $0.start.isInside(step.start) }?.end ?? end
+            end = self.orderedSteps.last { $0.start.kind == .remoteAgent && $0.start.isInside(step.start) }?.end ?? end
         }
         let value = end?.result?.value ?? .null
         if var error = end == nil ? .canceled : end?.error {
@@ -85,11 +85,11 @@ extension RunHistory {
 
 extension StepStart {
     /// A guardrail's classifier, which judges each text anew.
-    var isClassifier: Bool { self.kind == "agent" && self.key.hasSuffix("/classifier") }
+    var isClassifier: Bool { self.kind == .agent && self.key.hasSuffix("/classifier") }
 
     /// A tool of a worker's `chat`.
     var isChatTool: Bool {
-        self.kind == "tool" && self.key.split(separator: "/").last?.hasPrefix("\(self.name ?? "")#") == true
+        self.kind == .tool && self.key.split(separator: "/").last?.hasPrefix("\(self.name ?? "")#") == true
     }
 
     fileprivate func isInside(_ other: StepStart) -> Bool { self.key.hasPrefix(other.key + "/") }
@@ -133,7 +133,7 @@ extension AgentService {
         for step in run.orderedSteps {
             let start = step.start
             guard var call = run.call(of: start, below: path) else {
-                if start.kind == "tool", start.arguments != nil, let name = start.name { calls.note(name, as: name) }
+                if start.kind == .tool, start.arguments != nil, let name = start.name { calls.note(name, as: name) }
                 continue
             }
             if call.kind == .tool { calls.note(call.name, as: call.alias ?? call.name) }
@@ -161,7 +161,7 @@ extension AgentService {
 
     /// The child of a step that a retry has copied stays with the run that has started it.
     private func child(at start: StepStart, of run: RunHistory) async throws -> String? {
-        guard start.kind == "agent", start.child == nil, start.ranOn != nil, let id = run.record.lineage?.forkedFrom
+        guard start.kind == .agent, start.child == nil, start.ranOn != nil, let id = run.record.lineage?.forkedFrom
         else { return start.child }
         guard let earlier = try await self.actors.history(of: id), let step = earlier.steps[start.key] else {
             throw MeshError(.conflict, "run \(id), whose steps it has copied, has expired or was deleted")

@@ -4,7 +4,7 @@ internal import MeshAPI
 extension RunHistory {
     /// The `name` and the `arguments` with which a framework's model has asked for the tool of this step.
     func frameworkRequest(for start: StepStart) -> JSONValue? {
-        guard start.node != nil, start.kind == "tool" || start.isPydanticTool else { return nil }
+        guard start.node != nil, start.kind == .tool || start.isPydanticTool else { return nil }
         let (parts, index) = (start.key.split(separator: "/"), self.steps[start.key]?.index ?? .max)
         let earlier = self.orderedSteps.filter { $0.index < index }.reversed()
         func objects(with field: String, in step: Step) -> [JSONValue] {
@@ -12,7 +12,7 @@ extension RunHistory {
         }
         guard start.isPydanticTool else {
             // The OpenAI Agents SDK has the call's id in the key. A stream announces the call without arguments.
-            return earlier.lazy.filter { $0.start.kind == "model" }.flatMap { objects(with: "call_id", in: $0) }
+            return earlier.lazy.filter { $0.start.kind == .model }.flatMap { objects(with: "call_id", in: $0) }
                 .filter { $0["arguments"]?.parsed != nil }
                 .first { parts.last?.hasPrefix("\(start.name ?? "").\($0["call_id"]?.text ?? "")#") == true }
         }
@@ -35,7 +35,7 @@ extension StepStart {
     }
 
     var isPydanticTool: Bool {
-        self.kind == "step" && self.name?.contains(".call_tool") == true
+        self.kind == .step && self.name?.contains(".call_tool") == true
             && self.key.split(separator: "/").dropLast().last?.hasPrefix("tool.") == true
     }
 }

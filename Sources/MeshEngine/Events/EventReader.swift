@@ -173,7 +173,7 @@ struct EventReader {
         // A worker's body is begun by its first item, which comes before a question.
         if case .asked = entry, history.openSteps.contains(WorkerFrame.body),
             let body = history.steps[WorkerFrame.body],
-            body.start.kind == "body"
+            body.start.kind == .body
         {
             return run.drainedSteps.contains(body.index) || self.cursor[history.id].steps[body.index] != nil
         }

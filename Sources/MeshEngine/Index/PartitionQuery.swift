@@ -48,7 +48,7 @@ extension Engine {
 
     /// Asks each member once, and again for the partitions whose leader was changing.
     func gather<Query: PartitionQuery>(_ query: Query) async throws -> Query.Result {
-        guard self.mesh.usesPartitionKeys else { return query.merge([]) }
+        guard self.mesh.supports(.partitionKeys) else { return query.merge([]) }
         var missing = Set((0..<self.mesh.placement.partitions).map(UInt16.init))
         var (results, backoff) = ([Query.Result](), PollBackoff(for: Self.gatherTimeout))
         // A frozen member is left out after a short time. A large result gets more in the next round.

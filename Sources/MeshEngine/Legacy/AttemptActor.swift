@@ -35,7 +35,7 @@ struct AttemptActor: ActorHandlers, ActorHandler {
         guard lines.count == 2, path.segments.count == 4, let dispatch = try? JSON.decode(Int.self, from: lines[0]),
             let definition = try? JSON.decode(StoredAgent.self, from: lines[1])
         else { throw .refused(MeshError(.invalidArgument, "\(path) takes messages from its run only", accepted: .yes)) }
-        guard !self.engine.mesh.usesPartitionKeys else { return TurnAnswer(Self.deferred) }
+        guard !self.engine.mesh.supports(.dispatcher) else { return TurnAnswer(Self.deferred) }
         let (agent, run) = (String(path.segments[2]), String(path.segments[3]))
         var hasClaimed = true
         if let hub = self.engine.workers, definition.kind == WorkerRegistry.kind {
@@ -44,7 +44,7 @@ struct AttemptActor: ActorHandlers, ActorHandler {
                     guard waited >= .seconds(1) else { return true }
                     // A run actor that cannot be reached does not cost the run its place.
                     let current = try? await self.engine.actors.record(of: run)?.open?.dispatch == dispatch
-                    return current != false && !self.engine.mesh.usesPartitionKeys
+                    return current != false && !self.engine.mesh.supports(.dispatcher)
                 }
                 _ = try await self.engine.actors.call(
                     SystemPath.run(run), RunActor.Command.refused(error), as: Ignored.self)
@@ -94,6 +94,6 @@ extension RunMachine {
         guard open.claim == nil else { return self.dispatchAgain() }
         // From half a second to half a minute, spread so that a backlog does not return all at once.
         let spread = UInt64(self.turn.runID.utf8.reduce(0) { $0 + Int($1) } * 37 % 500)
-        self.dispatch(after: self.engine.mesh.usesPartitionKeys ? 0 : (500 + spread) << min(open.dispatch - 1, 5))
+        self.dispatch(after: self.engine.mesh.supports(.dispatcher) ? 0 : (500 + spread) << min(open.dispatch - 1, 5))
     }
 }

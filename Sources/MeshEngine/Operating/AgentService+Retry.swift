@@ -13,7 +13,7 @@ extension AgentService {
     /// fork, and this run stays as it is.
     public func retry(_ id: String, from step: String? = nil, acceptsChanges: Bool = false) async throws -> String {
         try self.caller.checkMayChange()
-        try self.engine.checkUpgraded(for: "retries")
+        try self.engine.mesh.require(.retries)
         var backoff = PollBackoff(for: Self.trialWait)
         repeat {
             if let retry = try await self.tryRetry(id, from: step, acceptsChanges: acceptsChanges) { return retry }

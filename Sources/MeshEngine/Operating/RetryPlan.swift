@@ -17,7 +17,7 @@ struct RetryPlan {
         let steps = all.filter { $0.start.key != WorkerFrame.body && !$0.start.key.hasPrefix(WorkerFrame.undoPrefix) }
         // The last try of an undo says whether it worked.
         let undone = Set(
-            all.filter { $0.start.kind == "undo" && $0.hasSucceeded }
+            all.filter { $0.start.kind == .undo && $0.hasSucceeded }
                 .map { String(($0.start.of ?? $0.start.key).dropFirst(WorkerFrame.undoPrefix.count)) })
         var marks = [StepStart.Copy?](repeating: .exact, count: steps.count)
         var redone: Range<Int>?
@@ -34,7 +34,7 @@ struct RetryPlan {
         } else if let open = history.record.open {
             let cut = acceptsChanges ? nil : steps.firstIndex { $0.start.key == open.stall?.step }
             if let cut { Self.redo(cut..<cut + 1, of: steps, in: &marks) }
-        } else if history.end?.error?.has(.invalidInput) == true, steps.last?.start.kind == "signal" {
+        } else if history.end?.error?.has(.invalidInput) == true, steps.last?.start.kind == .signal {
             (marks[steps.count - 1], discarded) = (nil, steps.count - 1)
         } else if let failures = Self.failures(in: steps, before: history.end) {
             Self.redo(failures, of: steps, in: &marks)
@@ -48,7 +48,7 @@ struct RetryPlan {
                 let isDue = index >= redone?.lowerBound ?? .max && (!isAfterGap || step.start.isBeside == true)
                 if index != discarded { self.leaveOut(step, retriesChild: isDue) }
                 if isUndone, step.hasSucceeded { self.undone.append(step.start.of ?? step.start.key) }
-                isAfterGap = isAfterGap || step.start.kind != "timeout"
+                isAfterGap = isAfterGap || step.start.kind != .timeout
                 continue
             }
             var step = step
@@ -61,7 +61,7 @@ struct RetryPlan {
     }
 
     private mutating func leaveOut(_ step: RunHistory.Step, retriesChild: Bool) {
-        if step.start.kind == "signal", step.hasSucceeded, let name = step.start.name {
+        if step.start.kind == .signal, step.hasSucceeded, let name = step.start.name {
             self.signals.append(RunSignal(name: name, input: step.end?.result ?? RawJSON.null))
         }
         if retriesChild, step.start.child != nil, !step.hasSucceeded { self.children.append(step) }
@@ -77,7 +77,7 @@ struct RetryPlan {
             let isAside = step.start.isBeside == true || !last.start.key.hasPrefix(StepKey.branch(of: step.start.key))
             let isKept =
                 step.hasSucceeded && !isOuter && step.start.key != last.start.key && (isAside || range.contains(index))
-                && step.start.kind != "sleep" && !ReplayCheck.decisionKinds.contains(step.start.kind)
+                && step.start.kind != .sleep && !step.start.kind.isDecision
             marks[index] = isKept ? .optional : nil
         }
     }
@@ -85,8 +85,8 @@ struct RetryPlan {
     /// From the first to the last of the failures that have ended the run. Nil if it failed outside its steps.
     private static func failures(in steps: [RunHistory.Step], before end: RunEnd?) -> Range<Int>? {
         func isSettled(_ step: RunHistory.Step) -> Bool {
-            step.hasSucceeded && step.start.isBeside != true && !["sleep", "timeout"].contains(step.start.kind)
-                && !ReplayCheck.decisionKinds.contains(step.start.kind)
+            step.hasSucceeded && step.start.isBeside != true && ![.sleep, .timeout].contains(step.start.kind)
+                && !step.start.kind.isDecision
         }
         let cause =
             steps.lastIndex { $0.start.key == end?.failedStep && !$0.hasSucceeded }
@@ -95,11 +95,11 @@ struct RetryPlan {
             cause != nil || !steps[last...].contains(where: isSettled)
         else { return nil }
         func isDecision(_ step: RunHistory.Step) -> Bool {
-            step.hasSucceeded && ReplayCheck.decisionKinds.contains(step.start.kind)
+            step.hasSucceeded && step.start.kind.isDecision
         }
         // The loser of a race has not failed.
         if cause == nil, steps[last].end?.error == .canceled,
-            steps[last...].contains(where: { isDecision($0) && $0.start.kind == "race" })
+            steps[last...].contains(where: { isDecision($0) && $0.start.kind == .race })
         {
             return nil
         }

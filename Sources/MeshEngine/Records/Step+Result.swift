@@ -11,18 +11,18 @@ extension RunHistory.Step {
         else { return result }
         let value = result.string == nil ? Self.withoutTypes(parsed) : parsed
         // A tool of the OpenAI Agents SDK also records what it has changed in the agent's context.
-        guard self.start.kind == "tool", value.object?.keys == ["output", "is_error", "context"] else { return value }
+        guard self.start.kind == .tool, value.object?.keys == ["output", "is_error", "context"] else { return value }
         return value["output"].map(Self.withoutTypes)
     }
 
     /// Whether a worker has executed it. Some steps of the node itself also name a node.
     var isPython: Bool {
         let start = self.start
-        guard start.node != nil, start.name != nil || ["now", "random", "uuid", "graph"].contains(start.kind) else {
+        guard start.node != nil, start.name != nil || [.now, .random, .uuid, .graph].contains(start.kind) else {
             return false
         }
-        if start.kind == "tool" { return start.digest == nil && start.arguments == nil }
-        return !["agent", "memory", "signal", "guardrail", "rate_limit", "a2a"].contains(start.kind)
+        if start.kind == .tool { return start.digest == nil && start.arguments == nil }
+        return ![.agent, .memory, .signal, .guardrail, .rateLimit, .remoteAgent].contains(start.kind)
     }
 
     private static func withoutTypes(_ value: JSONValue) -> JSONValue {

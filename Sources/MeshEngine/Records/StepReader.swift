@@ -43,7 +43,7 @@ package struct StepReader: Sendable {
         }
         // An older node has kept neither records nor rules, so the current rules apply.
         let isOld = self.history.steps.values.contains {
-            $0.start.kind == "model" && $0.end != nil && $0.end?.record == nil
+            $0.start.kind == .model && $0.end != nil && $0.end?.record == nil
         }
         guard rules.isEmpty, isOld,
             let stored = service.actors.mesh.definition(named: AgentCatalog.key(of: record.agent))
@@ -112,7 +112,7 @@ package struct StepReader: Sendable {
     private func detail(of step: RunHistory.Step, _ record: StepRecord?) async throws -> StepDetail {
         var detail = StepDetail(step: self.history.view(of: step))
         let (result, redactor) = (step.shownResult, Secrets.lastRedactor)
-        let reply = step.start.kind == "model" && result?["provider"] != nil ? result : nil
+        let reply = step.start.kind == .model && result?["provider"] != nil ? result : nil
         let answered = record?.tries?.last.flatMap { $0.error == nil ? $0 : nil }
         detail.model = answered?.model ?? reply?["model"]?.string ?? step.end?.model
         detail.provider = answered?.provider ?? reply?["provider"]?.string
@@ -136,7 +136,7 @@ package struct StepReader: Sendable {
             if input == nil { detail.notes.append("The input is that of the run \(id), which is not available.") }
         } else if input == nil, record == nil, detail.step.ended == nil, step.start.isWait != true {
             detail.notes.append("The input is recorded when the step ends.")
-        } else if input == nil, record == nil, reply != nil || step.start.kind == "tool" && step.start.digest != nil {
+        } else if input == nil, record == nil, reply != nil || step.start.kind == .tool && step.start.digest != nil {
             detail.notes.append("The node or worker that took this step did not record its input.")
         }
         detail.input = redactor.redact(input ?? .null)
@@ -146,13 +146,13 @@ package struct StepReader: Sendable {
 
     private static func output(of step: RunHistory.Step, _ result: JSONValue?, isReply: Bool) -> JSONValue {
         let text = step.end?.text
-        if step.start.kind == "guardrail", result?.object == nil {
+        if step.start.kind == .guardrail, result?.object == nil {
             let error = step.end?.error
             guard let error else { return result == true ? ["action": "pass", "reason": .null] : result ?? .null }
             guard error.has(.guardrailWarning) || error.has(.guardrailBlocked) else { return .null }
             return ["action": error.has(.guardrailWarning) ? "warn" : "block", "reason": .string(error.message)]
         }
-        guard isReply || step.start.kind == "model" && result == nil && text != nil else {
+        guard isReply || step.start.kind == .model && result == nil && text != nil else {
             return result ?? text.map { ChunkText.output($0, values: step.start.values == true) } ?? .null
         }
         let calls = (result?["calls"]?.array ?? []).map { call -> JSONValue in

@@ -3,7 +3,7 @@ internal import MeshCore
 public import MeshWorkers
 
 extension AgentService {
-    private static let rehearsalsMax = 32
+    private static let dryRunsMax = 32
 
     /// Replays the open runs of a worker's agents on it, and tells it which would stall.
     public func check(workerOn socket: any WorkerSocket) async {
@@ -17,8 +17,8 @@ extension AgentService {
             for agent in (worker.hello.agents ?? []).compactMap({ $0["name"]?.string }) {
                 var filter = RunFilter(agent: agent)
                 filter.isOpen = true
-                try await forEach(try await self.ids(matching: filter), atOnce: Self.rehearsalsMax) {
-                    try await self.rehearse($0, on: worker)
+                try await forEach(try await self.ids(matching: filter), atOnce: Self.dryRunsMax) {
+                    try await self.dryRun($0, on: worker)
                 } then: {
                     guard let frame = $0 else { return }
                     try await worker.send(frame)
@@ -30,14 +30,14 @@ extension AgentService {
     }
 
     /// The `checked` frame; nil if the run will not be replayed.
-    private func rehearse(_ id: String, on worker: CheckedWorker) async throws -> JSONValue? {
+    private func dryRun(_ id: String, on worker: CheckedWorker) async throws -> JSONValue? {
         guard let history = try await self.find(id, detail: .all), let open = history.record.open,
             open.needsWorker, open.ending == nil
         else { return nil }
         guard let lease = worker.open(history.agent) else { throw CancellationError() }
         defer { withExtendedLifetime(lease) {} }
-        var rehearsal = Rehearsal(history, on: lease.channel, actors: self.actors)
-        let (stall, version) = (try await rehearsal.stall(), history.record.code?.name)
+        let stall = try await WorkerExecution.dryRun(history, on: lease.channel, in: self.engine)
+        let version = history.record.code?.name
         let isAttached =
             version != lease.channel.versions[history.agent]?.name
             && self.engine.workers?.versions(of: history.agent).contains { $0.name == version } == true

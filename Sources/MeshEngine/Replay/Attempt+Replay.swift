@@ -18,7 +18,7 @@ extension Attempt {
             }
         }
         if let stall { try await self.stall(stall, at: start.key) }
-        guard isReplaying, start.key != WorkerFrame.body, start.kind != ReplayCheck.patchKind else { return known }
+        guard isReplaying, start.key != WorkerFrame.body, start.kind != .patch else { return known }
         guard known == nil else {
             self.inbox.signal.fire()
             return known
@@ -50,12 +50,13 @@ extension Attempt {
 
     /// Whether the run takes the patch: true unless it has passed this place before. The answer is recorded.
     func isPatched(_ key: String) async throws -> JSONValue {
-        let start = StepStart(key: key, kind: ReplayCheck.patchKind)
+        let start = StepStart(key: key, kind: .patch)
         if let result = self.recordedResult(of: key) { return result }
         // It has passed the place if its main branch has further steps. Other branches may only be behind.
         var isNew = self.state.withLock { $0.replay?.timeout(for: start) } != ReplayCheck.timeouts.own
         if isNew { isNew = try await self.awaitReplay(before: start, atMost: ReplayCheck.timeouts.own) == nil }
         guard self.record.open?.undoing == nil else { return false }
+        if self.isDryRun { return .bool(isNew) }
         return try await self.execute(start, mode: .lazy) { [isNew] _ in .bool(isNew) }.result?.value ?? false
     }
 

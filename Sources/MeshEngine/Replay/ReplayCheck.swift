@@ -9,10 +9,6 @@ internal import MeshWorkers
 struct ReplayCheck: Sendable {
     /// How long a new step waits without progress, for its own branch and for the others.
     static let timeouts = (own: Duration.seconds(2), others: Duration.seconds(10))
-    static let patchKind = "patch"
-    /// These record which branch has decided, and a replay executes only that one.
-    static let decisionKinds: Set<String> = ["race", "sequence", "zip"]
-
     private struct Expected {
         var start: StepStart
         var index: Int
@@ -34,7 +30,7 @@ struct ReplayCheck: Sendable {
         self.isChanged = isUnknown || code?.differs(from: history.record.writer) == true
         for (key, step) in history.steps {
             let outer = StepKey.outerKeys(of: key).compactMap { history.steps[$0] }
-            guard key != WorkerFrame.body, ![Self.patchKind, "timeout"].contains(step.start.kind),
+            guard key != WorkerFrame.body, ![.patch, .timeout].contains(step.start.kind),
                 step.end?.error != .canceled, step.start.copy ?? .exact == .exact, outer.allSatisfy({ $0.end == nil })
             else { continue }
             self.expected[StepKey.branch(of: key), default: [:]][key] = Expected(
@@ -52,7 +48,7 @@ struct ReplayCheck: Sendable {
         (self.reached, self.progress) = (max(self.reached, step.index), .now)
         self.expected[branch]?[step.start.key] = nil
         if self.expected[branch]?.isEmpty == true { self.expected[branch] = nil }
-        guard Self.decisionKinds.contains(step.start.kind) else { return }
+        guard step.start.kind.isDecision else { return }
         // Python's branches may be calls that have their keys from the branch around them. Its decisions have a digest.
         if step.start.digest != nil {
             self.exempt { $0.index < step.index && StepKey.branch(of: $0.start.key) == branch }
@@ -64,7 +60,7 @@ struct ReplayCheck: Sendable {
 
     /// The function has read the step's result. Python goes on to ask for a decision once its branch has been replayed.
     mutating func peek(at step: RunHistory.Step?) {
-        guard let step, step.end != nil, step.start.digest == nil || !Self.decisionKinds.contains(step.start.kind)
+        guard let step, step.end != nil, step.start.digest == nil || !step.start.kind.isDecision
         else { return }
         self.match(step)
     }
@@ -132,7 +128,7 @@ enum StepKey {
     /// The branch is made of the function's own tasks, races and sequences.
     static func isPlain(_ branch: Substring) -> Bool {
         branch.split(separator: "/").allSatisfy {
-            $0.allSatisfy(\.isNumber) || ReplayCheck.decisionKinds.contains(String($0.prefix { $0 != "#" }))
+            $0.allSatisfy(\.isNumber) || StepKind(String($0.prefix { $0 != "#" })).isDecision
         }
     }
 }

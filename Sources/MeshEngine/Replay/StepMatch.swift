@@ -51,7 +51,7 @@ enum StepMatch {
         }
     }
 
-    private static func title(_ step: StepStart) -> String { step.kind + (step.name.map { " '\($0)'" } ?? "") }
+    private static func title(_ step: StepStart) -> String { step.kind.rawValue + (step.name.map { " '\($0)'" } ?? "") }
 
     private static func quoted(_ prompt: String) -> String {
         JSONValue.string(prompt.count > 120 ? prompt.prefix(120) + "..." : prompt).json
@@ -65,24 +65,25 @@ extension StepStart {
 
     init(_ frame: WorkerFrame.Step, key: String) {
         self.init(
-            key: key, kind: String((frame.kind ?? "step").prefix(64)), name: frame.name.map { String($0.prefix(128)) },
+            key: key, kind: frame.kind.map { StepKind(String($0.prefix(64))) } ?? .step,
+            name: frame.name.map { String($0.prefix(128)) },
             digest: frame.digest.map { String($0.prefix(64)) }, values: frame.values,
             of: frame.of.map { String($0.prefix(WorkerFrame.keyBytesMax)) }, undo: frame.undo == true ? true : nil)
     }
 
     init(_ frame: WorkerFrame.Chat, key: String) {
-        self.init(key: key, kind: "model", digest: frame.digest.map { String($0.prefix(64)) })
+        self.init(key: key, kind: .model, digest: frame.digest.map { String($0.prefix(64)) })
     }
 
     /// Nil for a request that is not checked against the journal.
     init?(_ request: WorkerFrame.Request, key: String) {
         switch request {
         case .call(let call):
-            self.init(StepIdentity(key: key, kind: "agent", name: call.agent, input: call.input ?? .null))
+            self.init(StepIdentity(key: key, kind: .agent, name: call.agent, input: call.input ?? .null))
         case .chat(let chat): self.init(chat, key: key)
-        case .sleep: self.init(key: key, kind: "sleep")
-        case .ask(let ask): self.init(StepIdentity(key: key, kind: "question", name: nil, input: ask.schema ?? [:]))
-        case .receive(let receive): self.init(key: key, kind: "signal", name: receive.name)
+        case .sleep: self.init(key: key, kind: .sleep)
+        case .ask(let ask): self.init(StepIdentity(key: key, kind: .question, name: nil, input: ask.schema ?? [:]))
+        case .receive(let receive): self.init(key: key, kind: .signal, name: receive.name)
         default: return nil
         }
     }

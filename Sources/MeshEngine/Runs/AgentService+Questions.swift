@@ -50,7 +50,7 @@ extension AgentService {
 
     /// Nothing can erase the audit log, so it gets no text that may have an end user's words.
     private func auditEntry(for answer: Answer, to question: Question, of record: RunRecord) -> AuditEntry? {
-        guard self.engine.mesh.usesPartitionKeys else { return nil }
+        guard self.engine.mesh.supports(.audit) else { return nil }
         func text(_ text: String?) -> JSONValue? {
             text.map { .string(String(String.UnicodeScalarView($0.unicodeScalars.prefix(512)))) }
         }

@@ -3,9 +3,6 @@ internal import MeshCore
 
 // What a protocol needs of a stored run to continue its conversation.
 extension AgentService {
-    /// Whether every member understands this release's runs.
-    package var isUpgraded: Bool { self.engine.mesh.usesPartitionKeys }
-
     /// All questions that the run and its descendants have asked, in order.
     package func questionsAsked(by run: RunHistory) async throws -> [Question] {
         guard run.asked.count > 1 else { return Array(run.asked.values) }

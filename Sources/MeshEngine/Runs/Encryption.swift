@@ -21,7 +21,7 @@ extension RunWebhook {
 
     /// As a run stores it. During an upgrade that is clear text, since a member of protocol 7 could not deliver it.
     func encrypted(in mesh: any PartitionedMesh) async throws -> RunWebhook {
-        guard mesh.usesPartitionKeys else { return self }
+        guard mesh.supports(.encryptedWebhooks) else { return self }
         let target = Target(url: self.url, headers: .object(self.headers.mapValues(JSONValue.string)))
         var stored = RunWebhook(id: self.id, url: "", headers: [:], format: self.format)
         stored.encrypted = Base64.encode(try await Self.ask(.encrypt, JSON.encode(target), in: mesh))

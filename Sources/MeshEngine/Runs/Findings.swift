@@ -17,39 +17,6 @@ extension StepEnd {
     }
 }
 
-/// A document that a run has retrieved from a RAG pipeline, or has read with `read_file`. A stored format.
-public struct RunSource: Codable, Sendable {
-    public var source: String
-    /// These three are nil for a file.
-    public var pipeline: String?
-    /// The positions of the passages.
-    public var chunks: [Int]?
-    /// That of the best passage.
-    public var score: Double?
-
-    private enum CodingKeys: String, CodingKey { case source, pipeline, chunks, score }
-
-    package init(_ source: String, pipeline: String? = nil, chunks: [Int]? = nil, score: Double? = nil) {
-        (self.source, self.pipeline, self.chunks, self.score) = (source, pipeline, chunks, score)
-    }
-
-    /// Each document once, in the order of their first use.
-    static func merging(_ sources: [RunSource]) -> [RunSource] {
-        var (merged, positions) = ([RunSource](), [[String?]: Int]())
-        for source in sources {
-            guard let index = positions[[source.pipeline, source.source]] else {
-                positions[[source.pipeline, source.source]] = merged.count
-                merged.append(source)
-                continue
-            }
-            let known = merged[index]
-            merged[index].chunks = known.chunks.map { Set($0 + (source.chunks ?? [])).sorted() }
-            merged[index].score = known.score.map { max($0, source.score ?? $0) }
-        }
-        return merged
-    }
-}
-
 extension RunHistory {
     /// With the keys of their steps, in the order in which these began.
     var findings: [(key: String, findings: Findings)] {
@@ -63,7 +30,7 @@ extension RunHistory {
 
     /// Whether the last of its model calls and children reached a token limit.
     var endsTruncated: Bool {
-        let answers = self.steps.values.filter { ["model", "agent"].contains($0.start.kind) && $0.end?.error == nil }
+        let answers = self.steps.values.filter { [.model, .agent].contains($0.start.kind) && $0.end?.error == nil }
         return answers.max { $0.index < $1.index }?.end?.isTruncated == true
     }
 

@@ -27,7 +27,7 @@ struct AttemptStart: Codable, Sendable {
     private enum CodingKeys: String, CodingKey { case number, host, node, wasParked }
 }
 
-struct StepStart: Codable, Sendable {
+package struct StepStart: Codable, Sendable {
     /// How a replay treats a step that a retry has copied.
     enum Copy: String, Codable, Sendable {
         case exact
@@ -40,7 +40,7 @@ struct StepStart: Codable, Sendable {
     }
 
     var key: String
-    var kind: String
+    var kind: StepKind
     var name: String?
     /// Of the step's input, to detect code that has diverged.
     var digest: String?
@@ -78,7 +78,7 @@ struct StepStart: Codable, Sendable {
     }
 }
 
-struct StepEnd: Codable, Sendable {
+package struct StepEnd: Codable, Sendable {
     var key: String
     var result: RawJSON?
     var error: AgentError?

@@ -115,13 +115,13 @@ public struct RunHistory: Sendable {
     }
 
     func view(of step: Step) -> StepView {
-        let question = step.start.kind == "question" ? self.question(at: step.start.key) : nil
+        let question = step.start.kind == .question ? self.question(at: step.start.key) : nil
         let answer = question.flatMap { _ in step.end?.result }.flatMap {
             try? JSON.decode(Answer.self, from: $0.bytes)
         }
         // A step that was in progress when the run ended is never recorded.
         return StepView(
-            key: step.start.key, kind: step.start.kind, name: step.start.name, arguments: step.start.arguments,
+            key: step.start.key, kind: step.start.kind.rawValue, name: step.start.name, arguments: step.start.arguments,
             node: step.node,
             started: wallTime(step.start.at), ended: (step.end?.at ?? self.end?.at).map(wallTime),
             usage: step.end?.usage ?? Usage(), child: step.start.child,
@@ -154,11 +154,11 @@ public struct RunHistory: Sendable {
             }
             return "a node to execute it ('meshnode explain \(SystemPath.attempt(self.record.agent, self.id))')"
         }
-        let steps = self.openSteps.compactMap { self.steps[$0] }.filter { $0.start.kind != "body" }.map { step in
-            if step.start.kind == "question" {
+        let steps = self.openSteps.compactMap { self.steps[$0] }.filter { $0.start.kind != .body }.map { step in
+            if step.start.kind == .question {
                 return "an answer to question \(RunMachine.question(at: step.start.key, of: self.id))"
             }
-            if step.start.kind == "signal" {
+            if step.start.kind == .signal {
                 let others = open.unreceived.map { " (it has signals for \($0.joined(separator: ", ")))" } ?? ""
                 return "the signal \(step.start.name ?? "")\(others)"
             }

@@ -85,7 +85,7 @@ extension RunMachine {
 
     /// The attempt's code has got past the journal, so the run now belongs to its version.
     private mutating func noteProgress(_ step: StepStart?) {
-        guard step?.key != WorkerFrame.body, step?.kind != ReplayCheck.patchKind else { return }
+        guard step?.key != WorkerFrame.body, step?.kind != .patch else { return }
         if let code = self.record.open?.claim?.code { (self.record.code, self.record.copiedCode) = (code, nil) }
         self.noteStall(nil, step: nil)
     }

@@ -60,7 +60,7 @@ extension RunMachine {
         case .held, .gated, .executing:
             open.phase = open.gates.next == nil ? .queued(due: due, wasParked: false) : .gated
         }
-        if self.engine.mesh.usesPartitionKeys { open.isScheduled = true }
+        if self.engine.mesh.supports(.dispatcher) { open.isScheduled = true }
         self.record.open = open
         if !open.isScheduled { self.askAttemptActor(after: milliseconds) }
     }

@@ -34,7 +34,7 @@ struct RunMachine {
             throw MeshError(.invalidArgument, "\(turn.path) cannot run this agent", accepted: .yes)
         }
         // A claim proves that the sender has seen every member upgraded.
-        let isScheduled = engine.mesh.usesPartitionKeys || request.claim != nil
+        let isScheduled = engine.mesh.supports(.dispatcher) || request.claim != nil
         // What a run starts belongs to work that was accepted.
         if request.claim == nil, request.parent == nil, request.isDetached != true,
             request.lineage?.continuedFrom == nil,

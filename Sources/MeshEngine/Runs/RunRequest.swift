@@ -3,7 +3,7 @@ internal import MeshCore
 internal import MeshWorkers
 
 /// Everything that starts a run. It waits in mailboxes, so it is a stored format, like `JournalEntry`.
-struct RunRequest: Codable, Sendable {
+package struct RunRequest: Codable, Sendable {
     struct LargeInput: Codable, Sendable {
         var blob: Blob
         var fingerprint: String

@@ -134,7 +134,7 @@ extension AgentService {
     {
         try self.caller.checkMayChange()
         try RunSignal.check(name: name)
-        try self.engine.checkUpgraded(for: "signals")
+        try self.engine.mesh.require(.signals)
         let signal = RunSignal(name: name, input: RawJSON(input))
         guard input.depth <= AgentLimits.valueDepthMax, signal.input.bytes.count <= RunSignal.bytesMax else {
             throw MeshError(

@@ -23,12 +23,6 @@ extension AgentService {
         }
     }
 
-    /// Throws `unavailable` until this node has learned the mesh's version. Before that it refuses a run's labels.
-    package func checkMayStartScheduledRuns() throws(MeshError) {
-        guard !self.engine.mesh.usesPartitionKeys else { return }
-        throw MeshError(.unavailable, "a node has not learned yet that every member is upgraded")
-    }
-
     /// The run of a due time, if it has been started.
     package func existing(_ run: ScheduledRun, of schedule: String, created: UInt64, due: UInt64) async throws
         -> String?

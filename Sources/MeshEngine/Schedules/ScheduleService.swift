@@ -66,15 +66,7 @@ package struct ScheduleService: Sendable {
     /// Throws unless every member knows schedules with agents, time zones, catch-up windows and definitions.
     package func checkUpgraded() async throws {
         try await self.engine.checkAvailable()
-        var backoff = PollBackoff(for: Self.versionTimeout)
-        while !self.engine.mesh.usesPartitionKeys {
-            guard try await backoff.wait() else {
-                throw MeshError(
-                    .unavailable,
-                    "schedules with an agent, a time zone, a catch-up window or a definition need a newer meshnode on "
-                        + "every member", hint: "upgrade and restart the members one at a time")
-            }
-        }
+        try await self.engine.mesh.awaitSupport(of: .runSchedules, within: Self.versionTimeout)
     }
 
     private func read(_ name: String) async throws -> JSONValue? {

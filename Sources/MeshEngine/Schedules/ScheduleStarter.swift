@@ -47,7 +47,7 @@ struct ScheduleStarter: ActorHandlers, ActorHandler {
         guard let run = try ScheduledRun(plan: JSON.decode(JSONValue.self, from: request.plan.utf8)) else {
             return .refused("the schedule names no agent")
         }
-        try self.service.checkMayStartScheduledRuns()
+        try self.service.engine.mesh.require(.runSchedules)
         let (created, due) = (request.created, request.due)
         if let id = try await self.service.existing(run, of: name, created: created, due: due) {
             return .started(run: id)

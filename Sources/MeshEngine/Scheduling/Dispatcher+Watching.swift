@@ -17,7 +17,7 @@ extension Dispatcher {
         while (try? await Task.sleep(for: period / 4)) != nil {
             let leaderships = self.engine.mesh.leaderships
             self.engine.leases.follow(leaderships)
-            guard self.engine.mesh.usesPartitionKeys else { continue }
+            guard self.engine.mesh.supports(.dispatcher) else { continue }
             await self.follow(leaderships)
             let watched = self.shared.state.withLock { state in
                 state.backlog.watched.compactMap { run in state.backlog.entries[run].map { (run: run, entry: $0) } }

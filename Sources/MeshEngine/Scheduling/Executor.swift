@@ -118,7 +118,7 @@ struct Executor: MeshService {
         }
         let (agent, needsWorker) = (request.agent, request.needsWorker && self.engine.workers != nil)
         let route = needsWorker ? self.engine.route(for: request) : nil
-        guard self.mesh.usesPartitionKeys, request.gates.isEmpty, !self.mesh.isDraining,
+        guard self.mesh.supports(.dispatcher), request.gates.isEmpty, !self.mesh.isDraining,
             !self.engine.dispatcher.has(
                 RunWork.Queue(agent: agent, needsWorker: request.needsWorker, need: request.need)),
             self.placement(of: agent).isEmpty
@@ -221,7 +221,7 @@ struct Executor: MeshService {
             let attempt = Attempt(history: history, slot: slot, engine: self.engine)
             release = try await attempt.run { [catalog = self.engine.catalog] run in
                 let agent = try catalog.load(launch.definition)
-                guard let channel else { return try await agent.function(run) }
+                guard let channel else { return try await agent.function(run, attempt) }
                 return try await WorkerExecution(run, of: attempt, contract: agent.contract, channel: channel).output()
             }
             // The answer of the attempt actor says so.
@@ -232,7 +232,7 @@ struct Executor: MeshService {
                 "an attempt ended early", metadata: ["run": "\(slot.run)", "reason": "\(error)"])
         }
         // If this is lost, the run's leader finds the attempt missing.
-        guard let release, self.mesh.usesPartitionKeys else { return }
+        guard let release, self.mesh.supports(.dispatcher) else { return }
         let command = RunActor.Command.release(token: slot.claim.token, release)
         _ = try? await self.engine.actors.call(SystemPath.run(slot.run), command, as: Ignored.self)
     }

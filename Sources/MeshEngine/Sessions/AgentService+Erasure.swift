@@ -37,7 +37,7 @@ extension AgentService {
     /// Erases as much as it can, and then throws the first failure.
     package func erase(user name: String, from memory: some UserMemory) async throws -> Erasure {
         try self.caller.checkMayChange()
-        try self.engine.checkUpgraded(for: "erasures")
+        try self.engine.mesh.require(.erasures)
         let user = EndUser(name, owner: self.caller.id)
         var (erasure, failure) = (Erasure(user: name), (any Error)?.none)
         var sessions = try await self.traces(of: user).compactMap(SessionPath.init)

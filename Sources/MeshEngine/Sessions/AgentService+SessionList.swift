@@ -16,7 +16,7 @@ extension AgentService {
             throw MeshError(.invalidArgument, "'after' is not a cursor", hint: "pass the 'next' of the previous page")
         }
         _ = try self.viewing(filter.owner)
-        try await self.namespaces.checkUpgraded(for: "lists of sessions")
+        try await self.namespaces.mesh.awaitSupport(of: .sessionLists)
         var (query, list) = (SessionIndex(filter: filter, after: cursor), SessionList())
         if !self.caller.seesOthers { query.filter.owner = self.caller.id }
         for _ in 0..<Self.sessionRoundsMax {

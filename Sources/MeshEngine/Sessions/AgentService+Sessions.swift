@@ -56,7 +56,7 @@ extension AgentService {
     func clearSession(at path: ActorPath) async throws -> Bool {
         let gate = try await self.settledSession(at: path)
         // The session would remove its episodes too, but only after this call has returned.
-        if gate.hasEpisodes == true, gate.running.isEmpty, self.engine.mesh.usesPartitionKeys,
+        if gate.hasEpisodes == true, gate.running.isEmpty, self.engine.mesh.supports(.erasures),
             let session = SessionPath(path)
         {
             for log in session.sharedEpisodes(of: gate.user) + [SystemPath.episodes(ofSession: path)] {

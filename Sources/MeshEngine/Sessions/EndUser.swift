@@ -70,16 +70,12 @@ extension RunRecord {
     var userFilesPath: ActorPath? { self.endUser.map { SystemPath.files(self.agent, $0.key) } }
 }
 
-extension RunContext {
-    package var endUser: EndUser? { (self.host as? Attempt)?.record.endUser }
-}
-
 extension AgentService {
     /// `RunStart.user` for a protocol that has always accepted any text there, and must not begin to refuse some.
     ///
     /// Nil during an upgrade, because older members would drop it.
     public func user(_ text: String?) -> String? {
-        guard let text, !text.isEmpty, self.engine.mesh.usesPartitionKeys else { return nil }
+        guard let text, !text.isEmpty, self.engine.mesh.supports(.tags) else { return nil }
         return EndUser.shortened(text)
     }
 

@@ -85,3 +85,9 @@ extension ActorClient {
         return (messages, index)
     }
 }
+
+extension [ChatMessage] {
+    func lastExchanges(_ count: Int) -> [ChatMessage] {
+        Array(self[(self.indices.filter { self[$0].role == .user }.suffix(count).first ?? self.endIndex)...])
+    }
+}

@@ -57,7 +57,7 @@ public struct FileService: Sendable {
 
     public init(_ scope: FileScope, for service: AgentService, in storage: Storage) async throws {
         (self.service, self.store, self.scope) = (service, storage.store, scope)
-        if scope.isShared == true { try service.engine.checkUpgraded(for: "shared files") }
+        if scope.isShared == true { try service.engine.mesh.require(.sharedFiles) }
         (self.own, self.shared) = try await service.owners(of: scope)
     }
 
@@ -157,7 +157,7 @@ public struct FileService: Sendable {
                 .invalidArgument, "only the runs of '\(self.scope.agent)' change its own files",
                 hint: "add shared=true for the shared files")
         }
-        try self.service.engine.checkUpgraded(for: "shared files")
+        try self.service.engine.mesh.require(.sharedFiles)
         let names = path.dropLast(path.hasSuffix("/") ? 1 : 0).split(separator: "/", omittingEmptySubsequences: false)
         guard path.utf8.count <= FileTable.pathBytesMax, path.utf8.allSatisfy({ $0 >= 0x20 && $0 != 0x7F }),
             !names.contains(where: { $0.isEmpty || $0 == "." || $0 == ".." })

@@ -27,7 +27,7 @@ extension RunMachine {
         let hour = UsageHour(milliseconds: self.turn.now)
         let placement = self.engine.mesh.placement
         let ledger =
-            self.engine.mesh.usesPartitionKeys
+            self.engine.mesh.supports(.partitionKeys)
             ? hour.ledger(in: placement.partition(of: self.turn.path), of: placement) : hour.ledger
         self.turn.tell(ledger, UsageActor.Command.add(rows, hour: hour.ofDay, batch: nil))
     }

@@ -27,8 +27,8 @@ final class RunMetrics: Sendable {
         Timer(label: "meshnode_agent_run_seconds", dimensions: [agent]).recordMilliseconds(milliseconds)
     }
 
-    func countStep(of agent: String, kind: String, _ end: StepEnd, milliseconds: UInt64) {
-        let kind = ("kind", ["model", "tool"].contains(kind) ? kind : "other")
+    func countStep(of agent: String, kind: StepKind, _ end: StepEnd, milliseconds: UInt64) {
+        let kind = ("kind", [.model, .tool].contains(kind) ? kind.rawValue : "other")
         let status = end.error == nil ? "completed" : end.error == .canceled ? "canceled" : "failed"
         Counter(label: "meshnode_agent_steps_total", dimensions: [kind, ("status", status)]).increment()
         Timer(label: "meshnode_agent_step_seconds", dimensions: [kind]).recordMilliseconds(milliseconds)

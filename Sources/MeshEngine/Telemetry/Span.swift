@@ -62,7 +62,7 @@ struct Span: Codable, Sendable {
 
     /// Makes this the span of a model call, a tool call or another step.
     mutating func describeStep(_ start: StepStart, _ end: StepEnd, _ notes: StepActivity.Notes, withContent: Bool) {
-        self.set("meshnode.step.kind", start.kind)
+        self.set("meshnode.step.kind", start.kind.rawValue)
         self.set("meshnode.worker.node", start.node)
         self.set(end.error, withContent: withContent)
         self.set("gen_ai.request.model", notes.model)
@@ -72,7 +72,7 @@ struct Span: Codable, Sendable {
             self.attributes["gen_ai.usage.output_tokens"] = .integer(usage.tokensOut)
             self.attributes["meshnode.usage.cost"] = .number(usage.cost)
         }
-        if start.kind == "tool" {
+        if start.kind == .tool {
             self.name = "execute_tool " + (start.name ?? start.key)
             self.set("gen_ai.operation.name", "execute_tool")
             self.set("gen_ai.tool.name", start.name ?? start.key)

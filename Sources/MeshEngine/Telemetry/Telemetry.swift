@@ -77,7 +77,7 @@ public final class Telemetry: Sendable {
         let (record, start) = (attempt.record, step.start)
         self.metrics.countStep(
             of: record.agent, kind: start.kind, step.end, milliseconds: step.ended - min(step.began, step.ended))
-        let name = start.name.map { "\(start.kind) \($0)" } ?? start.kind
+        let name = start.name.map { "\(start.kind) \($0)" } ?? start.kind.rawValue
         guard let exporter = self.exporter,
             var span = Span(run: attempt.id, record, step: start.key, name: name, start: step.began, end: step.ended)
         else { return }

@@ -76,7 +76,7 @@ extension AgentService {
                 .invalidArgument, "'since' must be before 'until', by at most \(Self.usageDaysMax) days",
                 hint: "a date means the start of that day; usage is kept for \(UsageActor.retentionDays) days")
         }
-        if query.interval != nil { try await self.namespaces.checkUpgraded(for: "reports by interval") }
+        if query.interval != nil { try await self.namespaces.mesh.awaitSupport(of: .usageIntervals) }
         let first = UsageHour(milliseconds: query.since).number
         let end = UsageHour(milliseconds: query.until - 1).number + 1
         var wanted = (first / 24...(end - 1) / 24).map { (day: $0, page: UsageHour.page(ofDay: $0)) }

@@ -2,40 +2,11 @@ internal import MeshAPI
 
 // The frame `chat`: a model step that the node executes for a worker.
 extension WorkerExecution {
-    /// The step's result. A stored format, like `JournalEntry`.
-    private struct Reply: Encodable {
-        var provider: String
-        var model: String
-        var text: String
-        var calls: [ToolCall]?
-        var reasoning: Reasoning?
-
-        private enum CodingKeys: String, CodingKey { case provider, model, text, calls, reasoning }
-    }
-
-    private static let callsMax = 64
     private static let toolsMax = 128
 
     func chat(_ frame: WorkerFrame.Chat, key: String) async throws -> NodeFrame.Answer? {
         let end = try await self.attempt.execute(StepStart(frame, key: key), mode: .lazy) { step in
-            let reply = try await self.reply(to: frame, in: step)
-            step.count(reply.usage)
-            guard reply.toolCalls.count <= Self.callsMax else {
-                throw AgentError(
-                    .tooManyToolCalls,
-                    "\(reply.provider) asked for \(reply.toolCalls.count) tool calls at once; the limit is \(Self.callsMax)"
-                )
-            }
-            guard !reply.isTruncated || !reply.text.isEmpty || !reply.toolCalls.isEmpty else {
-                throw AgentError(
-                    .modelTruncated,
-                    "\(reply.provider) model '\(reply.model)' reached its token limit before it answered",
-                    hint: "raise max_tokens, or the model's context if the conversation nearly fills that")
-            }
-            return JSONValue(
-                encoding: Reply(
-                    provider: reply.provider, model: reply.model, text: reply.text,
-                    calls: reply.toolCalls.isEmpty ? nil : reply.toolCalls, reasoning: reply.reasoning))
+            JSONValue(encoding: try ModelStep.Reply(checking: await self.reply(to: frame, in: step)))
         }
         return NodeFrame.Answer(end)
     }
@@ -47,29 +18,19 @@ extension WorkerExecution {
         let (given, streams) = (request.messages, frame.stream == true)
         let instructions = given.prefix { $0.role == .system }
         let count = max(0, frame.history ?? 0)
-        var earlier = count == 0 ? [] : try await self.run.history(lastExchanges: count)[...]
-        let system = count == 0 ? Array(instructions) : self.run.instructions(after: Array(instructions))
-        @Sendable func retry(because reason: String, after pause: Duration) {
-            step.reset()
-            step.progress(["retry": .string(reason), "after_ms": .integer(Int(clamping: pause.wholeMilliseconds))])
+        var earlier = count == 0 ? [] : try await self.history(lastExchanges: count)[...]
+        let system = count == 0 ? Array(instructions) : self.instructions(after: Array(instructions))
+        let own = given.dropFirst(instructions.count)
+        request.messages = system + earlier + own
+        let call = ModelStep(in: step) { event in
+            if streams, case .text(let text) = event { step.chunk(text) }
+            if streams, case .reasoning(let text) = event { step.output.reasoning(text) }
         }
-        while true {
-            request.messages = system + earlier + given.dropFirst(instructions.count)
-            do {
-                return try await model.chat(request) { event in
-                    switch event {
-                    case .text(let text): if streams { step.chunk(text) }
-                    case .reasoning(let text): if streams { step.reasoning(text) }
-                    case .reset: step.reset()
-                    case .retry(let reason, let pause): retry(because: reason, after: pause)
-                    }
-                }
-            } catch let error as AgentError where error.has(.modelContextLength) && !earlier.isEmpty {
-                earlier = earlier.suffix(earlier.count / 2).drop { $0.role != .user }
-                let reason = "the model's context has no room for the session's oldest messages"
-                retry(because: reason, after: .zero)
-                StepActivity.current?.warn(reason)
-            }
+        return try await call.ask(model, request) { messages in
+            guard !earlier.isEmpty else { return nil }
+            earlier = earlier.suffix(earlier.count / 2).drop { $0.role != .user }
+            messages = system + earlier + own
+            return "the model's context has no room for the session's oldest messages"
         }
     }
 
@@ -114,11 +75,7 @@ extension WorkerExecution {
         }
         // A worker must not refer to the blobs of other runs.
         message.files = nil
-        // Requests embed the arguments, and JSON that is nested hundreds of levels deep cannot be encoded.
-        message.toolCalls = message.toolCalls?.map { call in
-            let depth = (try? JSON.decode(JSONValue.self, from: call.arguments.utf8))?.depth ?? 0
-            return depth > AgentLimits.valueDepthMax ? ToolCall(id: call.id, name: call.name, arguments: "{}") : call
-        }
+        message.toolCalls = message.toolCalls?.map(\.embeddable)
         return message
     }
 }

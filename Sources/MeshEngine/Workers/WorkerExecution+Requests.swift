@@ -28,7 +28,7 @@ extension WorkerExecution {
                     frame.prompt, schema: frame.schema ?? [:], timeout: timeout,
                     approvers: rule == Approvers() ? nil : rule, key: key))
         case .receive(let frame):
-            let step = StepIdentity(key: key, kind: "signal", name: frame.name, input: nil)
+            let step = StepIdentity(key: key, kind: .signal, name: frame.name, input: nil)
             let timeout = frame.timeout.map(Duration.milliseconds)
             return result(try await self.attempt.receive(frame.name, timeout: timeout, as: step)).replayed
         case .file(let index): return result(try await self.attempt.base64(ofFileAt: index))
@@ -36,7 +36,7 @@ extension WorkerExecution {
         case .peek:
             self.attempt.change { $0.replay?.peek(at: $0.history.steps[key]) }
             return self.attempt.recordedEnd(of: key).flatMap(NodeFrame.Answer.init) ?? .absent
-        case .history(let count): return result(try await self.run.history(lastExchanges: max(0, count ?? 50)))
+        case .history(let count): return result(try await self.history(lastExchanges: max(0, count ?? 50)))
         }
     }
 
@@ -45,7 +45,7 @@ extension WorkerExecution {
         -> JSONValue
     {
         let attempt = self.attempt
-        guard attempt.recordedEnd(of: key) == nil else { return try await call() }
+        guard attempt.recordedEnd(of: key) == nil, !attempt.isDryRun else { return try await call() }
         attempt.change { $0.streams += 1 }
         defer { attempt.change { $0.streams -= 1 } }
         let ended = Signal(period: .seconds(1))

@@ -42,7 +42,7 @@ final class WorkerExecution: Sendable {
 
     func output() async throws -> JSONValue {
         guard !self.attempt.isStopping else { throw CancellationError() }
-        if self.contract.recordsSteps == false { self.run.stopRecording() }
+        if self.contract.recordsSteps == false { self.attempt.stopRecording() }
         self.run.remember(ChatMessage(.user, self.run.input.text))
         var finish = try? await self.serve()
         if let outcome = finish, let stall = self.stall(at: outcome) {
@@ -57,9 +57,7 @@ final class WorkerExecution: Sendable {
             try? await self.send(.stop(self.attempt.isStopping ? .canceled : .suspended))
         }
         if let finish { await self.endBody(usage: finish.usage) }
-        let open = self.state.withLock { Array($0.open.values) }
-        for entry in open { entry.task.cancel() }
-        for entry in open { await entry.task.value }
+        for task in self.cancelSteps() { await task.value }
         guard let finish else {
             try Task.checkCancellation()
             throw AgentError(.agentDied, "the worker \(self.channel.instance) disconnected during the call")
@@ -73,14 +71,21 @@ final class WorkerExecution: Sendable {
         if let next = finish.next { try self.attempt.continueAsNew(with: next.input ?? .null) }
         let streamed = self.contract.streaming ? ChunkText.output(body?.text ?? "", values: self.streamsValues) : .null
         let output = finish.next == nil ? finish.output ?? streamed : .null
-        let files = try await self.attempt.prepareFiles(self.attempt.evaluation == nil ? finish.files ?? [:] : [:])
+        let files = try await self.attempt.prepareFiles(self.attempt.interceptor == nil ? finish.files ?? [:] : [:])
         self.attempt.change { $0.files = files }
         if finish.next == nil { self.run.remember(ChatMessage(.assistant, output.text)) }
         return output
     }
 
+    @discardableResult
+    func cancelSteps() -> [Task<Void, Never>] {
+        let tasks = self.state.withLock { $0.open.values.map(\.task) }
+        for task in tasks { task.cancel() }
+        return tasks
+    }
+
     /// Why the run must not end as the worker says.
-    private func stall(at outcome: WorkerFrame.Outcome) -> RunStall? {
+    func stall(at outcome: WorkerFrame.Outcome) -> RunStall? {
         if let undo = self.state.withLock({ $0.undo }) { return undo.isEmpty ? nil : .beforeUndo }
         guard !self.isEphemeral else { return nil }
         return self.attempt.state.withLock { $0.stall ?? $0.replay?.stall(atEnd: outcome.error) }
@@ -101,7 +106,7 @@ final class WorkerExecution: Sendable {
     private var streamsValues: Bool { self.contract.chunkSchema.map { $0["type"] != "string" } ?? false }
 
     /// Returns the `finish` frame, or nil if the worker has gone.
-    private func serve() async throws -> WorkerFrame.Outcome? {
+    func serve() async throws -> WorkerFrame.Outcome? {
         var start = NodeFrame.Run(self.run, attempt: self.attempt.number)
         self.attempt.state.withLock { state in
             var replay = ReplayCheck(state.history, for: self.channel.versions[self.run.agent])
@@ -159,7 +164,9 @@ final class WorkerExecution: Sendable {
     }
 
     private func handle(_ frame: WorkerFrame) async throws {
+        if self.attempt.isDryRun { self.attempt.noteActivity() }
         switch frame {
+        case .output where self.attempt.isDryRun, .cancel where self.attempt.isDryRun: break
         case .drain: self.attempt.change { $0.shouldYield = !self.isEphemeral }
         case .stopped, .finish: break
         case .output(let key, let output):
@@ -235,7 +242,7 @@ final class WorkerExecution: Sendable {
         if frame.parks == true { self.attempt.change { $0.parkingKeys.insert(key) } }
         let (frames, continuation) = AsyncStream.makeStream(of: StepFrame.self)
         self.spawn(key, frames: continuation) { [start] in
-            if let end = try await self.attempt.standIn(for: start) { return NodeFrame.Answer(end) }
+            if let end = try await self.attempt.substitute(for: start) { return NodeFrame.Answer(end) }
             var outcome: StepEnd?
             let end = try await self.attempt.execute(start, mode: frame.once == true ? .once : .lazy) { step in
                 var order = NodeFrame.Execute(
@@ -267,7 +274,7 @@ final class WorkerExecution: Sendable {
 
     private func beginBody() -> AsyncStream<StepFrame>.Continuation {
         let values = self.streamsValues
-        let start = StepStart(key: WorkerFrame.body, kind: "body", node: self.channel.node, values: values ? true : nil)
+        let start = StepStart(key: WorkerFrame.body, kind: .body, node: self.channel.node, values: values ? true : nil)
         let (frames, continuation) = AsyncStream.makeStream(of: StepFrame.self)
         let task = Task {
             let end = try? await self.attempt.execute(start, mode: .background) { step in
@@ -351,7 +358,7 @@ final class WorkerExecution: Sendable {
                 }
             return exchange(&state.isWaiting, with: isWaiting) == isWaiting ? nil : isWaiting
         }
-        if let changed { try? await self.channel.setWaiting(changed) }
+        if let changed, !self.attempt.isDryRun { try? await self.channel.setWaiting(changed) }
     }
 
     /// An error that passes through from a child keeps the place where it arose.

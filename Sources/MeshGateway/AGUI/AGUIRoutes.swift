@@ -40,7 +40,7 @@ public struct AGUIRoutes: RouteGroup {
             (part, isRepeat) = try await Self.resume(answers, call)
         } else {
             let conversation = try Self.conversation(in: messages)
-            if service.isUpgraded, conversation.count(where: { $0.role == .user }) > 1 {
+            if service.engine.mesh.supports(.tags), conversation.count(where: { $0.role == .user }) > 1 {
                 call.client.hasHistory = true
             }
             try await call.read(instructions + conversation)

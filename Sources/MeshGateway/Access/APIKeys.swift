@@ -53,8 +53,7 @@ public struct APIKeys: Sendable {
             expires: request.expiresInSeconds.map { now + UInt64($0) * 1_000 }, hash: Self.hash(secret),
             earlier: request.replace == true ? existing?.earlier : existing?.nextEarlier)
         if key.needsUpgrade {
-            try await self.namespaces.checkUpgraded(
-                for: "keys with a namespace, the role approver, a new kind of limit or the name of an earlier key")
+            try await self.namespaces.mesh.awaitSupport(of: .keyOptions)
         }
         try await self.store(key)
         var view = key.view

@@ -59,7 +59,9 @@ struct Authenticator: Sendable {
             }
             if let jwt = self.policy.jwt, offered.contains(".") {
                 let credential = try await jwt.credential(for: offered)
-                if credential.caller.namespace != nil { try await self.policy.namespaces?.checkUpgraded() }
+                if credential.caller.namespace != nil {
+                    try await self.policy.namespaces?.mesh.awaitSupport(of: .namespaces)
+                }
                 return credential
             }
         }

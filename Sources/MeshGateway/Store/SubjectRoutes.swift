@@ -49,7 +49,7 @@ public struct SubjectRoutes: RouteGroup {
         let (subject, namespace, errors) = (try request.name(), try await request.storeNamespace(), "mesh.errors.")
         guard subject.hasPrefix(errors), let namespaces = request.policy.namespaces,
             let home = namespaces.namespace(of: AgentCatalog.key(of: String(subject.dropFirst(errors.count)))),
-            namespace ?? home == home, namespaces.mesh.usesPartitionKeys
+            namespace ?? home == home, namespaces.mesh.supports(.namespaces)
         else { return [namespace] }
         return [home, nil]
     }

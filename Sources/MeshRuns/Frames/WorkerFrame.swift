@@ -31,7 +31,7 @@ package enum WorkerFrame: Sendable {
         package var parks: Bool?
 
         package init(_ step: StepIdentity, once: Bool) {
-            (self.kind, self.name, self.digest, self.once) = (step.kind, step.name, step.inputDigest, once)
+            (self.kind, self.name, self.digest, self.once) = (step.kind.rawValue, step.name, step.inputDigest, once)
         }
     }
 

@@ -1,9 +1,9 @@
-package import MeshAPI
+internal import MeshAPI
 internal import MeshCore
 internal import Synchronization
 
-/// Makes the records of one attempt's steps.
-final class StepRecorder: Sendable {
+/// Watches one attempt's steps, for their records and their traces.
+final class StepObserver: Sendable {
     private struct State {
         var isOff = false
         /// Until a step's start has taken them into the journal.
@@ -42,8 +42,31 @@ final class StepRecorder: Sendable {
         }
     }
 
+    /// Gives the step's requests its trace context, and collects what they report.
+    func observe(_ start: StepStart, of attempt: Attempt, _ body: () async -> StepEnd) async -> Telemetry.Step {
+        let activity = StepActivity(
+            traceparent: attempt.record.trace?.traceparent(of: start.key),
+            keepsContent: attempt.service.telemetry?.capturesContent == true)
+        let began = wallClock()
+        var end = await StepActivity.$current.withValue(activity) { await body() }
+        if activity.notes.isUnpriced, attempt.record.open?.costs.budget?.cost != nil {
+            activity.warn("budget.cost does not count this step, since its model has no price")
+        }
+        let notes = activity.notes
+        if end.usage != nil { end.model = notes.model?.clipped(to: 128) }
+        if start.undo == true, end.error == nil { end.undo = true }
+        if notes.finishReason == "length" { end.isTruncated = true }
+        if !notes.warnings.isEmpty {
+            end.warnings = notes.warnings.map { Secrets.redactor.redact($0).clipped(to: 512) }
+        }
+        if start.isUnrecorded != true, !attempt.service.settings.isEphemeral {
+            end.record = self.record(notes, error: end.error, of: attempt)
+        }
+        return Telemetry.Step(start: start, end: end, notes: notes, began: began, ended: wallClock())
+    }
+
     /// Nil if there is nothing to keep.
-    func record(_ notes: StepActivity.Notes, error: AgentError?, of attempt: Attempt) -> RawJSON? {
+    private func record(_ notes: StepActivity.Notes, error: AgentError?, of attempt: Attempt) -> RawJSON? {
         guard notes.input != nil || !notes.tries.isEmpty else { return nil }
         let redactor = Secrets.redactor
         var record = StepRecord(input: notes.input.map { redactor.redact($0) })
@@ -120,20 +143,5 @@ final class StepRecorder: Sendable {
                 + self.pieces(of: text[found.upperBound...], with: files[(index + 1)...])
         }
         return [.text(String(decoding: text, as: UTF8.self))]
-    }
-}
-
-extension RunContext {
-    /// The run's steps keep only what a replay needs, and show none of it.
-    package func stopRecording() { (self.host as? Attempt)?.recorder.turnOff() }
-
-    /// The journal keeps the agent's `spec.guardrails`, so that they apply whenever its steps are shown.
-    package func record(guardrails: JSONValue) {
-        guard let attempt = self.host as? Attempt else { return }
-        let rules = RawJSON(guardrails)
-        let isKnown = attempt.state.withLock {
-            $0.history.steps.values.contains { $0.end != nil && $0.start.guardrails == rules }
-        }
-        attempt.recorder.keep(guardrails: isKnown ? nil : rules)
     }
 }

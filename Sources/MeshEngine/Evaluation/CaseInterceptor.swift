@@ -3,41 +3,45 @@ internal import MeshCore
 internal import MeshDocuments
 internal import Synchronization
 
-// How an attempt takes the steps of an evaluation: the case's recording answers for whatever may have an effect.
-extension Attempt {
+/// Takes the steps of an evaluation: the case's recording answers for whatever may have an effect.
+package final class CaseInterceptor: StepInterceptor {
     /// They stand in the journal's entry, and not in a blob.
     private static let argumentBytesMax = 16 << 10
 
-    var evaluation: Evaluation? { self.state.withLock { $0.history.record.tags?.evaluation } }
+    private let evaluation: Evaluation
+    private let recording = Mutex<Recording?>(nil)
 
-    /// The agent that a case evaluates takes the case's run for its caller.
-    var isEvaluated: Bool { self.evaluation?.run.map { $0 == self.record.parent?.run } ?? false }
+    package init(_ evaluation: Evaluation) { self.evaluation = evaluation }
 
-    /// The end of a step that must not execute, once it is recorded. Nil if the step executes as usual.
-    ///
-    /// - Parameter input: the arguments of a tool or a child, or the schema of a question.
-    func standIn(for start: StepStart, input: JSONValue? = nil, prompt: String? = nil) async throws -> StepEnd? {
-        guard let evaluation = self.evaluation else { return nil }
+    package func replaces(tool: String) -> Bool { !self.evaluation.isLive && !self.evaluation.liveTools.contains(tool) }
+
+    package func conversation(in attempt: Attempt) async throws -> [ChatMessage] {
+        try await Task { try await self.evaluatedCase(attempt).history }.value
+    }
+
+    package func substitute(for start: StepStart, _ step: StepIdentity?, prompt: String?, in attempt: Attempt)
+        async throws -> StepEnd?
+    {
         // An earlier attempt has begun the wait.
-        guard self.state.withLock({ $0.history.steps[start.key]?.start.isWait != true }) else { return nil }
+        guard attempt.history.steps[start.key]?.start.isWait != true else { return nil }
         var start = start
-        if start.kind != "question", let input, JSON.encode(input).count <= Self.argumentBytesMax {
+        if start.kind != .question, let input = step?.input, JSON.encode(input).count <= Self.argumentBytesMax {
             start.arguments = Secrets.redactor.redact(input)
         }
         let outcome: Result<JSONValue, AgentError>?
-        do { outcome = try await self.outcome(of: start, input: input, prompt: prompt, in: evaluation) } catch {
-            self.abandon(ifMeshFailed: error)
+        do { outcome = try await self.outcome(of: start, step, prompt: prompt, in: attempt) } catch {
+            attempt.abandon(ifMeshFailed: error)
             throw error
         }
         guard let outcome else { return nil }
-        return try await self.execute(start, mode: .lazy) { _ in try outcome.get() }
+        return try await attempt.execute(start, mode: .lazy) { _ in try outcome.get() }
     }
 
     /// A child has no session, since cases must not see each other.
-    func passEvaluation(to child: inout RunRequest, at start: StepStart) {
-        guard var evaluation = self.evaluation else { return }
+    package func prepare(child: inout RunRequest, at start: StepStart, in attempt: Attempt) {
+        var evaluation = self.evaluation
         // The model may know the child under the name of a tool.
-        let alias = self.state.withLock { $0.history.call(of: start, below: [])?.alias }
+        let alias = attempt.history.call(of: start, below: [])?.alias
         if start.isClassifier || evaluation.liveTools.contains(where: { $0 == child.agent || $0 == alias }) {
             evaluation.isLive = true
         }
@@ -47,62 +51,53 @@ extension Attempt {
         child.gates.removeAll(where: \.isSession)
     }
 
-    /// The conversation before the input, if this run is the one that a case evaluates.
-    func caseHistory(lastExchanges count: Int) async throws -> RawJSON? {
-        guard self.isEvaluated else { return nil }
-        let filtered = self.state.withLock { $0.filteredHistory }
-        let given = filtered == nil ? try await Task { try await self.evaluatedCase().history }.value : []
-        let messages = filtered ?? given
-        let starts = messages.indices.filter { messages[$0].role == .user }
-        return RawJSON(encoding: Array(messages[(starts.suffix(count).first ?? messages.endIndex)...]))
-    }
-
-    private func evaluatedCase() async throws -> EvaluationCase {
-        guard let id = self.evaluation?.run, let run = try await self.actors.history(of: id) else {
+    private func evaluatedCase(_ attempt: Attempt) async throws -> EvaluationCase {
+        guard let id = self.evaluation.run, let run = try await attempt.actors.history(of: id) else {
             throw AgentError(.notFound, "the run of its evaluation has expired or was deleted")
         }
         return try EvaluationCase(run.input)
     }
 
-    private func outcome(of start: StepStart, input: JSONValue?, prompt: String?, in evaluation: Evaluation)
+    private func outcome(of start: StepStart, _ step: StepIdentity?, prompt: String?, in attempt: Attempt)
         async throws -> Result<JSONValue, AgentError>?
     {
+        let (evaluation, input) = (self.evaluation, step?.input)
         if !evaluation.isLive, let result = Self.skipped(start) { return result }
         // The history may lack the model's step that has asked for the tool.
-        if ["tool", "agent"].contains(start.kind) || start.isPydanticTool, !evaluation.isLive { await self.refresh() }
-        guard let call = self.state.withLock({ $0.history.call(of: start, prompt: prompt, below: evaluation.path) })
+        if [.tool, .agent].contains(start.kind) || start.isPydanticTool, !evaluation.isLive { await attempt.refresh() }
+        guard let call = attempt.history.call(of: start, prompt: prompt, below: evaluation.path)
         else { return nil }
         // Nobody approves a tool that would execute.
         let isLive =
             evaluation.isLive
             || evaluation.liveTools.contains {
-                call.kind == .tool ? call.isNamed($0) : prompt?.hasPrefix("Approve the call of \($0) with ") == true
+                call.kind == .tool ? call.isNamed($0) : step?.approvedTool == $0
             }
         if isLive { return [.question, .signal].contains(call.kind) ? .failure(.notRecorded(call)) : nil }
-        if start.kind == "agent", self.executesInDaemon(call.name) { return nil }
-        if self.state.withLock({ $0.recording == nil }) {
-            let calls = try await self.evaluatedCase().recorded ?? []
-            self.state.withLock { $0.recording = $0.recording ?? Recording(calls) }
+        if start.kind == .agent, self.executesInDaemon(call.name, attempt) { return nil }
+        if self.recording.withLock({ $0 == nil }) {
+            let calls = try await self.evaluatedCase(attempt).recorded ?? []
+            self.recording.withLock { $0 = $0 ?? Recording(calls) }
         }
         let schema = call.kind == .question ? input.flatMap { try? JSONSchema($0) } : nil
-        guard let entry = self.state.withLock({ $0.recording?.answer(call, schema: schema) }) else {
+        guard let entry = self.recording.withLock({ $0?.answer(call, schema: schema) }) else {
             return call.kind == .builtin ? nil : .failure(.notRecorded(call))
         }
         return entry.error.map { .failure($0) } ?? .success(entry.value(for: start))
     }
 
-    private func executesInDaemon(_ agent: String) -> Bool {
-        let stored = self.actors.mesh.definition(named: AgentCatalog.key(of: agent)).flatMap(StoredAgent.init)
+    private func executesInDaemon(_ agent: String, _ attempt: Attempt) -> Bool {
+        let stored = attempt.actors.mesh.definition(named: AgentCatalog.key(of: agent)).flatMap(StoredAgent.init)
         return stored.map { $0.kind != WorkerRegistry.kind } ?? false
     }
 
     /// Steps whose results the function does not use, and the one that cannot be answered.
     private static func skipped(_ start: StepStart) -> Result<JSONValue, AgentError>? {
         switch (start.kind, start.node != nil) {
-        case ("rate_limit", false): .success(true)
-        case ("divert", _): .success("")
-        case ("undo", true): .success("null")
-        case ("graph", true):
+        case (.rateLimit, false): .success(true)
+        case (.divert, _): .success("")
+        case (.undo, true): .success("null")
+        case (.graph, true):
             .failure(
                 AgentError(
                     .unsupported, "a recording cannot answer for the nodes of a LangGraph graph",
@@ -136,7 +131,7 @@ extension RecordedCall {
     fileprivate func value(for start: StepStart) -> JSONValue {
         let result = self.result ?? .null
         if self.kind == .question { return JSONValue(encoding: Answer(result, by: "evaluation")) }
-        guard start.node != nil else { return start.kind == "tool" ? .string(result.text) : result }
+        guard start.node != nil else { return start.kind == .tool ? .string(result.text) : result }
         return self.encoded ?? .string(start.isChatTool ? JSONValue.string(result.text).json : result.json)
     }
 }
@@ -152,12 +147,5 @@ extension AgentError {
             case .tool, .builtin: "\(call.name) has no recorded result"
             }
         return AgentError(Self.notRecordedCode, "in this evaluation, \(missing)")
-    }
-}
-
-extension RunContext {
-    /// Whether a case's recording answers for the tool, in a single step.
-    package func replays(tool: String) -> Bool {
-        (self.host as? Attempt)?.evaluation.map { !$0.isLive && !$0.liveTools.contains(tool) } ?? false
     }
 }

@@ -1,10 +1,10 @@
 internal import MeshAPI
 
-// What a function gets of the messages that a client of the OpenAI API or AG-UI has sent with its run.
-extension RunContext {
+// What a function gets of the messages that a client of a chat protocol has sent with its run.
+extension WorkerExecution {
     /// Any caller can write them, so only their texts and the names of their files count.
     private var supplied: [ChatMessage] {
-        guard self.host.node?.isChild == false, let json = self.variables["_conversation"],
+        guard !self.attempt.isChild, let json = self.run.variables["_conversation"],
             let messages = try? JSON.decode([ChatMessage].self, from: JSON.encode(json))
         else { return [] }
         return messages.filter { $0.role != .tool }.map { message in
@@ -15,12 +15,10 @@ extension RunContext {
 
     /// The last exchanges of the session, or of the client's conversation if that replaces it.
     func history(lastExchanges count: Int) async throws -> [ChatMessage] {
-        guard self.variables["_request"]?["history"] == true, self.host.node?.isChild == false else {
-            return try await self.conversation(lastExchanges: count)
+        guard self.run.variables["_request"]?["history"] == true, !self.attempt.isChild else {
+            return try await self.run.conversation(lastExchanges: count)
         }
-        let messages = self.supplied.filter { $0.role != .system }
-        let starts = messages.indices.filter { messages[$0].role == .user }
-        return Array(messages[(starts.suffix(count).first ?? messages.endIndex)...])
+        return self.supplied.filter { $0.role != .system }.lastExchanges(count)
     }
 
     /// One system message with `own` and then the client's, or none.

@@ -1,0 +1,91 @@
+package import MeshAPI
+
+/// The body of a model step, for agents in the daemon and for workers.
+package struct ModelStep: Sendable {
+    /// What the step records besides what it has streamed. A stored format, like `JournalEntry`.
+    package struct Reply: Codable, Sendable {
+        package var provider: String
+        package var model: String
+        package var calls: [ToolCall]?
+        /// Nil if the step has streamed exactly the model's text.
+        package var text: String?
+        package var reasoning: Reasoning?
+        /// How often the dialog was shortened before the model took it.
+        package var shortenings: Int?
+        /// Output guardrails apply, and have not seen `calls`. So protocols show only their names.
+        package var isGuarded: Bool?
+
+        private enum CodingKeys: String, CodingKey {
+            case provider, model, calls, text, reasoning, shortenings, isGuarded
+        }
+    }
+
+    private static let callsMax = 64
+
+    private let step: RunStep
+    private let show: @Sendable (ChatEvent) -> Void
+
+    /// `show` gets the model's text and reasoning, and a reset when they are withdrawn.
+    package init(in step: RunStep, show: @escaping @Sendable (ChatEvent) -> Void) {
+        (self.step, self.show) = (step, show)
+    }
+
+    /// While the request exceeds the model's context, `shorten` changes its messages and says how. Nil gives up.
+    package func ask(_ model: any ChatModel, _ request: ChatRequest, shorten: (inout [ChatMessage]) -> String?)
+        async throws -> ChatReply
+    {
+        var request = request
+        while true {
+            do {
+                let reply = try await model.chat(request) { self.handle($0) }
+                self.step.count(reply.usage)
+                return reply
+            } catch let error as AgentError where error.has(.modelContextLength) {
+                guard let reason = shorten(&request.messages) else { throw error }
+                self.handle(.retry(reason: reason, after: .zero))
+                StepActivity.current?.warn(reason)
+            }
+        }
+    }
+
+    private func handle(_ event: ChatEvent) {
+        switch event {
+        case .text, .reasoning: self.show(event)
+        case .reset:
+            self.show(.reset)
+            self.step.reset()
+        case .retry(let reason, let pause):
+            self.handle(.reset)
+            self.step.progress(["retry": .string(reason), "after_ms": .integer(Int(clamping: pause.wholeMilliseconds))])
+        }
+    }
+}
+
+extension ModelStep.Reply {
+    package init(checking reply: ChatReply) throws(AgentError) {
+        guard reply.toolCalls.count <= ModelStep.callsMax else {
+            throw AgentError(
+                .tooManyToolCalls,
+                "\(reply.provider) asked for \(reply.toolCalls.count) tool calls at once; the limit is \(ModelStep.callsMax)"
+            )
+        }
+        guard !reply.isTruncated || !reply.text.isEmpty || !reply.toolCalls.isEmpty else {
+            throw AgentError(
+                .modelTruncated, "\(reply.provider) model '\(reply.model)' reached its token limit before it answered",
+                hint: "raise max_tokens, or the model's context if the conversation nearly fills that")
+        }
+        self.init(
+            provider: reply.provider, model: reply.model,
+            calls: reply.toolCalls.isEmpty ? nil : reply.toolCalls.map(\.embeddable),
+            text: reply.text, reasoning: reply.reasoning)
+    }
+}
+
+extension ToolCall {
+    /// Later requests embed the arguments, and JSON that is nested hundreds of levels deep cannot be encoded.
+    var embeddable: ToolCall {
+        let depth = (try? JSON.decode(JSONValue.self, from: self.arguments.utf8))?.depth ?? 0
+        return depth > AgentLimits.valueDepthMax
+            ? ToolCall(id: self.id, name: self.name, arguments: "(nested too deeply)") : self
+    }
+}

@@ -1,0 +1,35 @@
+package import MeshAPI
+
+// What agents in the daemon use most of their `NodeRun`.
+extension RunContext {
+    package var owner: String? { self.host.node?.owner }
+    package var endUser: EndUser? { self.host.node?.user.map { EndUser($0, owner: self.owner) } }
+    package var isTrial: Bool { self.host.node?.isTrial == true }
+    package var files: [ChatFile] { self.host.node?.inputFiles ?? [] }
+    package var earlierFiles: [ChatFile] { self.host.node?.earlierFiles ?? [] }
+    package var remembered: [ChatMessage] { self.host.node?.remembered ?? [] }
+
+    package func files(ofStep key: String) -> [ChatFile] { self.host.node?.files(ofStep: key) ?? [] }
+    package func hasAccepted(toolCall key: String) -> Bool { self.host.node?.hasAccepted(toolCall: key) == true }
+    package func replays(tool: String) -> Bool { self.host.node?.replays(tool: tool) == true }
+    /// Use it inside a step, and never record it.
+    package func providerKey() async throws -> ProviderKey? { try await self.host.node?.providerKey() }
+    /// Adds a message to the session's conversation, when the run has completed or was canceled.
+    package func remember(_ message: ChatMessage) { self.host.node?.remember(message) }
+
+    package func conversation(lastExchanges count: Int) async throws -> [ChatMessage] {
+        try await self.host.node?.conversation(lastExchanges: count) ?? []
+    }
+
+    package func bytes(of file: ChatFile) async throws -> [UInt8] {
+        guard let bytes = try await self.host.node?.bytes(of: file) else {
+            throw AgentError(.notFound, "it is no longer stored")
+        }
+        return bytes
+    }
+
+    /// Shows a problem as a failed step, and lets the run continue.
+    package func warn(_ problem: AgentError, kind: String, name: String? = nil, key: String? = nil) async throws {
+        do { _ = try await self.step(kind, name: name, key: key) { _ -> Bool in throw problem } } catch is AgentError {}
+    }
+}

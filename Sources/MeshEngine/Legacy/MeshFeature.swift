@@ -1,0 +1,44 @@
+package import MeshAPI
+package import MeshCore
+
+/// What a mesh cannot do while it has a member of protocol 7, which would drop or misread it.
+///
+/// Code above the mesh asks for a feature, and never for a version. The text names the feature in a refusal.
+package enum MeshFeature: String {
+    // Refused until then.
+    case signals, retries, drafts, evaluations, erasures, namespaces
+    case continuations = "runs that continue as new"
+    case approvers = "questions that name who may answer"
+    case tags = "labels, priority, user and on_busy"
+    case audit = "entries of the audit log"
+    case keyOptions = "keys with a namespace, the role approver, a new kind of limit or the name of an earlier key"
+    case sharedFiles = "shared files"
+    case sessionLists = "lists of sessions"
+    case usageIntervals = "reports by interval"
+    case runSchedules = "schedules with an agent, a time zone, a catch-up window or a definition"
+    // Done the older way until then.
+    case dispatcher, partitionKeys, gatePages, encryptedWebhooks
+}
+
+extension MeshClient {
+    package func supports(_ feature: MeshFeature) -> Bool { self.usesPartitionKeys }
+
+    package func require(_ feature: MeshFeature) throws(MeshError) {
+        guard !self.supports(feature) else { return }
+        guard feature != .runSchedules else {
+            throw MeshError(
+                .unavailable, "\(feature.rawValue) need a newer meshnode on every member",
+                hint: "upgrade and restart the members one at a time")
+        }
+        throw MeshError(
+            .conflict, "\(feature.rawValue) need every member at this release",
+            hint: "finish the upgrade; 'meshnode members' shows the versions")
+    }
+
+    /// Like `require`, but a node that has just started gets a moment to learn the mesh's version.
+    package func awaitSupport(of feature: MeshFeature, within timeout: Duration = .seconds(3)) async throws {
+        var backoff = PollBackoff(for: timeout)
+        while !self.supports(feature), try await backoff.wait() {}
+        try self.require(feature)
+    }
+}

@@ -1,0 +1,43 @@
+internal import MeshAPI
+internal import MeshCore
+internal import MeshWorkers
+internal import Synchronization
+
+// Replays an open run on a worker that is being checked. Its attempt executes no step, and sends the run actor nothing.
+extension WorkerExecution {
+    /// For further frames, once the function has got past the journal.
+    private static let settleTime = Duration.milliseconds(50)
+
+    /// Nil if the run would continue.
+    package static func dryRun(_ history: RunHistory, on channel: WorkerChannel, in engine: Engine) async throws
+        -> RunStall?
+    {
+        let attempt = Attempt(history: history, slot: nil, engine: engine)
+        let execution = WorkerExecution(
+            RunContext(attempt), of: attempt, contract: AgentContract(name: history.agent), channel: channel)
+        defer { execution.cancelSteps() }
+        return try await withThrowingTaskGroup(of: RunStall?.self) { group in
+            group.addTask {
+                guard let outcome = try await execution.serve() else {
+                    throw MeshError(.unavailable, "the worker has disconnected")
+                }
+                return execution.stall(at: outcome)
+            }
+            group.addTask { try await execution.stallAfterSilence() }
+            defer { group.cancelAll() }
+            return try await group.next() ?? nil
+        }
+    }
+
+    private func stallAfterSilence() async throws -> RunStall? {
+        while true {
+            try await Task.sleep(for: Self.settleTime / 2)
+            let state = self.attempt.state.withLock { $0 }
+            if let stall = state.stall { return stall }
+            let timeout = state.stoppedKeys.isEmpty ? ReplayCheck.timeouts.others : state.replay?.timeout(for: nil)
+            if state.held == 0, .now - state.changed >= timeout ?? Self.settleTime {
+                return state.replay?.stall(at: nil)
+            }
+        }
+    }
+}
