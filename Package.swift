@@ -65,7 +65,7 @@ let arguments: Target.Dependency = .product(name: "ArgumentParser", package: "sw
 /// The tests of these use `@testable`, which release builds must be told to allow.
 let testable: Set = [
     "MeshAgents", "MeshEngine", "MeshStore", "MeshAstromesh", "MeshDaemon", "MeshDocuments", "MeshGateway",
-    "MeshServing",
+    "MeshServing", "MeshServices", "MeshProtocols",
 ]
 
 func module(
@@ -97,7 +97,8 @@ let programs: [Target] = [
         "MeshDaemon",
         [
             "MeshCore", "MeshAPI", "MeshDocuments", "MeshTransport", "MeshStorage", "MeshRuntime", "MeshWorkers",
-            "MeshModels", "MeshAgents", "MeshGateway", "MeshServing", "CNVML", signals, lifecycle, logging, metrics,
+            "MeshModels", "MeshAgents", "MeshGateway", "MeshProtocols", "MeshServing", "CNVML", signals, lifecycle,
+            logging, metrics,
         ] + nio),
     program(
         "meshnode",
@@ -112,8 +113,11 @@ let programs: [Target] = [
     tests("Mesh", ["Mesh", logging, lifecycle]),
     .executableTarget(
         name: "runsim",
-        dependencies: ["MeshEngine", "MeshRuntime", arguments, logging] + collections, path: "Tests/runsim",
-        swiftSettings: settings),
+        dependencies: ["MeshEngine", "MeshServices", "MeshRuntime", arguments, logging] + collections,
+        path: "Tests/runsim",
+        swiftSettings: settings,
+        // Swift's runtime must read the virtual clock too.
+        linkerSettings: [.unsafeFlags(["-Xlinker", "--export-dynamic-symbol=clock_gettime"])]),
     program("meshsim", ["MeshCore", "MeshSimulation", arguments], linking: staticRuntime),
     program(
         "meshbench",
@@ -123,7 +127,10 @@ let programs: [Target] = [
         ] + nio),
     tests(
         "MeshGateway",
-        ["MeshGateway", "MeshEngine", "MeshAgents", "MeshModels", "MeshAPI", "MeshCore", logging, metrics, httpClient]
+        [
+            "MeshGateway", "MeshProtocols", "MeshEngine", "MeshAgents", "MeshModels", "MeshAPI", "MeshCore", logging,
+            metrics, httpClient,
+        ]
             + http + nio),
     tests("MeshModels", ["MeshModels", "MeshRuns", "MeshAPI", "MeshCore", "MeshDocuments", http1] + nio),
     tests(
@@ -218,14 +225,16 @@ let package = Package(
         module(
             "MeshEngine",
             [
-                "MeshStore", "MeshRuns", "MeshCore", "MeshAPI", "MeshDocuments", "MeshModels", "MeshWorkers",
-                "MeshSupport", httpClient, http1, logging, metrics,
-            ] + collections + nio),
+                "MeshStore", "MeshRuns", "MeshCore", "MeshAPI", "MeshDocuments", "MeshWorkers", "MeshSupport", logging,
+                metrics,
+            ] + collections),
+        module("MeshServices", ["MeshEngine", "MeshModels", httpClient, http1] + nio),
+        module("MeshProtocols", ["MeshGateway"] + http + nio),
         module("MeshAstromesh", ["MeshRuns", "MeshAPI", "MeshDocuments"]),
         module(
             "MeshAgents",
             [
-                "MeshEngine", "MeshStore", "MeshAstromesh", "MeshRuns", "MeshSupport",
+                "MeshServices", "MeshEngine", "MeshStore", "MeshAstromesh", "MeshRuns", "MeshSupport",
                 "MeshCore", "MeshAPI", "MeshDocuments", "MeshModels", "MeshWorkers", "CSodium", httpClient, http1,
             ] + nio),
         module(
@@ -250,6 +259,7 @@ let package = Package(
         module("MeshSimulation", ["MeshAPI", "MeshCore", "MeshRuntime"] + collections),
 
         tests("MeshCore", ["MeshCore"]),
+        tests("MeshEngine", ["MeshEngine"]),
         tests("MeshSupport", ["MeshSupport"]),
         tests("MeshAPI", ["MeshAPI", "MeshCore"]),
         tests("MeshActors", ["MeshActors", logging]),

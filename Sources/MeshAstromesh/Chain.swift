@@ -1,5 +1,6 @@
 package import MeshAPI
 internal import MeshDocuments
+package import MeshRuns
 
 /// An agent's `spec.chain`: agents that run after it has answered. They do not change its answer.
 package struct Chain: Sendable, Decodable {

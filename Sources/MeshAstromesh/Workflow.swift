@@ -1,5 +1,6 @@
 package import MeshAPI
 package import MeshDocuments
+package import MeshRuns
 
 /// The steps of Astromesh's `kind: Workflow` or of a chain, and the loop that runs them.
 package struct Workflow: Sendable {

@@ -1,4 +1,5 @@
 internal import MeshAPI
+internal import MeshRuns
 
 // The keys of a run's steps follow from the order of the calls on `RunContext`, and open runs have stored them.
 extension WorkflowStep {

@@ -1,5 +1,6 @@
 package import MeshAPI
 internal import MeshDocuments
+package import MeshRuns
 
 /// A step of an Astromesh workflow, or a link of a chain.
 package struct WorkflowStep: Sendable {

@@ -1,10 +1,12 @@
-internal import Logging
-public import MeshAPI
-internal import MeshCore
+package import Logging
+internal import MeshAPI
+package import MeshCore
 internal import MeshDocuments
+internal import MeshRuns
+package import MeshStore
 internal import MeshWorkers
 
-/// Agents, runs and sessions, as one node offers them to one caller. Protocols translate to these calls.
+/// Starts, reads and ends runs for one caller. Each further feature is a `CallerService` on top of it.
 public struct AgentService: Sendable {
     /// How long a start waits for its turn on a node that is behind.
     private static let startWaitMax = Duration.seconds(10)
@@ -14,16 +16,15 @@ public struct AgentService: Sendable {
 
     public let engine: Engine
     /// Limits the agents, runs and sessions that this value offers.
-    public internal(set) var caller: Caller
+    public package(set) var caller: Caller
     /// The W3C `traceparent` that new runs continue, or an empty string.
     public var trace = ""
 
     package var actors: ActorClient { self.engine.actors }
-    var catalog: AgentCatalog { self.engine.catalog }
-    var settings: AgentSettings { self.engine.settings }
-    var logger: Logger { self.engine.logger }
+    package var catalog: AgentCatalog { self.engine.catalog }
+    package var settings: AgentSettings { self.engine.settings }
+    package var logger: Logger { self.engine.logger }
     var live: RunService { self.engine.live }
-    var budgets: TokenBudgets { self.engine.budgets }
     var telemetry: Telemetry? { self.engine.telemetry }
 
     /// Calls `body` with a service whose runs exist in this process only, and end when `body` returns.
@@ -38,7 +39,8 @@ public struct AgentService: Sendable {
     // MARK: Agents
 
     public func agents() -> [AgentContract] {
-        self.catalog.agents(in: self.actors.mesh).filter { self.mayUse($0.contract.name) }.map(self.contract)
+        self.catalog.agents(in: self.actors.mesh).filter { self.permissions.mayUse($0.contract.name) }.map(
+            self.contract)
     }
 
     public func agent(_ name: String) throws -> AgentContract {
@@ -95,7 +97,7 @@ public struct AgentService: Sendable {
         request.created = direct?.created
         request.traceparent = self.trace.isEmpty ? nil : self.trace
         let mayRepeat = start.id ?? start.idempotencyKey != nil
-        do { if direct == nil { try await self.checkBudget(of: start.user) } } catch let error as AccessError {
+        do { if direct == nil { try await self.budgets.checkBudget(of: start.user) } } catch let error as AccessError {
             // A repeated request still finds its run.
             guard mayRepeat, try await self.record(of: id) != nil else { throw error }
         }
@@ -117,7 +119,7 @@ public struct AgentService: Sendable {
         if let session {
             // These reads may wait for another partition.
             permit.release()
-            try await self.checkSessionTakes(start, as: id, at: session)
+            try await self.sessionQueue.checkSessionTakes(start, as: id, at: session)
         }
         // A node that is behind only stores the run.
         let slot = free == nil ? nil : self.engine.executor.reserve(id, for: request)
@@ -138,7 +140,7 @@ public struct AgentService: Sendable {
             if isQueued, admission == .repeated {
                 isQueued = try await self.actors.record(of: id)?.open?.gates.admitted == 0
             }
-            if let session, isQueued { try await self.enter(session, with: start, as: id) }
+            if let session, isQueued { try await self.sessionQueue.enter(session, with: start, as: id) }
             return (id, admission == .started)
         } catch is BacklogIsFull {
             throw MeshError.backlogIsFull(start.agent, self.settings)
@@ -152,10 +154,12 @@ public struct AgentService: Sendable {
     private struct BacklogIsFull: Error {}
 
     /// Checks a call against the agent's contract and the limits.
-    func request(for start: RunStart, checksInput: Bool = true) throws -> RunRequest {
+    package func request(for start: RunStart, checksInput: Bool = true) throws -> RunRequest {
         if let request = start.prepared { return request }
         try self.caller.checkMayChange()
-        let (name, input, variables, session) = (start.agent, start.input, start.variables, self.session(of: start))
+        let (name, input, variables, session) = (
+            start.agent, start.input, start.variables, self.permissions.session(of: start)
+        )
         if let draft = start.draft {
             try self.engine.mesh.require(.drafts)
             try draft.checkPlacement(of: name, in: self.namespaces.mesh)
@@ -187,10 +191,10 @@ public struct AgentService: Sendable {
         if request.tags != nil || start.onBusy != .queue {
             try self.engine.mesh.require(.tags)
         }
-        request.tags = try self.completing(request.tags, of: start, for: agent)
+        request.tags = try self.permissions.completing(request.tags, of: start, for: agent)
         if let session {
             // A team's draft may have a name that its namespace does not have yet.
-            if start.draft == nil { try self.checkMayUse(name) }
+            if start.draft == nil { try self.permissions.checkMayUse(name) }
             let path = try Self.path(ofSession: session, agent: name, owner: self.caller.id).description
             request.gates.append(Gate(path: path, capacity: 1, rejects: start.onBusy == .reject ? true : nil))
         } else if start.onBusy != .queue {
@@ -207,14 +211,16 @@ public struct AgentService: Sendable {
         return request
     }
 
-    func record(of id: String) async throws -> RunRecord? {
+    package func record(of id: String) async throws -> RunRecord? {
         guard SystemPath.isSegment(id) else { return nil }
-        return try await self.actors.record(of: id).flatMap { self.maySee($0) ? $0 : nil }
+        return try await self.actors.record(of: id).flatMap { self.permissions.maySee($0) ? $0 : nil }
     }
 
-    func find(_ id: String, detail: JournalDetail = .shown) async throws -> RunHistory? {
+    package func find(_ id: String, detail: JournalDetail = .shown) async throws -> RunHistory? {
         guard SystemPath.isSegment(id) else { return nil }
-        return try await self.actors.history(of: id, detail: detail).flatMap { self.maySee($0.record) ? $0 : nil }
+        return try await self.actors.history(of: id, detail: detail).flatMap {
+            self.permissions.maySee($0.record) ? $0 : nil
+        }
     }
 
     public func run(_ id: String) async throws -> RunHistory {
@@ -247,7 +253,7 @@ public struct AgentService: Sendable {
         guard SystemPath.isSegment(id) else { throw MeshError.noRun(id) }
         let watch = watch ?? self.watch(id, topic: .status(id))
         var known: RunHistory?
-        while let page = try await watch.next(from: known?.count ?? 0), self.maySee(page.record) {
+        while let page = try await watch.next(from: known?.count ?? 0), self.permissions.maySee(page.record) {
             var history = known.take() ?? RunHistory(id: id, record: page.record)
             history.record = page.record
             for entry in page.entries { history.apply(entry) }
@@ -295,80 +301,25 @@ public struct AgentService: Sendable {
             id, topic: topic ?? .journal(id), actors: self.actors.persistent, service: self.live,
             period: self.settings.pollPeriod)
     }
-}
 
-/// A call of an agent.
-public struct RunStart: Sendable {
-    /// What a message does if its session has an open run.
-    public enum OnBusy: String, CaseIterable, Sendable {
-        case queue
-        /// Cancels the earlier runs.
-        case interrupt
-        case reject
-    }
+    /// Gives this node's readers of the run's events a batch now, and not only at their next poll.
+    package func wakeReaders(of id: String) { self.live.receive(notice: Topic.journal(id).bytes) }
 
-    public var agent: String
-    public var input: JSONValue
-    /// For templates.
-    public var variables: [String: JSONValue]
-    public var session: String?
-    /// The same caller, agent and key give the same run, for as long as that run is kept.
-    public var idempotencyKey: String?
-    /// Replaces the key for a protocol that must find the run without knowing its agent: 32 hexadecimal digits.
-    package var id: String?
-    /// A compiled `kind: Agent` for this run alone, in place of the applied definition.
-    package var spec: String?
-    /// Takes the place of the applied definition, and makes the run a `Trial`.
-    package var draft: Draft?
-    /// Already checked. It replaces what the other fields would give, except the files.
-    @Boxed var prepared: RunRequest?
-    /// For the models of this run, but not of its children. Only this node's memory has it.
-    public var providerKey: ProviderKey?
-    public var budget: Budget?
-    /// With their bytes. The earlier ones belong to messages that the caller supplies.
-    public var files: [ChatFile] = []
-    package var earlierFiles: [ChatFile] = []
-    public var labels: [String: String] = [:]
-    /// Among runs that wait, the highest goes first.
-    public var priority = 0
-    /// The end user that the caller acts for.
-    public var user: String?
-    public var onBusy = OnBusy.queue
-
-    public init(
-        agent: String, input: JSONValue, variables: [String: JSONValue] = [:], session: String? = nil,
-        idempotencyKey: String? = nil
-    ) {
-        self.agent = agent
-        self.input = input
-        self.variables = variables
-        self.session = session
-        self.idempotencyKey = idempotencyKey
-    }
-}
-
-/// The events of a run and its descendants, from a position.
-public struct RunEvents: Sendable {
-    let service: AgentService
-    let id: String
-    let cursor: EventCursor
-
-    /// Delivers batches until the run has ended. An empty batch comes at least every few seconds.
-    public func read(_ deliver: ([RunEvent]) async throws -> Void) async throws {
-        var reader = EventReader(service: self.service, root: self.id, cursor: self.cursor)
-        try await reader.read(deliver)
+    /// Nil if the caller has no such run. Unless it `isWhole`, large values are left out, as in a listing.
+    package func lookUp(_ id: String, isWhole: Bool) async throws -> RunHistory? {
+        try await self.find(id, detail: isWhole ? .shown : .none)
     }
 }
 
 extension MeshError {
-    static func backlogIsFull(_ agent: String, _ settings: AgentSettings) -> MeshError {
+    package static func backlogIsFull(_ agent: String, _ settings: AgentSettings) -> MeshError {
         MeshError(
             .overloaded, "about \(settings.backlogMax) runs of \(agent) already wait",
             hint: "retry later, or raise --max-backlog; 'meshnode runs show' says what a pending run waits for",
             retryAfter: .seconds(5))
     }
 
-    static func noRun(_ id: String) -> MeshError {
+    package static func noRun(_ id: String) -> MeshError {
         MeshError(
             .notFound, "there is no run '\(id.prefix(64))'",
             hint: "give at least 8 digits of an id that 'meshnode runs list' shows; finished runs expire")

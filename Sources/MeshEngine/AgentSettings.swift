@@ -1,4 +1,5 @@
-public import MeshModels
+package import MeshRuns
+internal import MeshStore
 
 /// A node's settings for runs.
 public struct AgentSettings: Sendable {
@@ -26,14 +27,14 @@ public struct AgentSettings: Sendable {
     public var stallPause = Duration.seconds(60)
     /// How often readers and attempts read the run without having received a notice.
     public var pollPeriod = Duration.seconds(5)
-    /// Where the webhooks of runs may lead.
-    public var webhookAddresses = AddressGuard()
-    /// From where the files that callers name by URL may be fetched.
-    public var fileAddresses = AddressGuard()
+    /// The private hosts to which the webhooks of runs may lead.
+    public var pushHosts: [String] = []
+    /// The private hosts from which the files that callers name by URL may be fetched.
+    public var fileHosts: [String] = []
     /// Receives the ends of steps and runs, for metrics and traces.
     public var telemetry: Telemetry?
     /// The models that workers may call, besides those of agents.
-    public var models: NamedModels?
+    package var models: (any ModelDirectory)?
     /// For each attempt of a run that is part of an evaluation.
     package var interceptor: @Sendable (Evaluation) -> any StepInterceptor = { _ in
         preconditionFailure("the engine has no interceptor")
@@ -51,7 +52,7 @@ extension AgentLimits {
     /// A larger value is stored as a blob.
     static let inlineBytesMax = 64 << 10
     /// Of a question with its schema, and of its answer, as JSON.
-    static let answerBytesMax = 256 << 10
+    package static let answerBytesMax = 256 << 10
     /// Of one run at once. A turn that ends them all stays within its limit of 256 timer changes.
-    static let openStepsMax = 250
+    package static let openStepsMax = 250
 }

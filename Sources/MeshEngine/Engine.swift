@@ -1,24 +1,25 @@
 public import Logging
 public import MeshAPI
 internal import MeshCore
+package import MeshStore
 public import MeshWorkers
 internal import Synchronization
 
 /// The runs of one node: its actors, its dispatcher and its attempts. Callers reach it through `service(for:)`.
 public final class Engine: Sendable {
-    let mesh: any PartitionedMesh
-    let actors: ActorClient
+    package let mesh: any PartitionedMesh
+    package let actors: ActorClient
     let catalog: AgentCatalog
     let settings: AgentSettings
     let logger: Logger
-    let workers: WorkerHub?
+    package let workers: WorkerHub?
     let budgets: TokenBudgets
     /// The root run of an in-memory engine, if its worker has it already.
     let directCall: DirectCall?
     let live = RunService()
     let providerKeys = ProviderKeys()
     let leases = Leases()
-    let holds = RunHolds()
+    package let holds = RunHolds()
     let tasks = TaskSet()
     let dispatching = Dispatcher.Shared()
     /// For attempts.
@@ -60,7 +61,9 @@ public final class Engine: Sendable {
     public func service(for caller: Caller) -> AgentService { AgentService(engine: self, caller: caller) }
 
     /// For what a run starts.
-    func service(forOwnerOf record: RunRecord) -> AgentService { self.service(for: self.caller(ownerOf: record)) }
+    package func service(forOwnerOf record: RunRecord) -> AgentService {
+        self.service(for: self.caller(ownerOf: record))
+    }
 
     /// Throws `unavailable` until every member can run agents.
     public func checkAvailable() async throws { try await self.mesh.requireExtensions() }

@@ -1,14 +1,14 @@
 internal import MeshAPI
 internal import MeshDocuments
-package import MeshRuns
+public import MeshRuns
 internal import Synchronization
 
 /// The models that need no `spec.model`: those that the mesh serves, and `PROVIDER:MODEL`.
 ///
 /// A name never decides where a request or a key goes. That is the provider's own address, or the one that the node's
 /// operator has set.
-public final class NamedModels: Sendable {
-    package static let providers = ["anthropic", "ollama", "openai"]
+public final class NamedModels: ModelDirectory {
+    package let providers = ["anthropic", "ollama", "openai"]
     private static let cachedMax = 256
 
     private let client: ModelClient
@@ -30,7 +30,7 @@ public final class NamedModels: Sendable {
     /// Nil unless the name is a provider's, followed by a colon and a model's.
     package func hosted(_ name: String) throws -> (any ChatModel)? {
         let parts = name.split(separator: ":", maxSplits: 1).map(String.init)
-        guard parts.count == 2, Self.providers.contains(parts[0]) else { return nil }
+        guard parts.count == 2, self.providers.contains(parts[0]) else { return nil }
         var fields: JSONObject = ["provider": .string(parts[0]), "model": .string(parts[1])]
         let (address, key) = (parts[0].uppercased() + "_BASE_URL", parts[0].uppercased() + "_API_KEY")
         if let url = self.environment[address], !url.isEmpty { fields["endpoint"] = .string(url) }

@@ -56,6 +56,14 @@ extension AgentError {
             JSON.encode(JSONValue.object(kept)).count <= 64 << 10
                 ? kept : kept.filter { $0.value.json.utf8.count <= 256 })
     }
+
+    static func flow(_ rule: String, got value: JSONValue) -> AgentError {
+        AgentError(.invalidFlowValue, "\(rule), not \(value.json.prefix(200))", hint: "convert it with a map step")
+    }
+
+    var json: JSONValue {
+        ["code": .string(self.code), "message": .string(self.message), "hint": .string(self.hint)]
+    }
 }
 
 extension JSONValue {

@@ -1,10 +1,12 @@
 import MeshAPI
 import MeshCore
 import MeshModels
+import MeshRuns
 import Testing
 
 @testable import MeshAgents
 @testable import MeshEngine
+@testable import MeshServices
 @testable import MeshStore
 
 @Suite(.timeLimit(.minutes(1))) struct AttachmentTests {
@@ -64,14 +66,14 @@ import Testing
         try await TestMesh.with([Self.agent(model)], settings: Self.settings) { service, mesh async throws in
             let first = try await service.call(Self.start(session: "s")).view
             #expect(first.files?.map(\.step) == [nil, nil, "tool#0"])
-            #expect(try await service.file(at: 1, ofRun: first.id) == Self.icon)
+            #expect(try await service.files.file(at: 1, ofRun: first.id) == Self.icon)
             try await service.delete(first.id)
             try await eventually { try await mesh.settledActors("blob").count == 2 }
             let second = try await service.finish("looker", session: "s")
             #expect(
                 model.seen.all == [[Self.photo, Self.icon, Self.shot], [Self.photo, Self.icon, Self.shot, Self.shot]])
             try await service.delete(second.id)
-            try await service.deleteSession("s", of: "looker")
+            try await service.sessions.deleteSession("s", of: "looker")
             try await eventually { try await mesh.settledActors("blob").isEmpty }
         }
     }

@@ -1,12 +1,14 @@
 import MeshAPI
 import MeshCore
 import MeshDocuments
+import MeshRuns
 import Synchronization
 import Testing
 
 @testable import MeshAgents
 @testable import MeshAstromesh
 @testable import MeshEngine
+@testable import MeshServices
 @testable import MeshStore
 
 @Suite struct FlowTests {
@@ -95,7 +97,7 @@ import Testing
             service, _ in
             let id = try await service.start("flow", 1)
             #expect(try await service.endOrQuestion(of: id).view.question?.prompt == "Add to 1?")
-            _ = try await service.resume(id, with: Answer(.bool(isApproved)))
+            _ = try await service.questions.resume(id, with: Answer(.bool(isApproved)))
             let run = try await service.end(of: id).view
             #expect(isApproved ? run.output == 2 : run.error?.code == "rejected")
         }

@@ -2,10 +2,12 @@ import Foundation
 import MeshAPI
 import MeshCore
 import MeshModels
+import MeshRuns
 import Testing
 
 @testable import MeshAgents
 @testable import MeshEngine
+@testable import MeshServices
 @testable import MeshStore
 
 struct LargeValueTests {
@@ -86,7 +88,7 @@ struct LargeValueTests {
             #expect(try await files("ann").piece(0, of: files("ann").read("note")) == Array("first".utf8))
             _ = try await service.finish("a", "delete", session: "ann")
             #expect(try await paths() == ["large"])
-            try await service.deleteSession("ann", of: "a")
+            try await service.sessions.deleteSession("ann", of: "a")
             try await files(nil).clear()
             try await eventually { try await mesh.settledActors("blob").isEmpty }
             #expect(try await service.finish("a", "fail", session: "ann").status == .failed)

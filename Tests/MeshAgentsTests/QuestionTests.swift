@@ -1,10 +1,12 @@
 import Logging
 import MeshAPI
 import MeshCore
+import MeshRuns
 import Testing
 
 @testable import MeshAgents
 @testable import MeshEngine
+@testable import MeshServices
 @testable import MeshStore
 
 @Suite("Questions and budgets", .timeLimit(.minutes(15)))
@@ -25,15 +27,19 @@ struct QuestionTests {
             let id = try await service.start("asker")
             let question = try #require(try await service.endOrQuestion(of: id).view.question)
             #expect(try await service.run(id).view.status == .inputRequired && question.prompt == "Publish?")
-            #expect(await Self.code { _ = try await service.resume(id, with: Answer("maybe")) } == .invalidArgument)
-            #expect(await Self.code { _ = try await service.resume(id, with: Answer(true), to: "other") } == .notFound)
+            #expect(
+                await Self.code { _ = try await service.questions.resume(id, with: Answer("maybe")) }
+                    == .invalidArgument)
+            #expect(
+                await Self.code { _ = try await service.questions.resume(id, with: Answer(true), to: "other") }
+                    == .notFound)
             try await eventually { try await service.run(id).view.waitingFor?.hasSuffix("(parked)") == true }
 
             async let ann = Self.code {
-                _ = try await service.resume(id, with: Answer(true, by: "ann"), to: question.id)
+                _ = try await service.questions.resume(id, with: Answer(true, by: "ann"), to: question.id)
             }
             async let bob = Self.code {
-                _ = try await service.resume(id, with: Answer(false, by: "bob"), to: question.id)
+                _ = try await service.questions.resume(id, with: Answer(false, by: "bob"), to: question.id)
             }
             let codes = await [ann, bob]
             #expect(Set(codes) == [nil, .conflict])
@@ -53,11 +59,14 @@ struct QuestionTests {
         try await TestMesh.with([parent, Self.asker], seed: seed) { service, _ async throws in
             let id = try await service.start("parent", session: "s")
             try await eventually { try await service.run(id).view.questions.count == 2 }
-            #expect(await Self.code { _ = try await service.resume(id, with: Answer(true)) } == .invalidArgument)
+            #expect(
+                await Self.code { _ = try await service.questions.resume(id, with: Answer(true)) } == .invalidArgument)
             await #expect(throws: InputRequired.self) { try await service.start("parent", session: "s") }
             let first = try await service.run(id).view.questions[0]
-            #expect(try await service.resume(id, with: Answer(true, by: "x"), to: first.id).view.questions.count == 1)
-            _ = try await service.resume(id, with: Answer(true, by: "x"))
+            #expect(
+                try await service.questions.resume(id, with: Answer(true, by: "x"), to: first.id).view.questions.count
+                    == 1)
+            _ = try await service.questions.resume(id, with: Answer(true, by: "x"))
             #expect(try await service.end(of: id).view.output == [[true, "x"], [true, "x"]])
             let events = try await service.allEvents(of: id).filter { $0.kind == .inputRequired }
             #expect(events.count { $0.body.run == id } == 2)
@@ -75,7 +84,8 @@ struct QuestionTests {
             #expect(try await service.cancel(id).view.question == nil)
             #expect(try await service.end(of: question.run).view.status == .canceled)
             #expect(
-                await Self.code { _ = try await service.resume(id, with: Answer(true), to: question.id) } == .conflict)
+                await Self.code { _ = try await service.questions.resume(id, with: Answer(true), to: question.id) }
+                    == .conflict)
         }
     }
 

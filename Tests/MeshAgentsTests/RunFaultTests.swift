@@ -1,11 +1,13 @@
 import MeshAPI
 import MeshCore
 import MeshModels
+import MeshRuns
 import Synchronization
 import Testing
 
 @testable import MeshAgents
 @testable import MeshEngine
+@testable import MeshServices
 @testable import MeshStore
 
 @Suite("Runs under faults", .timeLimit(.minutes(15)))
@@ -120,7 +122,9 @@ struct RunFaultTests {
                 try await group.waitForAll()
             }
             for parity in 0..<2 {
-                let inputs = try await service.session("s\(parity)", of: "main").messages.compactMap { Int($0.content) }
+                let inputs = try await service.sessions.session("s\(parity)", of: "main").messages.compactMap {
+                    Int($0.content)
+                }
                 #expect(inputs.filter { $0 != victim } == stride(from: parity, to: 8, by: 2).filter { $0 != victim })
                 for (count, number) in inputs.enumerated() where number != victim {
                     #expect(try await service.run(ids[number]).view.output?["history"] == .integer(count))

@@ -1,11 +1,13 @@
 import MeshAPI
 import MeshCore
 import MeshModels
+import MeshRuns
 import Synchronization
 import Testing
 
 @testable import MeshAgents
 @testable import MeshEngine
+@testable import MeshServices
 @testable import MeshStore
 
 @Suite("Runs", .timeLimit(.minutes(15)))
@@ -41,11 +43,11 @@ struct RunTests {
             #expect(try await service.run(id).view.waitingFor == "step model#0 on alpha")
             #expect(try await service.run(queued).view.waitingFor == "an earlier run of its session")
             await #expect(throws: MeshError.self) { try await service.delete(id) }
-            await #expect(throws: MeshError.self) { try await service.deleteSession("s", of: "stuck") }
+            await #expect(throws: MeshError.self) { try await service.sessions.deleteSession("s", of: "stuck") }
             #expect(try await service.cancel(queued).view.attempts == 0)
             let run = try await service.cancel(id).view
             #expect(run.status == .canceled && run.output == "half an" && run.error == nil)
-            #expect(try await service.session("s", of: "stuck").messages.map(\.content) == ["hi", "half an"])
+            #expect(try await service.sessions.session("s", of: "stuck").messages.map(\.content) == ["hi", "half an"])
         }
     }
 
@@ -63,7 +65,8 @@ struct RunTests {
             let child = try #require(run.steps.first?.child)
             #expect(try await service.run(child).view.status == .canceled)
             #expect(run.usage.tokensIn == 7)
-            #expect(try await service.session("s", of: "parent").messages.map(\.toolCallID) == [nil, "c", nil])
+            #expect(
+                try await service.sessions.session("s", of: "parent").messages.map(\.toolCallID) == [nil, "c", nil])
             try await service.delete(id)
             #expect(try await service.find(child) == nil)
         }
@@ -180,19 +183,20 @@ struct RunTests {
             }
             #expect(runs.last?.output == [.string("\(count - 3)"), .string("\(count - 2)")])
             #expect(
-                try await service.session("a b/c", of: "echo").messages.map(\.content) == (0..<count).map(String.init))
+                try await service.sessions.session("a b/c", of: "echo").messages.map(\.content)
+                    == (0..<count).map(String.init))
             #expect(try await mesh.settledActors("segment").count == 1)
 
             var (listed, next) = ([String](), String?.none)
             repeat {
-                let page = try await service.runs(
+                let page = try await service.search.runs(
                     RunFilter(session: "a b/c", status: .completed), after: next, limit: 200)
                 (listed, next) = (listed + page.runs.map(\.id), page.next)
             } while next != nil
             #expect(listed.count == count && Set(listed) == Set(runs.map(\.id)))
-            #expect(try await service.runs(RunFilter(agent: "other"), after: nil, limit: 5).runs.isEmpty)
+            #expect(try await service.search.runs(RunFilter(agent: "other"), after: nil, limit: 5).runs.isEmpty)
 
-            try await service.deleteSession("a b/c", of: "echo")
+            try await service.sessions.deleteSession("a b/c", of: "echo")
             for run in runs {
                 _ = try await service.actors.call(SystemPath.run(run.id), RunActor.Command.expired, as: Ignored.self)
             }

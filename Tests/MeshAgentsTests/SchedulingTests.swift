@@ -1,11 +1,13 @@
 import MeshAPI
 import MeshCore
 import MeshModels
+import MeshRuns
 import Synchronization
 import Testing
 
 @testable import MeshAgents
 @testable import MeshEngine
+@testable import MeshServices
 @testable import MeshStore
 
 @Suite("Scheduling of runs", .timeLimit(.minutes(15)))
@@ -83,7 +85,7 @@ struct SchedulingTests {
             let second = try await service.start("a", "2")
             try await eventually { try await service.run(second).view.steps.count == 1 }
             let third = try await service.start("a", "3")
-            _ = try await service.resume(first, with: Answer(true))
+            _ = try await service.questions.resume(first, with: Answer(true))
             _ = try await mesh.settledActors("limit")
             #expect(try await service.run(first).view.waitingFor?.contains("max_concurrency") == true)
             let queue = try await service.actors.call(
@@ -212,7 +214,9 @@ struct SchedulingTests {
                     last = try await service.start(start)
                 }
                 _ = try await service.end(of: last)
-                #expect(try await service.session("s", of: "echo").messages.map(\.content) == (0..<6).map(String.init))
+                #expect(
+                    try await service.sessions.session("s", of: "echo").messages.map(\.content)
+                        == (0..<6).map(String.init))
             }
         }
     }
@@ -308,11 +312,11 @@ struct SchedulingTests {
             mesh.isUpgraded.store(true, ordering: .relaxed)
             let new = try await service.finish("echo", session: "s")
             #expect(new.output == ["hi"])
-            _ = try await service.resume(open, with: Answer("yes"))
+            _ = try await service.questions.resume(open, with: Answer("yes"))
             #expect(try await service.end(of: open).view.output == "yes")
             var (listed, next) = ([String](), String?.none)
             repeat {
-                let page = try await service.runs(RunFilter(), after: next, limit: 1)
+                let page = try await service.search.runs(RunFilter(), after: next, limit: 1)
                 (listed, next) = (listed + page.runs.map(\.id), page.next)
             } while next != nil
             #expect(listed.first == new.id && listed.dropFirst().sorted() == [finished, open, child].sorted())

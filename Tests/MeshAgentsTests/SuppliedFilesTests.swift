@@ -1,5 +1,6 @@
 import MeshAgents
 import MeshModels
+import MeshRuns
 import Testing
 
 @Suite struct SuppliedFilesTests {

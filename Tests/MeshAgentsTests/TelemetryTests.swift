@@ -1,10 +1,12 @@
 import MeshAPI
 import MeshCore
 import MeshModels
+import MeshRuns
 import Testing
 
 @testable import MeshAgents
 @testable import MeshEngine
+@testable import MeshServices
 @testable import MeshStore
 
 @Suite struct TelemetryTests {
@@ -80,7 +82,8 @@ import Testing
         try await TestMesh.with([parent, Agent("child", spend)], faults: faults) { service, mesh in
             try await service.delete(service.finish("parent").id)
             _ = try await mesh.settledActors("usage")
-            let report = try await service.usage(UsageQuery(since: wallClock() - 600_000, until: wallClock()))
+            let report = try await service.usageReports.usage(
+                UsageQuery(since: wallClock() - 600_000, until: wallClock()))
             #expect(report.rows.map(\.agent) == ["parent", "child"])
             #expect(report.rows.map(\.steps) == [2, 1])
             #expect(report.total.cost == 1.5)
@@ -97,12 +100,12 @@ import Testing
             }
             #expect(try await mesh.settledActors("usage").count > 1)
             var query = UsageQuery(since: 0, until: 5 * UsageHour.milliseconds)
-            #expect(try await service.usage(query).rows.map(\.tokensIn) == Array(repeating: 2, count: 200))
+            #expect(try await service.usageReports.usage(query).rows.map(\.tokensIn) == Array(repeating: 2, count: 200))
             (query.until, query.dimensions) = (4 * UsageHour.milliseconds, [.agent])
-            #expect(try await service.usage(query).rows.map(\.tokensIn) == [200])
+            #expect(try await service.usageReports.usage(query).rows.map(\.tokensIn) == [200])
 
             let limited = service.engine.service(for: Caller(id: "k7", role: .invoker))
-            #expect(try await limited.usage(query).total.tokensIn == 1)
+            #expect(try await limited.usageReports.usage(query).total.tokensIn == 1)
         }
     }
 }

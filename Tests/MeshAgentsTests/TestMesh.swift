@@ -1,6 +1,7 @@
 import Logging
 import MeshAPI
 import MeshCore
+import MeshRuns
 import Synchronization
 import Testing
 

@@ -1,11 +1,13 @@
 import MeshAPI
 import MeshDocuments
 import MeshModels
+import MeshRuns
 import Synchronization
 import Testing
 
 @testable import MeshAgents
 @testable import MeshEngine
+@testable import MeshServices
 
 @Suite(.timeLimit(.minutes(1))) struct ToolReplayTests {
     private static let client = ModelClient(connectionsMax: 1)
@@ -29,7 +31,7 @@ import Testing
         try await TestMesh.with([agent]) { service, _ async throws in
             let id = try await service.start("reader")
             try await eventually { try await service.record(of: id)?.open?.isParked == true }
-            _ = try await service.resume(id, with: Answer(true))
+            _ = try await service.questions.resume(id, with: Answer(true))
             #expect(try await service.end(of: id).view.output == [false, true])
         }
     }

@@ -1,4 +1,5 @@
 import MeshAPI
+import MeshRuns
 import Testing
 
 @testable import MeshAgents
@@ -11,7 +12,7 @@ import Testing
     @Test("a step's digest is that of the canonical form")
     func stepDigest() throws {
         let input: JSONValue = try JSON.decode(from: #"{"b":1.0,"a":18446744073709551616}"#.utf8)
-        let step = StepIdentity(key: "k", kind: "agent", name: "n", input: input)
+        let step = StepIdentity(key: "k", kind: .agent, name: "n", input: input)
         #expect(step.inputDigest == String(digest("n", #"{"a":1.8446744073709552e+19,"b":1}"#).prefix(12)))
     }
 

@@ -4,6 +4,8 @@ import MeshGateway
 import NIOCore
 import Testing
 
+@testable import MeshStore
+
 @Suite("Limits and slow peers", .timeLimit(.minutes(10)))
 struct LimitsTests {
     private static let authorization = "Authorization: Bearer \(GatewayFixture.token)\r\nHost: x\r\n"

@@ -6,6 +6,8 @@ import Testing
 
 @testable import MeshEngine
 @testable import MeshGateway
+@testable import MeshProtocols
+@testable import MeshStore
 
 /// The routes for served models, and the translation of run events. The process tests cover whole runs.
 @Suite(.timeLimit(.minutes(1))) struct OpenAITests {

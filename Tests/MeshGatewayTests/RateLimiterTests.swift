@@ -2,6 +2,7 @@ import MeshAgents
 import MeshCore
 import Testing
 
+@testable import MeshEngine
 @testable import MeshGateway
 
 @Suite("Requests per minute")

@@ -6,6 +6,7 @@ import MeshCore
 import NIOCore
 import NIOPosix
 
+@testable import MeshEngine
 @testable import MeshGateway
 
 /// A request as the server's parser hands it on: method, target, headers and body are the input's.

@@ -25,6 +25,7 @@ import Logging
     func run() throws {
         LoggingSystem.bootstrap { _ in SwiftLogNoOpLogHandler() }
         Scheduler.install()
+        precondition(ContinuousClock.now == .now, "Swift's clocks are not virtual")
         guard self.planted ? Flaw.allCases.filter({ !self.catches($0) }).isEmpty : self.search() else {
             throw ExitCode(1)
         }

@@ -3,6 +3,7 @@ import MeshAPI
 import MeshCore
 
 @testable import MeshEngine
+@testable import MeshServices
 
 /// One life of a daemon: the real engine, on a mesh whose network and partitions are simulated.
 final class SimulatedNode: PartitionedMesh, @unchecked Sendable {

@@ -1,5 +1,6 @@
 internal import MeshAPI
 internal import MeshDocuments
+public import MeshEngine
 public import MeshRuns
 
 extension Agent {
@@ -12,7 +13,7 @@ extension Agent {
             holdsSlot: spec.holdsSlot
         ) { original in
             if spec.recordsSteps == false { original.host.node?.stopRecording() }
-            if let rules = spec.guardrails.forSteps { original.record(guardrails: rules) }
+            if let rules = spec.guardrails.forSteps { original.host.node?.record(guardrails: rules) }
             return try await spec.channels.replying(to: original, using: tools.http) {
                 let run = try await spec.guardrails.input(of: original)
                 let guarded = try await spec.guardrails.guardingFiles(of: run, for: model, guardian: tools.guardian)

@@ -1,7 +1,10 @@
 internal import MeshAPI
+internal import MeshAstromesh
 public import MeshCore
 internal import MeshDocuments
+internal import MeshEngine
 internal import MeshModels
+internal import MeshRuns
 
 extension AgentDefinitions {
     /// The kinds that share the names of agents.

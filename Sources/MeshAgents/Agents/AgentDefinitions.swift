@@ -1,6 +1,7 @@
 public import MeshAPI
 public import MeshCore
 public import MeshDocuments
+public import MeshEngine
 
 /// Reads definition files that may contain agents, and checks the agents against each other.
 public enum AgentDefinitions {

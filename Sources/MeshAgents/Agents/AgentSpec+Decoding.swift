@@ -1,6 +1,7 @@
 internal import MeshAPI
 internal import MeshDocuments
 internal import MeshModels
+internal import MeshRuns
 
 extension AgentSpec: Decodable {
     static let toolsMax = 128

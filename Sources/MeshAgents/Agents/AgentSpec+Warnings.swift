@@ -1,5 +1,7 @@
 internal import MeshAPI
+internal import MeshAstromesh
 internal import MeshCore
+internal import MeshEngine
 internal import MeshModels
 internal import MeshWorkers
 

@@ -1,6 +1,8 @@
 public import MeshAPI
+internal import MeshAstromesh
 public import MeshDocuments
 public import MeshModels
+internal import MeshRuns
 
 /// A definition of `kind: Agent`.
 public struct AgentSpec: Sendable {

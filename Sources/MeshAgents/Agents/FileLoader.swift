@@ -1,6 +1,8 @@
 internal import MeshAPI
 internal import MeshCore
+internal import MeshEngine
 internal import MeshModels
+internal import MeshRuns
 internal import MeshWorkers
 
 /// Gives a model the bytes of the files that a request's messages refer to.

@@ -1,5 +1,6 @@
 internal import MeshAPI
 internal import MeshCore
+internal import MeshEngine
 internal import MeshModels
 
 /// Tells `apply` where a limit on money meets a model without a price, whose calls count as free.

@@ -1,6 +1,8 @@
 internal import MeshAPI
 internal import MeshCore
+internal import MeshEngine
 internal import MeshModels
+internal import MeshRuns
 internal import Synchronization
 
 /// Collects what a step finds besides its text: files for the model, and the documents that it has read.

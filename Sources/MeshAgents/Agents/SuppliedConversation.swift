@@ -1,4 +1,5 @@
 public import MeshAPI
+internal import MeshEngine
 public import MeshRuns
 
 /// The messages of a conversation that the caller keeps, as clients of the OpenAI API do, apart from the run's input.

@@ -1,6 +1,7 @@
 internal import MeshAPI
 internal import MeshCore
 internal import MeshDocuments
+internal import MeshRuns
 
 /// A tool as an MCP server or a function's contract describes it. Steps record it.
 struct ListedTool: Codable, Sendable {

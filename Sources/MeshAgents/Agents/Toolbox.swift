@@ -1,7 +1,9 @@
 internal import MeshAPI
 internal import MeshCore
 internal import MeshDocuments
+internal import MeshEngine
 internal import MeshModels
+internal import MeshRuns
 
 /// An agent's tools. Each call is a step, and whatever goes wrong with it goes back to the model as the result.
 struct Toolbox: Sendable {

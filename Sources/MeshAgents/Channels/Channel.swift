@@ -3,6 +3,7 @@ internal import MeshAPI
 internal import MeshCore
 internal import MeshDocuments
 internal import MeshModels
+internal import MeshRuns
 
 /// One element of an agent's `spec.channels`: a service that posts signed messages to the mesh, and gets the answers.
 struct Channel: Sendable, Decodable {

@@ -1,6 +1,8 @@
 internal import MeshAPI
 internal import MeshCore
+public import MeshEngine
 internal import MeshModels
+internal import MeshRuns
 
 /// The receiving side of one channel of one agent. Its callers have no token, so its errors reveal nothing.
 public struct ChannelInbox: Sendable {

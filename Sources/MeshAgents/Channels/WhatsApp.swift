@@ -1,6 +1,7 @@
 internal import MeshAPI
 internal import MeshDocuments
 internal import MeshModels
+internal import MeshRuns
 
 /// The formats of the WhatsApp Cloud API.
 struct WhatsApp: Sendable {

@@ -1,5 +1,6 @@
 internal import Glibc
 internal import MeshAPI
+internal import MeshServices
 
 /// A connection through libpq, for one thread. It owns its handle, and frees each result before it reads the next.
 @safe final class PostgresConnection {

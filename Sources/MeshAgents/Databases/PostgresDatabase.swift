@@ -1,6 +1,8 @@
 internal import MeshAPI
 internal import MeshDocuments
 internal import MeshModels
+internal import MeshRuns
+internal import MeshServices
 internal import MeshSupport
 
 /// Where a PostgreSQL database is, as a definition says it.

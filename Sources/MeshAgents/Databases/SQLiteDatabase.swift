@@ -1,4 +1,5 @@
 internal import MeshAPI
+internal import MeshServices
 
 /// An existing SQLite file, through libsqlite3. One call owns the handles that it opens, and closes them.
 struct SQLiteDatabase: Sendable {

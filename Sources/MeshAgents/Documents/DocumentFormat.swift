@@ -1,5 +1,6 @@
 internal import MeshAPI
 internal import MeshDocuments
+internal import MeshServices
 internal import MeshWorkers
 
 /// The kinds of files whose text a node can read, for RAG, `read_file` and the files of a run.

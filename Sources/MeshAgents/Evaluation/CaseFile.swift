@@ -2,6 +2,8 @@ package import MeshAPI
 internal import MeshCore
 internal import MeshDocuments
 internal import MeshModels
+internal import MeshRuns
+internal import MeshServices
 
 /// The cases of a file in JSON Lines, JSON, YAML or CSV, each checked, and each with a name of its own.
 package struct CaseFile: Sendable {

@@ -1,5 +1,6 @@
 internal import MeshAPI
 internal import MeshCore
+internal import MeshServices
 
 /// Cases in CSV as spreadsheets save it: one in each row, below a header. Line ends are line feeds.
 struct CaseSheet {

@@ -1,6 +1,7 @@
 package import MeshAPI
 internal import MeshCore
 package import MeshRuns
+package import MeshServices
 
 extension ChatFile {
     /// The files of a case's input.

@@ -1,3 +1,6 @@
+internal import MeshAstromesh
+public import MeshRuns
+
 public typealias Flow = FlowNode
 
 extension Flow {

@@ -1,4 +1,7 @@
 internal import MeshAPI
+internal import MeshAstromesh
+public import MeshEngine
+internal import MeshRuns
 
 /// Finds, without running a flow, missing agents, contracts that do not fit, and loops that cannot end.
 ///

@@ -1,4 +1,6 @@
 public import MeshAPI
+internal import MeshAstromesh
+internal import MeshRuns
 
 /// A flow as boxes and arrows, in JSON and in the languages of Mermaid and Graphviz.
 public struct FlowGraph {

@@ -1,7 +1,10 @@
 public import MeshAPI
+internal import MeshAstromesh
 public import MeshCore
 public import MeshDocuments
+public import MeshEngine
 internal import MeshModels
+public import MeshRuns
 
 /// A definition of `kind: Flow`, or Astromesh's `kind: Workflow`.
 public struct FlowSpec: Sendable, Decodable {

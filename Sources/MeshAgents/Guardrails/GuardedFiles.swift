@@ -1,5 +1,6 @@
 internal import MeshAPI
 internal import MeshModels
+internal import MeshRuns
 internal import MeshWorkers
 
 /// Redacts the names and the text of the files in a user's messages, once they are loaded.

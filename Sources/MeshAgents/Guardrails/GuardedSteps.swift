@@ -1,24 +1,30 @@
 internal import MeshAPI
 internal import MeshDocuments
+package import MeshEngine
+internal import MeshRuns
+package import MeshServices
 
-extension AgentService {
+/// Shows steps as far as their agent's guardrails allow.
+package struct GuardedSteps: CallerService {
+    package let service: AgentService
+
     /// One step of a run with its input and output.
-    public func step(_ key: String, ofRun id: String) async throws -> StepDetail {
-        let reader = try await StepReader(id, for: self)
-        return GuardedSteps(reader).guarded(try await reader.step(key))
+    package func step(_ key: String, ofRun id: String) async throws -> StepDetail {
+        let reader = try await StepReader(id, for: self.service)
+        return StepGuard(reader).guarded(try await reader.step(key))
     }
 
     /// A page of a run's steps, without their requests to models.
-    public func steps(ofRun id: String, after cursor: String?) async throws -> StepList {
-        let reader = try await StepReader(id, for: self)
+    package func steps(ofRun id: String, after cursor: String?) async throws -> StepList {
+        let reader = try await StepReader(id, for: self.service)
         var list = try await reader.steps(after: cursor)
-        list.steps = list.steps.map(GuardedSteps(reader).guarded)
+        list.steps = list.steps.map(StepGuard(reader).guarded)
         return list
     }
 }
 
 /// Applies a run's guardrails to what its steps show. The journal has a model's text as it was before the output rules.
-private struct GuardedSteps {
+private struct StepGuard {
     private static let fileLabels: Set = ["url", "data", "images", "file_data", "image_url"]
 
     /// Nil if the rules cannot be read, and then nothing is shown.

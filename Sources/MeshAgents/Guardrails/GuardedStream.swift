@@ -1,4 +1,5 @@
 internal import MeshAPI
+internal import MeshRuns
 internal import Synchronization
 
 /// Streams a model's text with personal data redacted. It holds back the tail that could still become a match.

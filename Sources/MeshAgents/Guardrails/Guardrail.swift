@@ -1,5 +1,6 @@
 internal import MeshAPI
 internal import MeshDocuments
+internal import MeshRuns
 
 /// One rule of an agent's `spec.guardrails`.
 struct Guardrail: Sendable, Decodable {

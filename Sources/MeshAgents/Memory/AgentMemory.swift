@@ -1,6 +1,8 @@
 internal import MeshAPI
 internal import MeshCore
+internal import MeshEngine
 internal import MeshModels
+internal import MeshRuns
 internal import Synchronization
 
 /// An agent's memory during one run: it recalls before the pattern, and stores after it. Both are steps.

@@ -1,5 +1,8 @@
 internal import MeshAPI
 internal import MeshCore
+internal import MeshEngine
+internal import MeshRuns
+internal import MeshStore
 
 /// What one run of an agent did. This is a stored format, like `JournalEntry`.
 public struct Episode: Codable, Sendable {

@@ -1,5 +1,7 @@
 internal import MeshAPI
 internal import MeshCore
+internal import MeshEngine
+internal import MeshStore
 
 /// An append-only list that belongs to no run: a collection of vectors, or a log of episodes.
 ///

@@ -1,4 +1,6 @@
 internal import MeshAPI
+internal import MeshEngine
+internal import MeshRuns
 
 /// Selects passages. Unset fields match all.
 struct PassageFilter: Sendable {

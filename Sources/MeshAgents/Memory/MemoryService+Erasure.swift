@@ -1,5 +1,8 @@
 internal import MeshAPI
 package import MeshCore
+package import MeshEngine
+package import MeshServices
+internal import MeshStore
 
 extension MemoryService {
     /// Each erasure changes its value. Nodes watch it, and then purge their disks.
@@ -7,10 +10,10 @@ extension MemoryService {
     private static let erasureMemory: UInt64 = 365 * 86_400_000
 
     /// Erases the runs, sessions, files and memory of one of the caller's end users.
-    public func erase(user: String, for service: AgentService) async throws -> Erasure {
+    package func erase(user: String, for service: AgentService) async throws -> Erasure {
         var result: Result<Erasure, any Error>
         do {
-            result = .success(try await service.erase(user: user, from: self.owned(by: service.caller.id)))
+            result = .success(try await service.erasures.erase(user: user, from: self.owned(by: service.caller.id)))
         } catch let error as AccessError { throw error } catch { result = .failure(error) }
         // Also after a failure, for what it has removed.
         let command = ToolStateActor.Command.write(.string(randomID()), milliseconds: Self.erasureMemory)

@@ -1,6 +1,8 @@
 public import MeshAPI
 internal import MeshCore
+internal import MeshEngine
 public import MeshModels
+internal import MeshStore
 
 /// What agents keep beyond a session, as one node offers it: semantic and episodic memory, and RAG pipelines.
 public struct MemoryService: Sendable {

@@ -1,6 +1,8 @@
 internal import MeshAPI
 internal import MeshDocuments
+internal import MeshEngine
 internal import MeshModels
+internal import MeshRuns
 
 /// An agent's `spec.memory` and `spec.knowledge`.
 struct MemorySpec: Sendable {

@@ -1,4 +1,6 @@
 internal import MeshAPI
+internal import MeshEngine
+internal import MeshRuns
 
 extension Pattern {
     private static let subtasksMax = 16

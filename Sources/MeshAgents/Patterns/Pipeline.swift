@@ -1,3 +1,6 @@
+internal import MeshEngine
+internal import MeshRuns
+
 extension Pattern {
     static let stagesDefault = ["analyze", "process", "synthesize"]
 

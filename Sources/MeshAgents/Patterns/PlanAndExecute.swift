@@ -1,5 +1,7 @@
 internal import MeshAPI
+internal import MeshEngine
 internal import MeshModels
+internal import MeshRuns
 
 extension Pattern {
     private struct PlanStep: Sendable {

@@ -1,6 +1,8 @@
 internal import MeshAPI
 internal import MeshDocuments
+internal import MeshEngine
 internal import MeshModels
+internal import MeshRuns
 
 extension Pattern {
     /// Asks the model, calls the tools that it names, and repeats until it answers. The other patterns' workers do so too.

@@ -1,5 +1,7 @@
 internal import MeshAPI
+internal import MeshEngine
 internal import MeshModels
+internal import MeshRuns
 
 extension Pattern {
     /// The model delegates tasks to its tools, which are usually agents, until it gives a final answer.

@@ -1,5 +1,7 @@
 internal import MeshAPI
+internal import MeshEngine
 internal import MeshModels
+internal import MeshRuns
 
 extension Pattern {
     /// The model answers or hands the request off. It then continues as that agent, with the models of the role of

@@ -1,3 +1,5 @@
+public import MeshRuns
+
 /// A document of a RAG pipeline.
 public struct RAGDocument: Codable, Sendable {
     public struct Page: Codable, Sendable {

@@ -1,6 +1,10 @@
 public import MeshAPI
 internal import MeshCore
+internal import MeshEngine
 internal import MeshModels
+internal import MeshRuns
+internal import MeshServices
+internal import MeshStore
 
 /// A RAG pipeline: it cuts documents into passages, stores their vectors, and finds the passages for a question.
 public struct RAGPipeline: Sendable {

@@ -2,6 +2,7 @@ internal import MeshAPI
 public import MeshCore
 public import MeshDocuments
 internal import MeshModels
+internal import MeshRuns
 
 /// A definition of `kind: RAGPipeline`.
 public struct RAGSpec: Sendable {

@@ -1,5 +1,6 @@
 internal import MeshAPI
 internal import MeshDocuments
+internal import MeshRuns
 
 /// The fields of a tool of `type: agent`.
 enum AgentTool {

@@ -2,6 +2,7 @@ internal import MeshAPI
 internal import MeshCore
 internal import MeshDocuments
 internal import MeshModels
+internal import MeshRuns
 internal import MeshWorkers
 
 /// A tool that runs a program once per call: the arguments on its standard input, the result on its standard output.

@@ -4,6 +4,7 @@ internal import MeshAPI
 internal import MeshCore
 internal import MeshDocuments
 internal import MeshModels
+internal import MeshRuns
 internal import NIOCore
 internal import NIOHTTP1
 

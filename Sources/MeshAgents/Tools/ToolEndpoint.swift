@@ -2,6 +2,7 @@ internal import AsyncHTTPClient
 internal import MeshAPI
 internal import MeshDocuments
 internal import MeshModels
+internal import MeshRuns
 internal import NIOHTTP1
 
 /// The `url` of a webhook or an MCP server, with its headers and its key.

@@ -2,6 +2,7 @@ internal import MeshAPI
 internal import MeshCore
 internal import MeshDocuments
 internal import MeshModels
+internal import MeshRuns
 
 /// The program of an `exec` or `mcp_stdio` tool, with the daemon's variables that it gets.
 struct ToolProgram: Sendable {

@@ -1,5 +1,6 @@
 internal import MeshAPI
 public import MeshDocuments
+public import MeshRuns
 
 /// One element of an agent's `spec.tools`.
 public struct ToolSpec: Sendable {

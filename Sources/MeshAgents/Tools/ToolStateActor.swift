@@ -1,6 +1,9 @@
 internal import MeshAPI
 internal import MeshCore
 internal import MeshDocuments
+internal import MeshEngine
+internal import MeshRuns
+internal import MeshStore
 
 /// One value that all nodes share and that expires: the recent calls under a rate limit, or an entry of `cache_store`.
 struct ToolStateActor: CommandActor {

@@ -1,6 +1,13 @@
 internal import Logging
+internal import MeshAPI
+internal import MeshCore
+internal import MeshEngine
 internal import MeshGateway
+internal import MeshModels
 internal import MeshRuntime
+internal import MeshServices
+internal import MeshTransport
+internal import Synchronization
 
 extension Daemon {
     var apiKeys: APIKeys { APIKeys(mesh: self.runtime) { try await self.definitionTable.apply($0) } }
@@ -12,6 +19,22 @@ extension Daemon {
             self.configuration.access.corsOrigins, self.configuration.access.publicURL
         )
         return policy
+    }
+
+    /// From now on, this process redacts what the mesh's definitions name as secrets.
+    func followSecrets() {
+        let reader = SecretsReader()
+        Secrets.follow(
+            Secrets.Source(
+                version: { [runtime] in runtime.definitionsDigest },
+                // A team could otherwise remove any text from the runs of others, by writing it into a header. Its
+                // credentials are still removed from the responses of the servers that get them.
+                named: { [runtime] in reader.secrets(of: runtime.allDefinitions.filter { $0.team == nil }) },
+                read: { APIKey.Source.file($0).peek() }))
+    }
+
+    var encryption: EncryptionService {
+        EncryptionService(directory: self.directory, network: self.network, mesh: self.runtime)
     }
 }
 

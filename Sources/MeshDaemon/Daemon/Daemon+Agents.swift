@@ -2,10 +2,14 @@ internal import FoundationEssentials
 internal import Logging
 internal import MeshAPI
 internal import MeshAgents
+internal import MeshEngine
 internal import MeshGateway
 internal import MeshModels
+internal import MeshProtocols
 internal import MeshRuntime
+internal import MeshServices
 internal import MeshServing
+internal import MeshStore
 internal import MeshWorkers
 
 extension Daemon {
@@ -18,15 +22,17 @@ extension Daemon {
         settings.recordsArguments = ProcessInfo.processInfo.environment["MESHNODE_RECORD_ARGUMENTS"] == "1"
         settings.interceptor = { CaseInterceptor($0) }
         settings.backlogMax = self.configuration.maxBacklog
-        settings.webhookAddresses = AddressGuard(allowing: self.configuration.pushHosts)
-        settings.fileAddresses = AddressGuard(allowing: self.configuration.fileHosts)
+        (settings.pushHosts, settings.fileHosts) = (self.configuration.pushHosts, self.configuration.fileHosts)
         // An executing run usually has a connection to a model.
         settings.activationsMax = min(self.configuration.maxRuns, max(1, OpenFiles.shared / 4))
         for warning in NetworkSettings.current.warnings { self.logger.warning("\(warning)") }
         let models = ModelClient(connectionsMax: settings.activationsMax, served: self.serving)
         settings.models = NamedModels(models, environment: ProcessInfo.processInfo.environment)
         settings.telemetry = Telemetry(
-            mesh: self.runtime, traces: self.traceSettings(), http: models.http, logger: Logger(label: "telemetry"))
+            mesh: self.runtime,
+            exporter: self.traceSettings().map {
+                SpanExporter($0, http: models.http, logger: Logger(label: "telemetry"))
+            })
         let memory = MemoryService(mesh: self.runtime, models: models)
         self.runtime.install(memory.meshExtension)
         let tools = ToolEnvironment(http: models.http, guardian: self.guardian, memory: memory)
@@ -39,7 +45,7 @@ extension Daemon {
             FlowSpec.workflowKind: { Agent(try FlowSpec(compiled: $0), tools: tools) },
             WorkerRegistry.kind: { try WorkerRegistry.agent(from: $0) },
             Agent.caseKind: { try Agent(evaluating: $0) },
-        ])
+        ]) { APIKey.Source.file($0).peek() }
         // During an upgrade, each run that waits for a worker takes room.
         let hub = WorkerHub(
             mesh: self.runtime, waitersMax: max(16, settings.activationsMax / 8), logger: Logger(label: "worker"))
@@ -70,5 +76,23 @@ extension Daemon {
             self.logger.warning("traces are not exported", metadata: ["reason": "\(error)"])
             return nil
         }
+    }
+
+    /// Installs the key-value store, artifacts and subjects in the runtime, and returns their routes.
+    func installSharedState(_ workers: WorkerHub) -> [any RouteGroup] {
+        let (store, subjects) = (Store(mesh: self.runtime), Subjects(mesh: self.runtime))
+        self.runtime.install(store.meshExtension)
+        self.runtime.install(MeshExtension(services: [subjects]))
+        workers.onDeath = { death in
+            let notice = [
+                "agent": death.agent, "instance_id": death.instance, "detected_at": wallTime(wallClock()),
+                "reason": death.wasGraceful ? "graceful_shutdown" : "disconnect",
+            ]
+            subjects.publishLocally("mesh.death.\(death.agent)", JSON.encode(notice))
+            if let namespace = Namespaces(self.runtime).namespace(of: AgentCatalog.key(of: death.agent)) {
+                subjects.publishLocally("mesh.death.\(death.agent)", JSON.encode(notice), in: namespace)
+            }
+        }
+        return [StoreRoutes(store), SubjectRoutes(subjects)]
     }
 }

@@ -1,7 +1,7 @@
 internal import Logging
 internal import MeshAPI
-internal import MeshAgents
 internal import MeshCore
+internal import MeshEngine
 internal import MeshRuntime
 internal import MeshTransport
 internal import MeshWorkers

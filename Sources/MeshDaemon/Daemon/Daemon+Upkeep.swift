@@ -1,7 +1,10 @@
 internal import FoundationEssentials
+internal import Glibc
 internal import Logging
 internal import MeshAPI
+internal import MeshAgents
 internal import MeshCore
+internal import MeshEngine
 internal import MeshRuntime
 internal import MeshStorage
 internal import MeshTransport
@@ -82,4 +85,83 @@ extension Daemon {
             return "ready, with \(others) other member\(others == 1 ? "" : "s")\(warnings)"
         }
     }
+
+    private static let erasurePollPeriod = Duration.seconds(60)
+    /// A large value is removed two minutes after its run.
+    private static let purgeDelay = Duration.seconds(130)
+    /// A purge rewrites the whole database.
+    private static let purgePause = Duration.seconds(3_600)
+
+    /// Removes erased end users from this node's disk. The file `purged` names the last erasure that has left it, so a
+    /// node that was down catches up.
+    func purgeErasures(_ tools: ToolEnvironment) async {
+        guard let memory = try? tools.memory() else { return }
+        let file = self.directory.path + "/purged"
+        var purged = (try? FileIO.read(file, limit: 64)).map { String(decoding: $0, as: UTF8.self) }
+        while (try? await Task.sleep(for: Self.erasurePollPeriod)) != nil {
+            guard self.runtime.supports(.erasures), let erasure = try? await memory.lastErasure(), erasure != purged
+            else { continue }
+            do {
+                try await Task.sleep(for: Self.purgeDelay)
+                guard try await self.runtime.purgeLogs() else { continue }
+                guard try await self.purgeDatabase() else {
+                    self.logger.warning("erased users remain on the disk, which lacks room to rewrite the database")
+                    continue
+                }
+                try FileIO.replace(file, with: Array(erasure.utf8))
+                purged = erasure
+                self.logger.info("purged erased users from the disk")
+                try await Task.sleep(for: Self.purgePause)
+            } catch {
+                guard !Task.isCancelled else { return }
+                self.logger.warning("cannot record the purge of erased users", metadata: ["reason": "\(error)"])
+            }
+        }
+    }
+
+    /// Throws at once if the task is cancelled, because a compaction can take minutes.
+    private func purgeDatabase() async throws -> Bool {
+        let (results, result) = AsyncStream.makeStream(of: Bool.self, bufferingPolicy: .bufferingOldest(1))
+        self.storage.purge(freeBytes: Int(clamping: DiskRoom(of: self.directory.path)?.free ?? 0)) { result.yield($0) }
+        let hasPurged = await results.first { _ in true }
+        try Task.checkCancellation()
+        return hasPurged == true
+    }
+
+    private static let reclaimInterval = Duration.seconds(2)
+    /// A node that writes less in an interval is quiet.
+    private static let quietBytesMax = 512 << 10
+    /// Intervals between two looks at a busy database, and between two trims of the heap.
+    private static let rareRounds = 15
+
+    /// Gives disk space and memory back after data was deleted or a load has ended.
+    func reclaimSpace() async {
+        var (written, quietRounds, round) = (0, 0, 0)
+        while (try? await Task.sleep(for: Self.reclaimInterval)) != nil {
+            round += 1
+            let now = self.storage.writtenBytes
+            quietRounds = now - exchange(&written, with: now) < Self.quietBytesMax ? quietRounds + 1 : 0
+            // By the second round the groups have fallen asleep, and dropped their logs.
+            let (isQuiet, isRare) = (quietRounds >= 2, round.isMultiple(of: Self.rareRounds))
+            guard isQuiet || isRare else { continue }
+            let hasReclaimed = await self.reclaimDisk(isQuiet: isQuiet)
+            if hasReclaimed { self.logger.debug("reclaimed disk space") }
+            if hasReclaimed || (isQuiet && isRare) { trimHeap() }
+        }
+    }
+
+    /// Returns at once if the task is cancelled, because a compaction can take minutes.
+    private func reclaimDisk(isQuiet: Bool) async -> Bool {
+        let (results, result) = AsyncStream.makeStream(of: Bool.self, bufferingPolicy: .bufferingOldest(1))
+        let free = Int(clamping: DiskRoom(of: self.directory.path)?.free ?? 0)
+        self.storage.reclaimSpace(isQuiet: isQuiet, freeBytes: free) { result.yield($0) }
+        return await results.first { _ in true } ?? false
+    }
+}
+
+/// Returns freed memory to the system; glibc keeps it unless it lies at the end of a heap.
+private func trimHeap() {
+    // Swift's Glibc module lacks malloc.h. The type is that of malloc_trim(3).
+    guard let symbol = unsafe dlsym(nil, "malloc_trim") else { return }
+    _ = unsafe unsafeBitCast(symbol, to: (@convention(c) (Int) -> Int32).self)(0)
 }

@@ -5,7 +5,9 @@ internal import MeshAPI
 internal import MeshAgents
 internal import MeshCore
 internal import MeshDocuments
+internal import MeshEngine
 internal import MeshGateway
+internal import MeshProtocols
 internal import MeshRuntime
 internal import MeshServing
 internal import MeshStorage

@@ -1,7 +1,8 @@
 internal import MeshAPI
-internal import MeshAgents
 internal import MeshCore
+internal import MeshEngine
 internal import MeshRuntime
+internal import MeshServices
 internal import MeshTransport
 internal import Synchronization
 
@@ -56,12 +57,6 @@ struct EncryptionService: MeshService {
         }
         do { try self.directory.retire(told, besides: self.network.encryptionKeys) } catch { return false }
         return !told.isEmpty
-    }
-}
-
-extension Daemon {
-    var encryption: EncryptionService {
-        EncryptionService(directory: self.directory, network: self.network, mesh: self.runtime)
     }
 }
 

@@ -1,7 +1,8 @@
 internal import Logging
 internal import MeshAPI
-internal import MeshAgents
 internal import MeshCore
+internal import MeshEngine
+internal import MeshGateway
 internal import MeshRuntime
 
 extension Daemon {
@@ -42,4 +43,6 @@ extension Daemon {
             }
         }
     }
+
+    var definitionTable: DefinitionTable { DefinitionTable(runtime: self.runtime, audit: self.audit) }
 }

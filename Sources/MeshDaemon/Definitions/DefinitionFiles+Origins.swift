@@ -1,7 +1,7 @@
 internal import FoundationEssentials
 package import MeshAPI
-internal import MeshAgents
 internal import MeshCore
+internal import MeshEngine
 internal import MeshWorkers
 
 extension DefinitionFiles {

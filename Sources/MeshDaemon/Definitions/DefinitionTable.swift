@@ -1,6 +1,6 @@
 internal import MeshAPI
-internal import MeshAgents
 internal import MeshCore
+internal import MeshEngine
 internal import MeshGateway
 internal import MeshRuntime
 
@@ -64,8 +64,4 @@ struct DefinitionTable: Sendable {
         guard case .named(APIKeys.kind, let spec) = definition.handler else { return nil }
         return try? JSON.decode(JSONValue.self, from: spec)
     }
-}
-
-extension Daemon {
-    var definitionTable: DefinitionTable { DefinitionTable(runtime: self.runtime, audit: self.audit) }
 }

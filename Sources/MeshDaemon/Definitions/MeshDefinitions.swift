@@ -2,6 +2,7 @@ internal import MeshAPI
 internal import MeshAgents
 internal import MeshCore
 internal import MeshDocuments
+internal import MeshEngine
 internal import MeshGateway
 internal import MeshRuntime
 internal import MeshServing

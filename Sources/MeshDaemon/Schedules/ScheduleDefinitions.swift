@@ -1,8 +1,9 @@
 internal import Logging
 internal import MeshAPI
-internal import MeshAgents
 internal import MeshCore
+internal import MeshEngine
 internal import MeshRuntime
+internal import MeshServices
 
 /// Makes the actors of schedules follow the definitions of `kind: Schedule`.
 ///
@@ -27,7 +28,7 @@ struct ScheduleDefinitions: Sendable {
             guard let run = try ScheduledRun(plan: plan) else { continue }
             let name = ActorDefinition.name(inKey: definition.name)
             do {
-                try self.service.engine.service(for: .admin).check(run, of: name, beside: definitions)
+                try self.service.engine.service(for: .admin).scheduledRuns.check(run, of: name, beside: definitions)
             } catch let error as MeshError where error.code == .notFound {
                 // Its worker may attach later.
                 warnings[index] = ["the agent '\(run.agent)' does not exist; each start fails until it does"]

@@ -1,8 +1,9 @@
 internal import MeshAPI
-internal import MeshAgents
 internal import MeshCore
 internal import MeshDocuments
+internal import MeshRuns
 internal import MeshRuntime
+internal import MeshServices
 
 /// A definition of `kind: Schedule`. It is stored as the plan that its actor gets.
 package struct ScheduleSpec: Decodable {

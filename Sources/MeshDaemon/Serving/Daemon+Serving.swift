@@ -1,6 +1,6 @@
 internal import MeshAPI
-internal import MeshAgents
 internal import MeshCore
+internal import MeshEngine
 internal import MeshRuntime
 internal import MeshServing
 

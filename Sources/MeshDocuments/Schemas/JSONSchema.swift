@@ -104,4 +104,13 @@ extension JSONValue {
         case .object: "object"
         }
     }
+
+    func value(at path: some Sequence<YAMLEdit.Step>) -> JSONValue? {
+        path.reduce(self as JSONValue?) { value, step in
+            switch step {
+            case .key(let key): value?[key]
+            case .index(let index): value?.array.flatMap { $0.indices.contains(index) ? $0[index] : nil }
+            }
+        }
+    }
 }

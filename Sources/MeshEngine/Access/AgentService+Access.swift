@@ -1,5 +1,7 @@
 internal import MeshAPI
-internal import MeshCore
+package import MeshCore
+internal import MeshRuns
+internal import MeshStore
 
 // What the service's caller may see. Whatever it may not see does not exist for it.
 extension AgentService {
@@ -24,52 +26,44 @@ extension AgentService {
         return service
     }
 
-    /// Throws `notFound` if the caller may not use the name, whether or not such an agent exists.
-    public func checkMayUse(_ agent: String) throws {
-        guard !self.mayUse(agent) else { return }
-        var error = MeshError.noAgent(agent)
-        if let namespace = self.caller.namespace {
-            error.message += " in the namespace \(namespace), or shared with it"
-        }
-        throw error
-    }
-
-    /// Throws if the caller has used up today's tokens. Only a caller with a budget waits for the mesh.
-    public func checkBudget() async throws {
-        guard let owner = self.caller.id, let limit = self.caller.tokensPerDay,
-            try await self.budgets.used(by: owner) >= limit
-        else { return }
-        throw TokenBudgets.error(owner, limit)
-    }
-
-    /// Nil unless the caller has a budget.
-    public func tokensUsedToday() async throws -> Int? {
-        guard let owner = self.caller.id, self.caller.tokensPerDay != nil else { return nil }
-        return try await self.budgets.used(by: owner)
-    }
-
-    /// Counts tokens that were used outside a run against the caller's budget, also in a canceled task.
-    public func charge(tokens: Int) async {
-        guard let owner = self.caller.id, self.caller.tokensPerDay != nil else { return }
-        _ = await self.budgets.charge(tokens, to: owner)
-    }
-
     /// The agent's definition, with an error that names no agent outside the caller's patterns.
-    func definition(of name: String) throws -> (agent: Agent, stored: StoredAgent) {
-        try self.checkMayUse(name)
-        return try self.catalog.find(name, in: self.actors.mesh, suggesting: { self.mayUse($0) })
-    }
-
-    func maySee(_ record: RunRecord) -> Bool {
-        guard self.caller.sees(namespace: record.tags?.namespace) else { return false }
-        guard self.caller.role != .approver || record.open?.questions != nil else { return false }
-        return self.caller.maySee(runOf: record.agent, owner: record.owner)
+    package func definition(of name: String) throws -> (agent: Agent, stored: StoredAgent) {
+        try self.permissions.checkMayUse(name)
+        return try self.catalog.find(name, in: self.actors.mesh, suggesting: { self.permissions.mayUse($0) })
     }
 
     /// Where the caller's session of this name is.
-    func path(ofSession session: String, agent: String) throws -> ActorPath {
-        try self.checkMayUse(agent)
+    package func path(ofSession session: String, agent: String) throws -> ActorPath {
+        try self.permissions.checkMayUse(agent)
         return try Self.path(ofSession: session, agent: agent, owner: self.caller.id)
+    }
+
+    /// Of the node's mesh, also in an ephemeral run.
+    package var namespaces: Namespaces { Namespaces(self.engine.budgets.actors.mesh) }
+
+    /// The service for the runs of a schedule. A team's schedules are limited to its namespace, and are an owner of their
+    /// own: without one they would reach the sessions and the memory of the admin token and of channels.
+    package func forSchedule(_ name: String) -> AgentService {
+        guard let team = self.namespaces.mesh.definition(named: "schedule/" + name)?.team else { return self }
+        var service = self
+        service.caller.enter(team, as: "node:schedules")
+        return service
+    }
+
+    package static func path(ofSession session: String, agent: String, owner: String?) throws(MeshError) -> ActorPath {
+        guard SystemPath.isSegment(agent) else { throw MeshError(.notFound, "there is no agent '\(agent.prefix(64))'") }
+        let name = try SystemPath.segment(ofSession: session)
+        return owner.map { SystemPath.session(agent, name, digest($0)) } ?? SystemPath.session(agent, name)
+    }
+
+    func endUser(_ name: String?) -> EndUser? { name.map { EndUser($0, owner: self.caller.id) } }
+
+    /// `RunStart.user` for a protocol that has always accepted any text there, and must not begin to refuse some.
+    ///
+    /// Nil during an upgrade, because older members would drop it.
+    public func user(_ text: String?) -> String? {
+        guard let text, !text.isEmpty, self.engine.mesh.supports(.tags) else { return nil }
+        return EndUser.shortened(text)
     }
 }
 

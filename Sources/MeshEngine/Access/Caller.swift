@@ -69,13 +69,13 @@ public struct Caller: Sendable {
     }
 
     /// Throws unless the caller may start, cancel and delete.
-    func checkMayChange() throws(AccessError) {
+    package func checkMayChange() throws(AccessError) {
         try self.checkMayAnswer()
         guard self.role == .approver else { return }
         throw AccessError(.forbidden, "the role approver can only answer", hint: "use a key with the role invoker")
     }
 
-    func checkMayAnswer() throws(AccessError) {
+    package func checkMayAnswer() throws(AccessError) {
         guard self.role == .observer else { return }
         throw AccessError(.forbidden, "the role observer can only read", hint: "use a key with the role invoker")
     }

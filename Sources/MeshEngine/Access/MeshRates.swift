@@ -1,5 +1,7 @@
 internal import MeshAPI
 internal import MeshCore
+internal import MeshRuns
+internal import MeshStore
 
 /// Counts the requests of callers with a limit for the whole mesh.
 package struct MeshRates: Sendable {

@@ -1,5 +1,7 @@
 internal import MeshAPI
 internal import MeshCore
+internal import MeshRuns
+internal import MeshStore
 
 /// Counts the tokens that each caller or end user with a budget has used today, in the whole mesh.
 struct TokenBudgets: Sendable {
@@ -46,21 +48,45 @@ private struct TokenAccount {
     }
 }
 
-extension AgentService {
+/// The daily token budgets of the caller and its end users.
+package struct Budgets: CallerService {
+    package let service: AgentService
+
     private func accounts(of user: String?) -> [TokenAccount] {
         TokenAccount.all(owner: self.caller.id, self.caller.tokensPerDay, user: user, self.caller.userTokensPerDay)
     }
 
     /// Throws if the caller or its end user has used up today's tokens.
-    public func checkBudget(of user: String?) async throws {
-        for account in self.accounts(of: user) where try await self.budgets.used(by: account.id) >= account.limit {
+    package func checkBudget(of user: String?) async throws {
+        for account in self.accounts(of: user) where try await self.engine.budgets.used(by: account.id) >= account.limit
+        {
             throw TokenBudgets.error(account.name, account.limit)
         }
     }
 
     /// Counts tokens that were used outside a run against the budgets of the caller and its end user.
-    public func charge(tokens: Int, for user: String?) async {
-        for account in self.accounts(of: user) { _ = await self.budgets.charge(tokens, to: account.id) }
+    package func charge(tokens: Int, for user: String?) async {
+        for account in self.accounts(of: user) { _ = await self.engine.budgets.charge(tokens, to: account.id) }
+    }
+
+    /// Throws if the caller has used up today's tokens. Only a caller with a budget waits for the mesh.
+    package func checkBudget() async throws {
+        guard let owner = self.caller.id, let limit = self.caller.tokensPerDay,
+            try await self.engine.budgets.used(by: owner) >= limit
+        else { return }
+        throw TokenBudgets.error(owner, limit)
+    }
+
+    /// Nil unless the caller has a budget.
+    package func tokensUsedToday() async throws -> Int? {
+        guard let owner = self.caller.id, self.caller.tokensPerDay != nil else { return nil }
+        return try await self.engine.budgets.used(by: owner)
+    }
+
+    /// Counts tokens that were used outside a run against the caller's budget, also in a canceled task.
+    package func charge(tokens: Int) async {
+        guard let owner = self.caller.id, self.caller.tokensPerDay != nil else { return }
+        _ = await self.engine.budgets.charge(tokens, to: owner)
     }
 }
 
@@ -123,7 +149,9 @@ extension Attempt {
         let tokens = max(estimate, step.usage.map { $0.tokensIn &+ $0.tokensOut } ?? 0)
         var exceeded: TokenAccount?
         for account in accounts where tokens > 0 {
-            if await self.service.budgets.charge(tokens, to: account.id) ?? 0 > account.limit { exceeded = account }
+            if await self.service.engine.budgets.charge(tokens, to: account.id) ?? 0 > account.limit {
+                exceeded = account
+            }
         }
         guard let exceeded else { return }
         let error = TokenBudgets.error(exceeded.name, exceeded.limit)

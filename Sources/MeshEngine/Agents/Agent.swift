@@ -1,5 +1,6 @@
 public import MeshAPI
 public import MeshDocuments
+public import MeshRuns
 
 /// A named function with a contract.
 public struct Agent: Sendable {

@@ -1,14 +1,16 @@
-internal import MeshAPI
-internal import MeshCore
+package import MeshAPI
+package import MeshCore
 internal import MeshDocuments
 internal import Synchronization
 
 /// The copy of a definition that a run keeps. A stored format, like `JournalEntry`.
-struct StoredAgent: Codable, Hashable, Sendable {
-    var kind: String
-    var spec: String
+package struct StoredAgent: Codable, Hashable, Sendable {
+    package var kind: String
+    package var spec: String
     /// Of a draft: the node that loads it begins to redact its secrets.
     var addsSecrets: Bool?
+
+    package init(kind: String, spec: String) { (self.kind, self.spec) = (kind, spec) }
 
     private enum CodingKeys: String, CodingKey { case kind, spec, addsSecrets }
 }
@@ -20,10 +22,12 @@ public final class AgentCatalog: Sendable {
     private static let cachedMax = 1_024
 
     private let loaders: [String: Loader]
+    private let readSecret: @Sendable (_ path: String) -> String?
     private let cache = Mutex<[StoredAgent: Agent]>([:])
 
     /// - Parameter loaders: by the `kind` of the definition.
-    public init(_ loaders: [String: Loader]) { self.loaders = loaders }
+    public init(_ loaders: [String: Loader], readSecret: @escaping @Sendable (_ path: String) -> String? = { _ in nil })
+    { (self.loaders, self.readSecret) = (loaders, readSecret) }
 
     /// Agents have their own set of names in the table of definitions.
     public static func key(of name: String) -> String { "agent/" + name }
@@ -33,9 +37,11 @@ public final class AgentCatalog: Sendable {
             .sorted { $0.contract.name < $1.contract.name }
     }
 
-    func find(_ name: String, in mesh: any MeshClient, suggesting isShown: (String) -> Bool = { _ in true }) throws -> (
-        agent: Agent, stored: StoredAgent
-    ) {
+    package func find(_ name: String, in mesh: any MeshClient, suggesting isShown: (String) -> Bool = { _ in true })
+        throws -> (
+            agent: Agent, stored: StoredAgent
+        )
+    {
         guard let stored = mesh.definition(named: Self.key(of: name)).flatMap(StoredAgent.init) else {
             let guess = nearest(to: name, among: self.agents(in: mesh).map(\.contract.name).filter(isShown))
             throw MeshError(
@@ -46,17 +52,17 @@ public final class AgentCatalog: Sendable {
         return (try self.load(stored), stored)
     }
 
-    func load(_ stored: StoredAgent) throws -> Agent {
+    package func load(_ stored: StoredAgent) throws -> Agent {
         if let agent = self.cache.withLock({ $0[stored] }) { return agent }
         guard let loader = self.loaders[stored.kind] else {
             throw AgentError(.unknownKind, "this node cannot run the kind \(stored.kind)", hint: "upgrade it")
         }
-        stored.addSecrets()
+        stored.addSecrets(reading: self.readSecret)
         let agent: Agent
         do { agent = try loader(Array(stored.spec.utf8)) } catch let error as AgentError
             where error.has(.unsupported)
         {
-            // An Astromesh file that was applied with a warning.
+            // A file of another system that was applied with a warning.
             let name = try JSON.decode(JSONValue.self, from: stored.spec.utf8)["metadata"]?["name"]?.text
             agent = Agent(AgentContract(name: name ?? "")) { _ in throw error }
         }
@@ -69,7 +75,7 @@ public final class AgentCatalog: Sendable {
 }
 
 extension StoredAgent {
-    init?(_ definition: ActorDefinition) {
+    package init?(_ definition: ActorDefinition) {
         guard case .named(let kind, let spec) = definition.handler else { return nil }
         self.init(kind: kind, spec: String(decoding: spec, as: UTF8.self))
     }

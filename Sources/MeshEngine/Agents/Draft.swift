@@ -1,6 +1,6 @@
 internal import MeshAPI
 package import MeshCore
-internal import MeshModels
+internal import MeshRuns
 
 /// The definition of an agent or a flow that is not applied. Whoever makes one has checked that the caller may apply it.
 package struct Draft: Sendable {
@@ -30,7 +30,7 @@ package struct Draft: Sendable {
 /// A run with this label, and its children, stay apart from real conversations. Their sessions have names of their
 /// own, and they neither read nor write semantic and episodic memory.
 package enum Trial {
-    static let label = "meshnode/trial"
+    package static let label = "meshnode/trial"
     /// The label's value for the run of a draft. No caller can set it.
     static let draft = "draft"
     /// Of a session after its last run, at most.
@@ -43,10 +43,10 @@ package enum Trial {
 }
 
 extension RunRecord {
-    var isTrial: Bool { self.tags?.labels?[Trial.label] != nil }
+    package var isTrial: Bool { self.tags?.labels?[Trial.label] != nil }
 
     /// Its children have the label too, but applied definitions. The run of a case calls the draft as its child.
-    var isDraft: Bool {
+    package var isDraft: Bool {
         self.tags?.labels?[Trial.label] == Trial.draft
             && (self.parent == nil || self.parent?.run == self.tags?.evaluation?.run)
     }
@@ -54,13 +54,13 @@ extension RunRecord {
 
 extension StoredAgent {
     /// The node knows the secrets of applied definitions only.
-    func addSecrets() {
+    func addSecrets(reading read: (String) -> String?) {
         guard self.addsSecrets == true, let json = try? JSON.decode(JSONValue.self, from: self.spec.utf8) else {
             return
         }
         let named = NamedSecrets(in: json)
         let variables = named.variables.compactMap { Secrets.environment[$0] }
-        for secret in variables + named.files.compactMap({ APIKey.Source.file($0).peek() }) + named.values {
+        for secret in variables + named.files.compactMap(read) + named.values {
             Secrets.add(secret)
         }
     }

@@ -1,9 +1,11 @@
 internal import MeshAPI
 internal import MeshCore
+internal import MeshRuns
+internal import MeshStore
 internal import Synchronization
 
 /// What a run stores instead of its caller's provider key: which node has the key, and under what name.
-struct KeyMarker: Codable, Sendable {
+package struct KeyMarker: Codable, Sendable {
     var node: String
     var token: String
 

@@ -1,5 +1,6 @@
 internal import MeshAPI
 internal import MeshCore
+package import MeshRuns
 internal import Synchronization
 
 extension Attempt {

@@ -1,5 +1,7 @@
 internal import MeshAPI
-internal import MeshCore
+package import MeshCore
+internal import MeshRuns
+internal import MeshStore
 internal import Synchronization
 
 // Where a child is stored, and how it gets its first attempt.
@@ -53,7 +55,7 @@ extension Attempt {
     }
 
     /// Nil until the step has begun.
-    func child(at key: String) -> String? {
+    package func child(at key: String) -> String? {
         self.state.withLock { $0.children[key] ?? $0.history.steps[key]?.start.child }
     }
 
@@ -68,7 +70,7 @@ extension Attempt {
 
 extension Placement {
     /// A run's id with other last digits, so that the run lies in the partition of `actor`.
-    func id(like id: String, beside actor: ActorPath) -> String {
+    package func id(like id: String, beside actor: ActorPath) -> String {
         let stem = String(id.dropLast(5))
         return self.ending(of: SystemPath.run(stem).description, in: self.partition(of: actor)).map { stem + $0 } ?? id
     }

@@ -1,6 +1,8 @@
 package import MeshAPI
 internal import MeshCore
 internal import MeshDocuments
+package import MeshRuns
+internal import MeshStore
 internal import Synchronization
 
 // What a `RunContext` does in the daemon.

@@ -1,5 +1,7 @@
 package import MeshAPI
 internal import MeshCore
+package import MeshRuns
+internal import MeshStore
 internal import Synchronization
 
 extension Attempt: NodeRun {

@@ -1,9 +1,11 @@
-internal import MeshAPI
+package import MeshAPI
+package import MeshRuns
+internal import MeshStore
 internal import Synchronization
 
 // How an attempt takes a step: it returns the recorded end, or executes the step and records it.
 extension Attempt {
-    enum StepMode {
+    package enum StepMode {
         /// Its start is recorded before it executes.
         case plain
         /// Like `plain`, and it is not executed again after an interruption.
@@ -22,7 +24,8 @@ extension Attempt {
     }
 
     /// The end of a step that this attempt executes itself.
-    func execute(_ start: StepStart, mode: StepMode = .plain, _ body: (RunStep) async throws -> JSONValue) async throws
+    package func execute(_ start: StepStart, mode: StepMode = .plain, _ body: (RunStep) async throws -> JSONValue)
+        async throws
         -> StepEnd
     {
         let known = try await self.knownStep(start)
@@ -42,7 +45,7 @@ extension Attempt {
                 try await self.begin(start, nil)
                 guard mode != .once || known == nil else {
                     return await self.observer.observe(start, of: self) {
-                        StepEnd(key: start.key, error: .outcomeUnknown(start))
+                        StepEnd(key: start.key, error: Self.outcomeUnknown(start))
                     }
                 }
                 try await self.holdLease()
@@ -110,7 +113,7 @@ extension Attempt {
     }
 
     /// The end of a step that the run actor carries out: a child run, a sleep, a question or a signal.
-    func wait(_ start: StepStart, prompt: String? = nil, for makeWait: () throws -> RunActor.Wait) async throws
+    package func wait(_ start: StepStart, prompt: String? = nil, for makeWait: () throws -> RunActor.Wait) async throws
         -> StepEnd
     {
         let known = try await self.knownStep(start, prompt: prompt)
@@ -265,10 +268,8 @@ extension Attempt {
         }
         return end
     }
-}
 
-extension AgentError {
-    fileprivate static func outcomeUnknown(_ step: StepStart) -> AgentError {
+    private static func outcomeUnknown(_ step: StepStart) -> AgentError {
         AgentError(
             .outcomeUnknown, "\(step.name ?? step.key) was interrupted, and may or may not have taken effect",
             hint: "it is marked 'once', so it was not executed again")

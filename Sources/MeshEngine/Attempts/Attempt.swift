@@ -1,6 +1,8 @@
 internal import Logging
 package import MeshAPI
 internal import MeshCore
+internal import MeshRuns
+package import MeshStore
 internal import Synchronization
 
 /// One execution of a run's function, from the top, on this node.
@@ -139,8 +141,8 @@ package final class Attempt: Sendable {
     package let variables: [String: JSONValue]
     let number: Int
     let inbox: Inbox
-    let actors: ActorClient
-    let service: AgentService
+    package let actors: ActorClient
+    package let service: AgentService
     let state: Mutex<State>
     let observer = StepObserver()
     let interceptor: (any StepInterceptor)?
@@ -166,8 +168,8 @@ package final class Attempt: Sendable {
         sent + lease * 0.75
     }
 
-    var history: RunHistory { self.state.withLock { $0.history } }
-    var record: RunRecord { self.state.withLock { $0.history.record } }
+    package var history: RunHistory { self.state.withLock { $0.history } }
+    package var record: RunRecord { self.state.withLock { $0.history.record } }
     package var isStopping: Bool { self.state.withLock { $0.history.record.open?.stop != nil } }
 
     /// Returns nil if the run has ended, is parked or has another attempt.
@@ -241,10 +243,10 @@ package final class Attempt: Sendable {
     func noteActivity() { self.state.withLock { $0.changed = .now } }
 
     /// Ends the attempt without recording anything more. The run actor dispatches the run again.
-    func abandon() { self.change { $0.isOver = true } }
+    package func abandon() { self.change { $0.isOver = true } }
 
     /// A failure of the mesh is no result of a step or of the run, so it ends the attempt. An ephemeral run has no other.
-    func abandon(ifMeshFailed error: any Error) {
+    package func abandon(ifMeshFailed error: any Error) {
         guard let code = (error as? MeshError)?.code, [.unavailable, .overloaded, .deadlineExceeded].contains(code),
             !self.service.settings.isEphemeral
         else { return }
@@ -272,7 +274,7 @@ package final class Attempt: Sendable {
     }
 
     /// A run actor that cannot be reached does not interrupt the step in progress.
-    func refresh() async {
+    package func refresh() async {
         guard !self.isDryRun else { return }
         let count = self.state.withLock { $0.history.count }
         do {

@@ -1,4 +1,5 @@
 internal import MeshAPI
+internal import MeshRuns
 
 /// Takes what the body of a step produces in the daemon.
 final class AttemptStep: StepOutput {

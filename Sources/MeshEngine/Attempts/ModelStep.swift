@@ -1,4 +1,5 @@
 package import MeshAPI
+package import MeshRuns
 
 /// The body of a model step, for agents in the daemon and for workers.
 package struct ModelStep: Sendable {

@@ -1,4 +1,5 @@
 package import MeshAPI
+package import MeshRuns
 
 // What agents in the daemon use most of their `NodeRun`.
 extension RunContext {

@@ -1,4 +1,5 @@
 internal import MeshAPI
+package import MeshRuns
 
 /// Decides for the steps of one attempt whether they execute. A run that is part of an evaluation has one.
 package protocol StepInterceptor: Sendable {

@@ -1,9 +1,10 @@
 internal import MeshAPI
-internal import MeshCore
+package import MeshCore
+internal import MeshStore
 
 /// Holds the audit log. No command removes an entry.
-struct AuditActor: CommandActor {
-    enum Command: Codable, Sendable {
+package struct AuditActor: CommandActor {
+    package enum Command: Codable, Sendable {
         /// Announces a change. Unless it is settled in time, its entries are appended as uncertain.
         case announce(id: String, [AuditEntry])
         /// Appends the entries, of which a change that was refused has none.
@@ -13,7 +14,7 @@ struct AuditActor: CommandActor {
         case read(from: Int?)
     }
 
-    static let path = SystemPath.audit("log")
+    package static let path = SystemPath.audit("log")
     /// Within the number of messages that a turn may send to segments.
     static let entriesMax = 100
     /// A repeated command is recognized for this many settlements.

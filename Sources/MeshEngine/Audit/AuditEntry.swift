@@ -1,4 +1,5 @@
 public import MeshAPI
+public import MeshRuns
 
 /// One answer to a question, or one change to the mesh. It is a stored format, and the API shows it as it is.
 public struct AuditEntry: Codable, Sendable {
@@ -61,4 +62,6 @@ public struct AuditPage: Codable, Sendable {
     public var entries: [AuditEntry]
     /// The value of `after` for the next page; nil after the last one. A page may be short and still have a next one.
     @Nullable public var next: String?
+
+    package init(entries: [AuditEntry], next: String? = nil) { (self.entries, self.next) = (entries, next) }
 }

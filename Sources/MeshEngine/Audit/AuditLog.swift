@@ -1,6 +1,7 @@
 public import Logging
 public import MeshAPI
 internal import MeshCore
+internal import MeshStore
 internal import MeshSupport
 
 /// Records who changed the mesh. A change never fails for the log's sake, since some changes restore a lost quorum.
@@ -96,7 +97,7 @@ public final class AuditLog: Sendable {
 }
 
 extension AuditEntry {
-    func signed(by caller: Caller?, on mesh: any PartitionedMesh) -> AuditEntry {
+    package func signed(by caller: Caller?, on mesh: any PartitionedMesh) -> AuditEntry {
         var entry = self
         (entry.time, entry.node) = (wallTime(wallClock()), mesh.name(of: mesh.localNode))
         entry.credential = caller?.credential ?? "node:self"
@@ -107,5 +108,5 @@ extension AuditEntry {
 
 extension Caller {
     /// How records name the caller. No key's name has a colon.
-    var credential: String { self.name ?? "node:admin" }
+    package var credential: String { self.name ?? "node:admin" }
 }

@@ -1,7 +1,7 @@
-internal import MeshAPI
+package import MeshAPI
 
 /// How chunks are kept as a step's text: strings as they are, and other values as one line of JSON each.
-enum ChunkText {
+package enum ChunkText {
     static func text(of chunk: JSONValue, values: Bool) -> String { values ? chunk.json + "\n" : chunk.text }
 
     static func chunks(in text: String, values: Bool) -> [JSONValue] {
@@ -10,7 +10,7 @@ enum ChunkText {
     }
 
     /// The whole text as a run's output.
-    static func output(_ text: String, values: Bool) -> JSONValue {
+    package static func output(_ text: String, values: Bool) -> JSONValue {
         values ? .array(self.chunks(in: text, values: true)) : .string(text)
     }
 }

@@ -1,5 +1,7 @@
 internal import MeshAPI
 internal import MeshCore
+internal import MeshRuns
+internal import MeshStore
 
 /// Turns the journals and live chunks of a run and its children into one ordered stream of events.
 ///

@@ -1,4 +1,5 @@
 internal import MeshAPI
+internal import MeshRuns
 internal import MeshSupport
 internal import Synchronization
 

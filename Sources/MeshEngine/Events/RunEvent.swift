@@ -1,4 +1,5 @@
 public import MeshAPI
+public import MeshRuns
 
 /// An event of a run or of one of its descendants.
 public struct RunEvent: Sendable {
@@ -28,4 +29,17 @@ public struct RunEvent: Sendable {
     /// Resumes the stream after this event, at any node.
     public var cursor: String
     public var body: Body
+}
+
+/// The events of a run and its descendants, from a position.
+public struct RunEvents: Sendable {
+    let service: AgentService
+    let id: String
+    let cursor: EventCursor
+
+    /// Delivers batches until the run has ended. An empty batch comes at least every few seconds.
+    public func read(_ deliver: ([RunEvent]) async throws -> Void) async throws {
+        var reader = EventReader(service: self.service, root: self.id, cursor: self.cursor)
+        try await reader.read(deliver)
+    }
 }

@@ -1,5 +1,6 @@
 internal import MeshAPI
 internal import MeshCore
+internal import MeshStore
 internal import Synchronization
 
 /// What a notice from a run actor is about.

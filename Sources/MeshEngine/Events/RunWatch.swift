@@ -1,5 +1,6 @@
 internal import MeshAPI
 internal import MeshCore
+internal import MeshStore
 internal import Synchronization
 
 /// Follows the journal of one run. It reads when the run actor sends a notice, and periodically in case one was lost.

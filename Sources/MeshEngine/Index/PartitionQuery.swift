@@ -1,8 +1,9 @@
-internal import MeshAPI
-internal import MeshCore
+package import MeshAPI
+package import MeshCore
+internal import MeshStore
 
 /// A question about the keys of all partitions. Each node answers for the partitions that it leads.
-protocol PartitionQuery: Codable, Sendable {
+package protocol PartitionQuery: Codable, Sendable {
     associatedtype Result: Codable, Sendable
 
     static var serviceName: String { get }
@@ -47,7 +48,7 @@ extension Engine {
     private static let gatherTimeout = Duration.seconds(30)
 
     /// Asks each member once, and again for the partitions whose leader was changing.
-    func gather<Query: PartitionQuery>(_ query: Query) async throws -> Query.Result {
+    package func gather<Query: PartitionQuery>(_ query: Query) async throws -> Query.Result {
         guard self.mesh.supports(.partitionKeys) else { return query.merge([]) }
         var missing = Set((0..<self.mesh.placement.partitions).map(UInt16.init))
         var (results, backoff) = ([Query.Result](), PollBackoff(for: Self.gatherTimeout))

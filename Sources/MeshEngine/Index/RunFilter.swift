@@ -1,4 +1,5 @@
 internal import MeshAPI
+public import MeshRuns
 
 /// Which runs to list. A field that is nil matches every run.
 public struct RunFilter: Codable, Equatable, Sendable {
@@ -10,7 +11,7 @@ public struct RunFilter: Codable, Equatable, Sendable {
     public var version: String?
     public var user: String?
     /// The caller's.
-    var namespace: String?
+    package var namespace: String?
     /// Of its creation, in milliseconds since 1970. `until` is the first time that does not match.
     public var since: UInt64?
     public var until: UInt64?
@@ -41,7 +42,7 @@ public struct RunFilter: Codable, Equatable, Sendable {
     }
 
     /// Apart from the time and the words.
-    func matches(_ entry: IndexEntry, terms: [String]) -> Bool {
+    package func matches(_ entry: IndexEntry, terms: [String]) -> Bool {
         let (status, isOpen, isStalled) = (
             entry.end ?? entry.status ?? .running, entry.end == nil, entry.isStalled == true
         )
@@ -55,7 +56,7 @@ public struct RunFilter: Codable, Equatable, Sendable {
             && terms.allSatisfy((entry.terms ?? []).contains)
     }
 
-    func matches(_ run: RunHistory) -> Bool {
+    package func matches(_ run: RunHistory) -> Bool {
         guard self.matches(run.record.indexEntry(of: run.id), terms: self.terms) else { return false }
         // The newer index has applied the times, with a clock that may differ from the creator's.
         if run.record.order == nil, run.record.created < self.since ?? 0 || run.record.created >= self.until ?? .max {

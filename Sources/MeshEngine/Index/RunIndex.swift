@@ -1,10 +1,11 @@
-internal import MeshAPI
-internal import MeshCore
+package import MeshAPI
+package import MeshCore
+internal import MeshRuns
 internal import MeshWorkers
 internal import Synchronization
 
 /// A run in an index. A stored format, like `JournalEntry`.
-struct IndexEntry: Codable, Equatable, Sendable {
+package struct IndexEntry: Codable, Equatable, Sendable {
     var run: String
     var agent: String
     var session: String?
@@ -18,7 +19,7 @@ struct IndexEntry: Codable, Equatable, Sendable {
     /// See `terms(labels:user:namespace:)`.
     var terms: [String]?
     var changed: UInt64?
-    /// It continues a run, or is a later turn of an A2A task.
+    /// It continues a run, or is a later turn of a protocol's task.
     var isSequel: Bool?
 
     private enum CodingKeys: String, CodingKey {
@@ -36,21 +37,23 @@ struct IndexEntry: Codable, Equatable, Sendable {
 ///
 /// A run has one key in each list that it belongs to: `i/LIST/POSITION`. Positions sort newest first. The value is
 /// its `IndexEntry`. In the list of all runs, a line feed and a `WordSketch` may follow.
-struct RunIndex: PartitionQuery {
-    struct Match: Codable, Sendable {
-        var position: String
-        var run: String
-        var isPending: Bool?
+package struct RunIndex: PartitionQuery {
+    package struct Match: Codable, Sendable {
+        package var position: String
+        package var run: String
+        package var isPending: Bool?
     }
 
-    struct Page: Codable, Sendable {
+    package struct Page: Codable, Sendable {
         /// In order.
-        var matches: [Match] = []
+        package var matches: [Match] = []
         /// There are no other matches up to this position. Nil if there are none at all.
-        var horizon: String?
+        package var horizon: String?
     }
 
-    static let serviceName = "run-index"
+    /// One listing reads no more runs than this.
+    package static let candidatesMax = 1_024
+    package static let serviceName = "run-index"
     static let openPrefix = "i/\(Self.list(end: nil))/"
     /// Orders the runs that one node starts within a millisecond.
     private static let sequence = Atomic<UInt64>(0)
@@ -60,12 +63,16 @@ struct RunIndex: PartitionQuery {
     /// About as many matches are wanted.
     var count: Int
 
+    package init(filter: RunFilter, after: String? = nil, count: Int) {
+        (self.filter, self.after, self.count) = (filter, after, count)
+    }
+
     /// A new run's position, without its id.
     static func order(at created: UInt64) -> String {
         hexadecimal(~(created << 20 | Self.sequence.wrappingAdd(1, ordering: .relaxed).newValue & 0xF_FFFF))
     }
 
-    static func isPosition(_ text: String) -> Bool {
+    package static func isPosition(_ text: String) -> Bool {
         text.utf8.count <= 256 && UInt64(text.prefix(16), radix: 16) != nil && text.dropFirst(16).first == "-"
     }
 
@@ -112,7 +119,7 @@ struct RunIndex: PartitionQuery {
             ?? (status == nil ? "all" : Self.list(end: status))
     }
 
-    func read(_ partition: Partition, of mesh: any PartitionedMesh) async throws -> Page {
+    package func read(_ partition: Partition, of mesh: any PartitionedMesh) async throws -> Page {
         let (prefix, limit) = ("i/\(self.list)/", 8 + 2 * self.count / mesh.placement.partitions)
         // Positions begin with the inverse of the time.
         let newest = self.filter.until.map { hexadecimal(~(min($0, 1 << 43) << 20)) + "." } ?? ""
@@ -135,12 +142,12 @@ struct RunIndex: PartitionQuery {
         return page
     }
 
-    func merge(_ pages: [Page]) -> Page {
+    package func merge(_ pages: [Page]) -> Page {
         let horizon = pages.compactMap(\.horizon).min()
         let matches = pages.flatMap(\.matches).filter { $0.position <= horizon ?? $0.position }
             .sorted { $0.position < $1.position }
         // An answer must fit into one message between nodes.
-        let kept = matches.prefix(AgentService.candidatesMax)
+        let kept = matches.prefix(RunIndex.candidatesMax)
         return Page(matches: Array(kept), horizon: kept.count < matches.count ? kept.last?.position : horizon)
     }
 }

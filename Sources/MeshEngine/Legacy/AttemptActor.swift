@@ -1,5 +1,6 @@
 internal import MeshAPI
 internal import MeshCore
+internal import MeshStore
 internal import MeshWorkers
 
 /// Executes attempts while the mesh has members of protocol 7, whose run actors know no dispatcher.

@@ -1,22 +1,23 @@
 internal import MeshAPI
-internal import MeshCore
+package import MeshCore
+internal import MeshStore
 
 /// The root of the index of runs that began while the mesh had members of protocol 7. It gives each such run the next
 /// slot, and knows which pages still have runs.
 ///
 /// A run keeps its own entry up to date in the `IndexPageActor` of its slot.
-struct IndexActor: CommandActor {
-    enum Command: Codable, Sendable {
+package struct IndexActor: CommandActor {
+    package enum Command: Codable, Sendable {
         case add(run: String)
         case pageEmptied(Int)
         /// Answers the numbers of the pages up to this one, newest first.
         case read(through: Int?)
     }
 
-    static let path = SystemPath.index("runs")
-    static let slotsPerPage = 256
+    package static let path = SystemPath.index("runs")
+    package static let slotsPerPage = 256
     /// One listing looks at no more pages than this.
-    static let pagesPerRead = 64
+    package static let pagesPerRead = 64
 
     func isRead(_ command: Command) -> Bool { if case .read = command { true } else { false } }
 
@@ -40,17 +41,17 @@ struct IndexActor: CommandActor {
 }
 
 /// Holds the entries of `IndexActor.slotsPerPage` consecutive slots.
-struct IndexPageActor: CommandActor {
-    enum Command: Codable, Sendable {
+package struct IndexPageActor: CommandActor {
+    package enum Command: Codable, Sendable {
         /// Nil removes the entry for good.
         case put(slot: Int, entry: IndexEntry?)
         /// Answers the `Match`es below a slot, newest first.
         case read(before: Int?, filter: RunFilter)
     }
 
-    struct Match: Codable, Sendable {
-        var slot: Int
-        var run: String
+    package struct Match: Codable, Sendable {
+        package var slot: Int
+        package var run: String
     }
 
     func isRead(_ command: Command) -> Bool { if case .read = command { true } else { false } }

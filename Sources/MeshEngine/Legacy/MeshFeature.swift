@@ -1,5 +1,6 @@
 package import MeshAPI
 package import MeshCore
+internal import MeshStore
 
 /// What a mesh cannot do while it has a member of protocol 7, which would drop or misread it.
 ///

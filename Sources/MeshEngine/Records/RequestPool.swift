@@ -1,4 +1,4 @@
-internal import MeshAPI
+package import MeshAPI
 internal import MeshCore
 
 /// The content of one run's requests to models, and of its steps' arguments. Each adds only what is new.
@@ -6,9 +6,9 @@ internal import MeshCore
 /// The lists of a request's body, and the pieces of its long texts, are chains: a list's id is the hash of its last item
 /// and of the list before that item. So lists share their common start, and an item that moves is named by its hash.
 /// Ids depend only on content, so the additions of steps can be loaded in any order.
-struct RequestPool: Sendable {
+package struct RequestPool: Sendable {
     /// Continues a list. A stored format, like `JournalEntry`.
-    struct Addition: Codable, Sendable {
+    package struct Addition: Codable, Sendable {
         /// Has either a value that is new, or the id of a known one. Without both it is null.
         struct Item: Codable, Sendable {
             var value: JSONValue?
@@ -50,7 +50,7 @@ struct RequestPool: Sendable {
     private typealias Entry = (id: String, value: JSONValue)
 
     /// Stands for what is gone.
-    static let gap = "[no longer stored]"
+    package static let gap = "[no longer stored]"
     /// A reference to a shorter value would save nothing.
     static let sharedBytesMin = 64
     private static let pieceBytes = 512...4_096
@@ -62,13 +62,13 @@ struct RequestPool: Sendable {
     private var packed: [String: Entry] = [:]
     private var additions: [Addition] = []
 
-    static func id(of bytes: [UInt8]) -> String { String(sipHash24(bytes, key: (0, 0)), radix: 36) }
+    package static func id(of bytes: [UInt8]) -> String { String(sipHash24(bytes, key: (0, 0)), radix: 36) }
 
     private static func id(after list: String?, _ item: String) -> String {
         self.id(of: Array("\(list ?? "") \(item)".utf8))
     }
 
-    mutating func load(_ additions: [Addition]) {
+    package mutating func load(_ additions: [Addition]) {
         for addition in additions {
             var list = addition.after
             for item in addition.items {
@@ -203,7 +203,7 @@ struct RequestPool: Sendable {
     /// The body as it was sent.
     ///
     /// - Parameter outside: gets an id and a file's size. For a part that the pool lacks, it gets an empty id.
-    func restore(_ body: JSONValue, outside: (String, Int?) -> String) -> JSONValue {
+    package func restore(_ body: JSONValue, outside: (String, Int?) -> String) -> JSONValue {
         .object((body.object ?? [:]).mapValues { self.unpack($0, outside) })
     }
 

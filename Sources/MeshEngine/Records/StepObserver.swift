@@ -1,5 +1,6 @@
 internal import MeshAPI
 internal import MeshCore
+internal import MeshRuns
 internal import Synchronization
 
 /// Watches one attempt's steps, for their records and their traces.

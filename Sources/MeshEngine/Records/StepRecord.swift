@@ -1,34 +1,36 @@
-internal import MeshAPI
+package import MeshAPI
+package import MeshRuns
+internal import MeshStore
 
 /// What a step was given, and what it has tried. No replay reads it. A stored format, like `JournalEntry`.
-struct StepRecord: Codable, Sendable {
+package struct StepRecord: Codable, Sendable {
     /// Exchanges of a session.
-    struct Conversation: Codable, Hashable, Sendable {
-        var path: String
-        var from: Int
-        var to: Int
+    package struct Conversation: Codable, Hashable, Sendable {
+        package var path: String
+        package var from: Int
+        package var to: Int
 
         private enum CodingKeys: String, CodingKey { case path, from, to }
     }
 
-    var input: JSONValue?
+    package var input: JSONValue?
     /// In place of `input` if that is a large object, and the last request to a model, as `RequestPool` has packed them.
-    var arguments: JSONValue?
-    var request: JSONValue?
-    var additions: [RequestPool.Addition]?
+    package var arguments: JSONValue?
+    package var request: JSONValue?
+    package var additions: [RequestPool.Addition]?
     /// Has the messages and files that the request only refers to.
-    var conversation: Conversation?
-    var tries: [StepActivity.Try]?
+    package var conversation: Conversation?
+    package var tries: [StepActivity.Try]?
 
     private enum CodingKeys: String, CodingKey { case input, arguments, request, additions, conversation, tries }
 }
 
 extension StepEnd {
-    var decodedRecord: StepRecord? { self.record.flatMap { try? JSON.decode(from: $0.bytes) } }
+    package var decodedRecord: StepRecord? { self.record.flatMap { try? JSON.decode(from: $0.bytes) } }
 }
 
 extension RequestPool {
-    init(_ records: some Sequence<StepRecord>) {
+    package init(_ records: some Sequence<StepRecord>) {
         self.init()
         for record in records { self.load(record.additions ?? []) }
     }
@@ -36,7 +38,7 @@ extension RequestPool {
 
 extension ChatMessage {
     /// The texts that a request need not store if the session has them.
-    var sharedTexts: [String] {
+    package var sharedTexts: [String] {
         ([self.content] + (self.toolCalls ?? []).map(\.arguments)).filter {
             $0.utf8.count >= RequestPool.sharedBytesMin
         }
@@ -45,7 +47,7 @@ extension ChatMessage {
 
 extension ActorClient {
     /// Nil if there is no such run. It reads only the start of the journal.
-    func start(ofRun id: String) async throws -> (record: RunRecord, input: JSONValue)? {
+    package func start(ofRun id: String) async throws -> (record: RunRecord, input: JSONValue)? {
         let (record, lines) = try await self.call(
             SystemPath.run(id), RunActor.Command.read(from: 0), as: RunRecord?.self)
         guard let record, let first = lines.first,
@@ -55,7 +57,9 @@ extension ActorClient {
     }
 
     /// The steps that a retry copies, with records that need neither the other steps nor the children.
-    func completingRecords(of steps: [RunHistory.Step], in history: RunHistory) async throws -> [RunHistory.Step] {
+    package func completingRecords(of steps: [RunHistory.Step], in history: RunHistory) async throws -> [RunHistory
+        .Step]
+    {
         var (steps, pool) = (steps, RequestPool())
         let source = RequestPool(history.steps.values.lazy.compactMap { $0.end?.decodedRecord })
         for (index, step) in steps.enumerated() where step.end != nil && step.start.isUnrecorded != true {

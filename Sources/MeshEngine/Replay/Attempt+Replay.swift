@@ -1,4 +1,5 @@
 internal import MeshAPI
+internal import MeshRuns
 internal import Synchronization
 
 // How an attempt compares its function with the journal.

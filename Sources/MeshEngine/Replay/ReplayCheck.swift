@@ -1,4 +1,5 @@
 internal import MeshAPI
+internal import MeshRuns
 internal import MeshWorkers
 
 /// Follows a worker's replay, and says which recorded steps it must ask for before it may do anything new.
@@ -117,8 +118,8 @@ struct ReplayCheck: Sendable {
 }
 
 /// The structure of the keys that the SDKs give their steps.
-enum StepKey {
-    static func branch(of key: String) -> Substring { key.lastIndex(of: "/").map { key[...$0] } ?? "" }
+package enum StepKey {
+    package static func branch(of key: String) -> Substring { key.lastIndex(of: "/").map { key[...$0] } ?? "" }
 
     /// The keys that steps around this one would have.
     static func outerKeys(of key: String) -> [String] {

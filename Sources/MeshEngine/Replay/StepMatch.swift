@@ -1,4 +1,5 @@
 internal import MeshAPI
+internal import MeshRuns
 internal import MeshWorkers
 
 /// How the step that a function asks for compares with the one that the journal has under its key.

@@ -1,16 +1,22 @@
 internal import MeshAPI
 internal import MeshCore
+public import MeshRuns
+package import MeshStore
 
 /// The files of a run's input, of a tool's result or of a session's exchange. A stored format, like `JournalEntry`.
 ///
 /// They lie one after the other in one blob, so that their owner claims and releases them with one message. The
 /// `blob` of each file is that blob's id, `@` and the offset.
-struct Attachments: Codable, Sendable {
+package struct Attachments: Codable, Sendable {
     /// Nil if the files have no bytes, or belong to an ancestor of the run.
     var blob: Blob?
-    var files: [ChatFile]
+    package var files: [ChatFile]
     /// How many of the first files belong to earlier messages that the caller has supplied.
-    var earlier: Int?
+    package var earlier: Int?
+
+    package init(blob: Blob? = nil, files: [ChatFile], earlier: Int? = nil) {
+        (self.blob, self.files, self.earlier) = (blob, files, earlier)
+    }
 
     private enum CodingKeys: String, CodingKey { case blob, files, earlier }
 
@@ -42,7 +48,7 @@ public struct RunFile: Codable, Sendable {
 
 extension ActorClient {
     /// A file without bytes keeps only its name. The blob expires unless an actor claims it.
-    func store(_ files: [ChatFile]) async throws -> Attachments {
+    package func store(_ files: [ChatFile]) async throws -> Attachments {
         let bytes = files.reduce(into: [UInt8]()) { $0 += $1.bytes ?? [] }
         let blob = bytes.isEmpty ? nil : try await self.writeBlob(bytes)
         var offset = 0
@@ -55,7 +61,7 @@ extension ActorClient {
     }
 
     /// Nil if the file has no bytes, or no longer.
-    func bytes(of file: ChatFile) async throws -> [UInt8]? {
+    package func bytes(of file: ChatFile) async throws -> [UInt8]? {
         guard let parts = file.blob?.split(separator: "@"), parts.count == 2, let offset = Int(parts[1]) else {
             return nil
         }
@@ -95,21 +101,10 @@ extension RunStart {
 
 extension RunHistory {
     /// Those of the input, and then those of the steps in the order in which these began.
-    var files: [(file: ChatFile, step: String?)] {
+    package var files: [(file: ChatFile, step: String?)] {
         let found = self.findings.flatMap { key, findings in
             (findings.attachments?.files ?? []).map { (file: $0, step: Optional(key)) }
         }
         return (self.record.attachments?.own ?? []).map { (file: $0, step: nil) } + found
-    }
-}
-
-extension AgentService {
-    /// The bytes of the file at this position of the run's `files`.
-    public func file(at index: Int, ofRun id: String) async throws -> [UInt8] {
-        guard let files = try await self.find(id, detail: .none)?.files else { throw MeshError.noRun(id) }
-        guard files.indices.contains(index), let bytes = try await self.actors.bytes(of: files[index].file) else {
-            throw MeshError(.notFound, "run \(id) has no such file", hint: "give a position in its 'files', from 0")
-        }
-        return bytes
     }
 }

@@ -3,7 +3,7 @@
 /// An async function's frame has room for each value that it handles, and a task keeps the memory of its deepest call.
 /// So the size of a run's record counts many times for each run or stream that waits.
 @propertyWrapper
-struct Boxed<Value: Sendable>: Sendable {
+package struct Boxed<Value: Sendable>: Sendable {
     /// Unchecked: `value` changes only while one `Boxed` refers to it.
     private final class Storage: @unchecked Sendable {
         var value: Value
@@ -13,9 +13,9 @@ struct Boxed<Value: Sendable>: Sendable {
 
     private var storage: Storage
 
-    init(wrappedValue: Value) { self.storage = Storage(wrappedValue) }
+    package init(wrappedValue: Value) { self.storage = Storage(wrappedValue) }
 
-    var wrappedValue: Value {
+    package var wrappedValue: Value {
         _read { yield self.storage.value }
         _modify {
             if !isKnownUniquelyReferenced(&self.storage) { self.storage = Storage(self.storage.value) }
@@ -25,9 +25,9 @@ struct Boxed<Value: Sendable>: Sendable {
 }
 
 extension Boxed: Codable where Value: Codable {
-    init(from decoder: any Decoder) throws { self.init(wrappedValue: try Value(from: decoder)) }
+    package init(from decoder: any Decoder) throws { self.init(wrappedValue: try Value(from: decoder)) }
 
-    func encode(to encoder: any Encoder) throws { try self.wrappedValue.encode(to: encoder) }
+    package func encode(to encoder: any Encoder) throws { try self.wrappedValue.encode(to: encoder) }
 }
 
 // As for a plain optional, nil has no key.

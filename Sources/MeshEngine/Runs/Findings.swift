@@ -1,7 +1,9 @@
+package import MeshRuns
+
 /// What a step has found besides its result. A stored format, like `JournalEntry`.
-struct Findings: Codable, Sendable {
-    var attachments: Attachments?
-    var sources: [RunSource]?
+package struct Findings: Codable, Sendable {
+    package var attachments: Attachments?
+    package var sources: [RunSource]?
     /// Only on its way from a child to its parent's step.
     var isTruncated: Bool?
 

@@ -1,7 +1,9 @@
-internal import MeshAPI
+package import MeshAPI
+package import MeshRuns
+package import MeshStore
 
 /// One entry of a run's journal. This is a stored format: fields may be added, as optionals, and never renamed.
-enum JournalEntry: Codable, Sendable {
+package enum JournalEntry: Codable, Sendable {
     /// Always the first.
     case accepted(input: RawJSON, variables: RawJSON?, blob: Blob? = nil)
     case attempt(AttemptStart)
@@ -16,7 +18,7 @@ enum JournalEntry: Codable, Sendable {
     private enum CodingKeys: String, CodingKey { case accepted, attempt, began, ended, asked, settled, finished }
 }
 
-struct AttemptStart: Codable, Sendable {
+package struct AttemptStart: Codable, Sendable {
     var number: Int
     /// The node's id, and its name at that time.
     var host: String
@@ -29,7 +31,7 @@ struct AttemptStart: Codable, Sendable {
 
 package struct StepStart: Codable, Sendable {
     /// How a replay treats a step that a retry has copied.
-    enum Copy: String, Codable, Sendable {
+    package enum Copy: String, Codable, Sendable {
         case exact
         /// The function need not ask for it, and executes it anew if it differs.
         case optional = "spare"
@@ -39,38 +41,46 @@ package struct StepStart: Codable, Sendable {
         case loose
     }
 
-    var key: String
-    var kind: StepKind
-    var name: String?
+    package var key: String
+    package var kind: StepKind
+    package var name: String?
     /// Of the step's input, to detect code that has diverged.
-    var digest: String?
+    package var digest: String?
     /// Of a `client` tool.
-    var arguments: JSONValue?
+    package var arguments: JSONValue?
     /// The id of the run that is this step.
-    var child: String?
+    package var child: String?
     /// The child is left out of this run's events.
     var isHidden: Bool?
     /// The run actor ends this step, so it outlives the attempt that began it.
-    var isWait: Bool?
+    package var isWait: Bool?
     /// The node of the worker that executes it.
-    var node: String?
+    package var node: String?
     /// Of a step that a retry has copied: the node that has executed it.
-    var ranOn: String?
+    package var ranOn: String?
     /// Its chunks are JSON values; see `ChunkText`.
-    var values: Bool?
+    package var values: Bool?
     /// The key of the step's first try.
-    var of: String?
+    package var of: String?
     /// The worker can undo it.
     var undo: Bool?
     /// Other steps were in progress when it began.
-    var isBeside: Bool?
-    var copy: Copy?
+    package var isBeside: Bool?
+    package var copy: Copy?
     /// Its agent has turned recording off.
-    var isUnrecorded: Bool?
+    package var isUnrecorded: Bool?
     /// The agent's `spec.guardrails`, in the first steps only. They apply to what all steps show.
-    var guardrails: RawJSON?
+    package var guardrails: RawJSON?
     /// Set by the run actor, in milliseconds since 1970.
     var at: UInt64 = 0
+
+    package init(
+        key: String, kind: StepKind, name: String? = nil, digest: String? = nil, arguments: JSONValue? = nil,
+        node: String? = nil, values: Bool? = nil
+    ) {
+        (self.key, self.kind, self.name, self.digest) = (key, kind, name, digest)
+        (self.arguments, self.node, self.values) = (arguments, node, values)
+    }
 
     private enum CodingKeys: String, CodingKey {
         case key, kind, name, digest, arguments, child, isHidden, isWait, node, values, of, undo, isBeside, copy, at
@@ -80,31 +90,39 @@ package struct StepStart: Codable, Sendable {
 
 package struct StepEnd: Codable, Sendable {
     var key: String
-    var result: RawJSON?
-    var error: AgentError?
+    package var result: RawJSON?
+    package var error: AgentError?
     /// All chunks that were not withdrawn.
-    var text: String?
+    package var text: String?
     /// The position in the live buffer at which `text` begins, if chunks were withdrawn before it.
-    var firstItem: Int?
-    var usage: Usage?
+    package var firstItem: Int?
+    package var usage: Usage?
     /// The model that `usage` belongs to, if it is known.
-    var model: String?
+    package var model: String?
     /// A model's answer ended at its token limit.
     var isTruncated: Bool?
     /// What the step's model requests had to leave out.
     var warnings: [String]?
     /// Random for each answer to a question, so that its sender can tell whether it was the first.
-    var token: String?
+    package var token: String?
     /// What the step wrote below `/state`.
     var files: [String: FileWrite]?
     /// A `StepRecord`. Only those who show it or add to it parse it.
-    var record: RawJSON?
+    package var record: RawJSON?
     /// Holds the result, the text, the files and the record if they are large.
     var blob: Blob?
-    var findings: Findings?
+    package var findings: Findings?
     /// The step has succeeded, and must be undone if the run is stopped.
-    var undo: Bool?
+    package var undo: Bool?
     var at: UInt64 = 0
+
+    package init(
+        key: String, result: RawJSON? = nil, error: AgentError? = nil, usage: Usage? = nil, token: String? = nil,
+        at: UInt64 = 0
+    ) {
+        (self.key, self.result, self.error, self.usage) = (key, result, error, usage)
+        (self.token, self.at) = (token, at)
+    }
 
     private enum CodingKeys: String, CodingKey {
         case key, result, error, text, firstItem, usage, model, isTruncated, warnings, token, files, blob, findings, at
@@ -112,14 +130,14 @@ package struct StepEnd: Codable, Sendable {
     }
 }
 
-struct RunEnd: Codable, Sendable {
+package struct RunEnd: Codable, Sendable {
     var status: RunStatus
     var output: RawJSON?
     /// The output is the text of this step, and is not stored twice.
     var outputStep: String?
-    var error: AgentError?
+    package var error: AgentError?
     /// The key of the step whose error the function has passed on.
-    var failedStep: String?
+    package var failedStep: String?
     /// Holds a large output.
     var blob: Blob?
     /// For the run actor to hand on, and not stored: the parent's copy of a large output, and the changes to `/state`.
@@ -129,7 +147,7 @@ struct RunEnd: Codable, Sendable {
     var sessionBlob: Blob?
     /// Likewise, what the parent's step inherits.
     var findings: Findings?
-    var at: UInt64 = 0
+    package var at: UInt64 = 0
 
     private enum CodingKeys: String, CodingKey {
         case status, output, outputStep, error, failedStep, blob, parentBlob, files, sessionBlob, findings, at

@@ -1,5 +1,7 @@
 internal import MeshAPI
 internal import MeshCore
+internal import MeshRuns
+internal import MeshStore
 
 /// The content of a journal entry's blob: the values that are too large to stand in the entry.
 private struct LargeValues: Codable {
@@ -14,7 +16,7 @@ private struct LargeValues: Codable {
 }
 
 /// Which of its large values a reader of a journal needs.
-enum JournalDetail {
+package enum JournalDetail {
     /// For a listing.
     case none
     /// What the run and its events show: the input, the output and streamed text.
@@ -39,14 +41,14 @@ extension JournalEntry {
 
 // Values move into blobs just before a command is sent to a run actor, and back as its journal is read.
 extension ActorClient {
-    /// Astromesh's answer shows results of steps too, up to this size.
+    /// Some answers show results of steps too, up to this size.
     private static let shownResultBytesMax = 512 << 10
 
     /// Calls a run actor.
     ///
     /// A repeat keeps the permit only if this node leads the partition, and so is slow itself. Otherwise a partition
     /// without a leader could take every permit.
-    func call<Answer: Decodable>(
+    package func call<Answer: Decodable>(
         run id: String, _ command: RunActor.Command, entries: [[UInt8]] = [], hasParent: Bool = false,
         holding permit: Permits.Permit? = nil
     ) async throws -> (answer: Answer, entries: [[UInt8]]) {
@@ -116,7 +118,7 @@ extension ActorClient {
         return request
     }
 
-    func storing(_ end: StepEnd) async throws -> StepEnd {
+    package func storing(_ end: StepEnd) async throws -> StepEnd {
         let bytes = JSON.encode(LargeValues(value: end.result, text: end.text, files: end.files, record: end.record))
         guard bytes.count > AgentLimits.inlineBytesMax else { return end }
         var end = end

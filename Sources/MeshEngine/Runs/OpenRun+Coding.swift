@@ -10,7 +10,7 @@ extension OpenRun: Codable {
         case waitsForVersion, receivers, hasUndo, undoing, hold, tried, unreceived
     }
 
-    init(from decoder: any Decoder) throws {
+    package init(from decoder: any Decoder) throws {
         let fields = try decoder.container(keyedBy: CodingKeys.self)
         func required<Value: Decodable>(_ key: CodingKeys) throws -> Value {
             try fields.decode(Value.self, forKey: key)
@@ -52,7 +52,7 @@ extension OpenRun: Codable {
         (self.questions, self.unreceived) = try (optional(.questions), optional(.unreceived))
     }
 
-    func encode(to encoder: any Encoder) throws {
+    package func encode(to encoder: any Encoder) throws {
         var fields = encoder.container(keyedBy: CodingKeys.self)
         func put<each Value: Encodable>(_ pair: repeat (CodingKeys, (each Value)?)) throws {
             for (key, value) in repeat each pair { try fields.encodeIfPresent(value, forKey: key) }

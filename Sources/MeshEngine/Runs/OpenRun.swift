@@ -1,8 +1,9 @@
-internal import MeshAPI
+package import MeshAPI
+package import MeshRuns
 internal import MeshWorkers
 
 /// What a run's record has only while the run is open. `OpenRun+Coding.swift` has its stored format.
-struct OpenRun: Sendable {
+package struct OpenRun: Sendable {
     enum Phase: Sendable {
         /// A retry whose journal is still being copied.
         case held(RunFork)
@@ -16,12 +17,12 @@ struct OpenRun: Sendable {
     }
 
     /// How a run ends that was canceled or has timed out. It still passes through phases to get there.
-    enum Ending: Sendable {
+    package enum Ending: Sendable {
         case stopping(RunEnd)
         case undoing(RunEnd)
     }
 
-    struct Gates: Sendable {
+    package struct Gates: Sendable {
         enum Absence: String, Codable, Sendable {
             /// The run has given up its slot while it is parked.
             case released
@@ -31,9 +32,9 @@ struct OpenRun: Sendable {
 
         var all: [Gate]
         /// How many have admitted the run.
-        var admitted = 0
+        package var admitted = 0
         /// How many exchanges the session had when it admitted the run.
-        var history = 0
+        package var history = 0
         /// Nil while it holds its slot in `max_concurrency`, or has never had one.
         var absence: Absence?
 
@@ -41,10 +42,10 @@ struct OpenRun: Sendable {
     }
 
     /// It lasts through further attempts, until one of them gets past the journal.
-    struct Stall: Sendable {
+    package struct Stall: Sendable {
         var reason: String
         /// The step at which the code differs, and when the attempt that found this began.
-        var step: String?
+        package var step: String?
         var since: UInt64?
         /// The code on which the run has stalled so far, and the code that its next attempt tries.
         var tried: [WorkerVersion] = []
@@ -52,8 +53,8 @@ struct OpenRun: Sendable {
     }
 
     /// The steps that the run actor will end.
-    struct Waits: Sendable {
-        var byKey: [String: RunRecord.Wait] = [:]
+    package struct Waits: Sendable {
+        package var byKey: [String: RunRecord.Wait] = [:]
         /// When the last of the sleeps ends.
         var sleepEnd: UInt64?
         /// Those whose child the function has canceled.
@@ -64,51 +65,51 @@ struct OpenRun: Sendable {
         var starts: [String: UInt64]?
     }
 
-    struct Timeout: Sendable {
-        var limit: UInt64
+    package struct Timeout: Sendable {
+        package var limit: UInt64
         var due: UInt64?
         /// What was left of it when a question opened.
         var left: UInt64?
     }
 
-    struct Costs: Sendable {
-        var budget: Budget?
+    package struct Costs: Sendable {
+        package var budget: Budget?
         /// Counts against the budget. Unlike `usage`, it includes descendants that have not ended.
-        var spent: Usage?
+        package var spent: Usage?
         var usage = Usage()
         /// The usage of the run's own steps that it has not yet sent to the ledger.
         var unreported: [UsageRow]?
     }
 
     var phase = Phase.gated
-    var ending: Ending?
-    var stall: Stall?
-    var gates: Gates
-    var waits = Waits()
-    var timeout: Timeout?
-    var costs = Costs()
-    var watchers: [String]
+    package var ending: Ending?
+    package var stall: Stall?
+    package var gates: Gates
+    package var waits = Waits()
+    package var timeout: Timeout?
+    package var costs = Costs()
+    package var watchers: [String]
     /// Counts how often the run has needed an attempt. Only a claim for the latest time is accepted.
     var dispatch = 0
     /// Attempts in a row that recorded nothing.
     var failures = 0
     /// The dispatcher of its partition's leader finds its attempts. Otherwise `AttemptActor` does.
     var isScheduled = false
-    var needsWorker = false
+    package var needsWorker = false
     /// Without a worker of its version, the run waits.
     var waitsForVersion = false
     /// A completed step must be undone if the run is stopped.
-    var hasUndo = false
+    package var hasUndo = false
     /// The ids of the open questions, with those of descendants. Never empty.
     var questions: [String]?
     /// Some names of the signals that it has not received.
     var unreceived: [String]?
 
-    var claim: RunRecord.Claim? { if case .executing(let claim) = self.phase { claim } else { nil } }
+    package var claim: RunRecord.Claim? { if case .executing(let claim) = self.phase { claim } else { nil } }
     var hold: RunFork? { if case .held(let fork) = self.phase { fork } else { nil } }
     var isParked: Bool { if case .parked = self.phase { true } else { false } }
     var stop: RunEnd? { if case .stopping(let end) = self.ending { end } else { nil } }
-    var undoing: RunEnd? { if case .undoing(let end) = self.ending { end } else { nil } }
+    package var undoing: RunEnd? { if case .undoing(let end) = self.ending { end } else { nil } }
 
     /// The gate that must admit the run before it can go on.
     var awaitedGate: Gate? {

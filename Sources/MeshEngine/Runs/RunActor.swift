@@ -1,10 +1,12 @@
-internal import MeshAPI
+package import MeshAPI
 internal import MeshCore
-internal import MeshWorkers
+package import MeshRuns
+internal import MeshStore
+package import MeshWorkers
 
 /// Owns one run: its status and its journal. It never waits, so it answers while a step is executing.
-struct RunActor: CommandActor {
-    enum Command: Codable, Sendable {
+package struct RunActor: CommandActor {
+    package enum Command: Codable, Sendable {
         // From clients.
         /// Answers an `Admission`, and the snapshot if it has recorded the request's claim.
         indirect case start(RunRequest)
@@ -73,14 +75,14 @@ struct RunActor: CommandActor {
         case expired
     }
 
-    enum Wait: Codable, Sendable {
+    package enum Wait: Codable, Sendable {
         indirect case child(RunRequest)
         case sleep(milliseconds: UInt64)
         case question(prompt: String, schema: JSONValue, timeout: UInt64?, approvers: Approvers? = nil)
         case signal(name: String, timeout: UInt64?)
     }
 
-    enum Release: String, Codable, Sendable {
+    package enum Release: String, Codable, Sendable {
         /// For a drain. It does not count as a failure.
         case yielded
         /// The attempt goes on, but its node is stopping. It does not count as a failure.
@@ -91,14 +93,14 @@ struct RunActor: CommandActor {
     }
 
     /// On the wire it is a Boolean, which nodes of protocol 7 expect, or null.
-    enum Admission: Codable, Sendable {
+    package enum Admission: Codable, Sendable {
         case started, repeated, backlogIsFull
 
-        init(from decoder: any Decoder) throws {
+        package init(from decoder: any Decoder) throws {
             self = try Bool?(from: decoder).map { $0 ? .started : .repeated } ?? .backlogIsFull
         }
 
-        func encode(to encoder: any Encoder) throws {
+        package func encode(to encoder: any Encoder) throws {
             let isNew: Bool? = self == .backlogIsFull ? nil : self == .started
             try isNew.encode(to: encoder)
         }

@@ -1,40 +1,42 @@
 public import MeshAPI
 internal import MeshCore
+public import MeshRuns
+internal import MeshStore
 internal import MeshWorkers
 
 /// What the first entries of a run's journal say, together with the latest record that was read.
 public struct RunHistory: Sendable {
-    struct Step: Sendable {
-        var start: StepStart
+    package struct Step: Sendable {
+        package var start: StepStart
         /// The index of `start` in the journal.
-        var index: Int
+        package var index: Int
         var attempt: AttemptStart?
-        var end: StepEnd?
+        package var end: StepEnd?
 
-        var node: String { self.start.node ?? self.start.ranOn ?? self.attempt?.node ?? "" }
+        package var node: String { self.start.node ?? self.start.ranOn ?? self.attempt?.node ?? "" }
     }
 
-    let id: String
-    @Boxed var record: RunRecord
+    package let id: String
+    @Boxed package var record: RunRecord
     /// How many entries were applied.
     private(set) var count = 0
-    private(set) var input = JSONValue.null
-    private(set) var variables: [String: JSONValue] = [:]
+    package private(set) var input = JSONValue.null
+    package private(set) var variables: [String: JSONValue] = [:]
     private(set) var attempt: AttemptStart?
-    private(set) var steps: [String: Step] = [:]
+    package private(set) var steps: [String: Step] = [:]
     /// The keys of the steps that are in progress.
     private(set) var openSteps: [String] = []
     /// Those that are open, and all that were ever asked.
-    private(set) var questions: [Question] = []
-    private(set) var asked: [String: Question] = [:]
-    @Boxed private(set) var end: RunEnd?
+    package private(set) var questions: [Question] = []
+    package private(set) var asked: [String: Question] = [:]
+    @Boxed package private(set) var end: RunEnd?
 
-    init(id: String, record: RunRecord) {
+    package init(id: String, record: RunRecord) {
         self.id = id
         self.record = record
     }
 
-    mutating func apply(_ entry: JournalEntry) {
+    package mutating func apply(_ entry: JournalEntry) {
         switch entry {
         case .accepted(let input, let variables, _):
             (self.input, self.variables) = (input.value, variables?.value.object?.dictionary ?? [:])
@@ -62,9 +64,9 @@ public struct RunHistory: Sendable {
     mutating func forget(_ key: String) { self.steps[key] = nil }
 
     /// In the order in which they began.
-    var orderedSteps: [Step] { self.steps.values.sorted { $0.index < $1.index } }
+    package var orderedSteps: [Step] { self.steps.values.sorted { $0.index < $1.index } }
 
-    func question(at key: String) -> Question? { self.asked[RunMachine.question(at: key, of: self.id)] }
+    package func question(at key: String) -> Question? { self.asked[RunMachine.question(at: key, of: self.id)] }
 
     /// The recorded result and text of a step that has ended.
     public func outcome(of key: String) -> (result: JSONValue?, text: String?) {
@@ -87,7 +89,7 @@ public struct RunHistory: Sendable {
         self.end?.status ?? (self.attempt == nil ? .pending : self.questions.isEmpty ? .running : .inputRequired)
     }
 
-    var output: JSONValue? {
+    package var output: JSONValue? {
         guard let step = self.end?.outputStep.flatMap({ self.steps[$0] }) else { return self.end?.output?.value }
         return ChunkText.output(step.end?.text ?? "", values: step.start.values == true)
     }
@@ -114,7 +116,7 @@ public struct RunHistory: Sendable {
         return view
     }
 
-    func view(of step: Step) -> StepView {
+    package func view(of step: Step) -> StepView {
         let question = step.start.kind == .question ? self.question(at: step.start.key) : nil
         let answer = question.flatMap { _ in step.end?.result }.flatMap {
             try? JSON.decode(Answer.self, from: $0.bytes)
@@ -170,17 +172,35 @@ public struct RunHistory: Sendable {
         guard !steps.isEmpty else { return "attempt \(self.record.attempts) on \(open.claim?.node ?? "")" }
         return steps.joined(separator: ", ") + (open.isParked ? " (parked)" : "")
     }
+
+    /// In seconds since 1970.
+    package var createdAt: Int { Int(clamping: self.record.created / 1_000) }
+    /// When its status last changed. A run of the old index has only the times of its start, its steps and its end.
+    package var changed: UInt64 {
+        self.record.changed ?? self.end?.at ?? self.steps.values.map { $0.end?.at ?? $0.start.at }.max()
+            ?? self.record.created
+    }
+
+    /// The `context` of the call.
+    package var context: [String: JSONValue] { self.variables }
+
+    /// The keys of the steps to undo, newest first. Nil unless the run is undoing them.
+    var undoKeys: [String]? {
+        guard self.record.open?.undoing != nil else { return nil }
+        return self.steps.values.filter { $0.end?.undo == true }
+            .sorted { ($0.end?.at ?? 0, $0.index) > ($1.end?.at ?? 0, $1.index) }.map(\.start.key)
+    }
 }
 
 extension ActorClient {
-    func record(of id: String) async throws -> RunRecord? {
+    package func record(of id: String) async throws -> RunRecord? {
         try await self.call(SystemPath.run(id), RunActor.Command.read(from: nil), as: RunRecord?.self).answer
     }
 
     /// A run's record, and its journal from `index` up to the length that the record gives. Nil if there is no such run.
     ///
     /// - Parameter snapshot: the record and some entries from `index`, in place of the first read.
-    func journal(
+    package func journal(
         of id: String, from index: Int, startingWith snapshot: [[UInt8]] = [], detail: JournalDetail = .all
     ) async throws -> (record: RunRecord, entries: [JournalEntry])? {
         let path = SystemPath.run(id)
@@ -203,7 +223,8 @@ extension ActorClient {
     }
 
     /// Nil if there is no such run.
-    func history(of id: String, startingWith snapshot: [[UInt8]] = [], detail: JournalDetail = .all) async throws
+    package func history(of id: String, startingWith snapshot: [[UInt8]] = [], detail: JournalDetail = .all)
+        async throws
         -> RunHistory?
     {
         guard let (record, entries) = try await self.journal(of: id, from: 0, startingWith: snapshot, detail: detail)

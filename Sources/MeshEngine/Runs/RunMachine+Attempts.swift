@@ -1,5 +1,7 @@
 internal import MeshAPI
 internal import MeshCore
+internal import MeshRuns
+internal import MeshStore
 internal import MeshWorkers
 
 // The commands of attempts. All but a claim are fenced by the attempt's number.

@@ -1,5 +1,7 @@
 internal import MeshAPI
 internal import MeshCore
+internal import MeshRuns
+internal import MeshStore
 
 // How a run gets through its gates, and then to an attempt.
 extension RunMachine {

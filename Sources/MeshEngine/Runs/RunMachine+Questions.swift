@@ -1,4 +1,6 @@
 internal import MeshAPI
+internal import MeshRuns
+internal import MeshStore
 
 // Questions and budgets, both of which hold for a run together with its descendants.
 extension RunMachine {
@@ -48,5 +50,5 @@ extension RunMachine {
         self.turn.tell(SystemPath.run(parent.run), command)
     }
 
-    static func question(at step: String, of run: String) -> String { String(digest(run, step).prefix(12)) }
+    package static func question(at step: String, of run: String) -> String { String(digest(run, step).prefix(12)) }
 }

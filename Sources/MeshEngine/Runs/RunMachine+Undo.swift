@@ -1,4 +1,6 @@
 internal import MeshAPI
+internal import MeshRuns
+internal import MeshStore
 
 // A stopped run with steps that can be undone stays open for one more execution, which undoes them.
 extension RunMachine {
@@ -40,13 +42,4 @@ extension RunMachine {
 
 extension RunStall {
     static let beforeUndo = RunStall(at: nil, "the code does not reach the steps that it must undo")
-}
-
-extension RunHistory {
-    /// The keys of the steps to undo, newest first. Nil unless the run is undoing them.
-    var undoKeys: [String]? {
-        guard self.record.open?.undoing != nil else { return nil }
-        return self.steps.values.filter { $0.end?.undo == true }
-            .sorted { ($0.end?.at ?? 0, $0.index) > ($1.end?.at ?? 0, $1.index) }.map(\.start.key)
-    }
 }

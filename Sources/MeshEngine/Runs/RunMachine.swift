@@ -1,12 +1,14 @@
 internal import MeshAPI
 internal import MeshCore
+internal import MeshRuns
+internal import MeshStore
 internal import MeshWorkers
 
 /// One turn of a run: the state machine behind `RunActor`.
 ///
 /// An open run always has something that will move it on: a gate that will admit it, its `RunWork` with the
 /// dispatcher, a wait, or a timer.
-struct RunMachine {
+package struct RunMachine {
     private static let watchersMax = 16
     /// Of the journal in an answer to a claim. The attempt reads the rest.
     private static let snapshotBytesMax = 256 << 10

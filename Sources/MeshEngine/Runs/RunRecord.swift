@@ -1,22 +1,24 @@
 internal import MeshAPI
-internal import MeshWorkers
+package import MeshRuns
+internal import MeshStore
+package import MeshWorkers
 
 /// A run actor's state apart from its journal. This is a stored format, like `JournalEntry`.
-struct RunRecord: Codable, Sendable {
+package struct RunRecord: Codable, Sendable {
     /// What ends a step that outlives its attempt. It is stored as the child's id, or as an empty text.
-    enum Wait: Codable, Equatable, Sendable {
+    package enum Wait: Codable, Equatable, Sendable {
         case child(String)
         /// A sleep, a question or a signal.
         case timer
 
-        var child: String? { if case .child(let id) = self { id } else { nil } }
+        package var child: String? { if case .child(let id) = self { id } else { nil } }
 
-        init(from decoder: any Decoder) throws {
+        package init(from decoder: any Decoder) throws {
             let id = try decoder.singleValueContainer().decode(String.self)
             self = id.isEmpty ? .timer : .child(id)
         }
 
-        func encode(to encoder: any Encoder) throws {
+        package func encode(to encoder: any Encoder) throws {
             var container = encoder.singleValueContainer()
             try container.encode(self.child ?? "")
         }
@@ -30,7 +32,7 @@ struct RunRecord: Codable, Sendable {
     }
 
     /// The attempt that may record steps.
-    struct Claim: Codable, Sendable {
+    package struct Claim: Codable, Sendable {
         /// Random for each execution, so that a repeated claim gets the same attempt.
         var token: String
         var host: String
@@ -65,42 +67,42 @@ struct RunRecord: Codable, Sendable {
         }
     }
 
-    var agent: String
-    var session: String?
-    var parent: RunParent?
+    package var agent: String
+    package var session: String?
+    package var parent: RunParent?
     var fingerprint: String
-    var created: UInt64
+    package var created: UInt64
     var retention: UInt64
-    var status = RunStatus.pending
+    package var status = RunStatus.pending
     var attempts = 0
     var journal = SegmentedLog()
     /// The run's place in `RunIndex`, or in the old index.
     var order: String?
     var slot: Int?
     var trace: RunTrace?
-    @Boxed var open: OpenRun?
+    @Boxed package var open: OpenRun?
     /// See `RunRequest`.
-    var owner: String?
+    package var owner: String?
     var tokensPerDay: Int?
-    var keyMarker: KeyMarker?
-    var attachments: Attachments?
+    package var keyMarker: KeyMarker?
+    package var attachments: Attachments?
     var digitsDigest: String?
-    var tags: RunTags?
-    var isDetached: Bool?
+    package var tags: RunTags?
+    package var isDetached: Bool?
     /// Of the worker that has last recorded a step, or else of the contract that accepted the run.
-    var code: WorkerVersion?
+    package var code: WorkerVersion?
     /// Of the worker that recorded the copied steps, until the run records one of its own.
     var copiedCode: WorkerVersion?
-    var lineage: Lineage?
+    package var lineage: Lineage?
     /// Of a run that has ended, for its retry.
-    var budget: Budget?
-    var timeout: UInt64?
+    package var budget: Budget?
+    package var timeout: UInt64?
     /// When its status last changed. Nil for a run of the old index.
     var changed: UInt64?
     /// The number of its session's exchanges that it sees, once it has ended or if it is a retry.
-    var history: Int?
+    package var history: Int?
     /// A fork that adds nothing to its session, which has the earlier run's answer.
-    var isAside: Bool?
+    package var isAside: Bool?
 
     private enum CodingKeys: String, CodingKey {
         case agent, session, parent, fingerprint, created, retention, status, attempts, journal, order, slot, trace
@@ -109,7 +111,7 @@ struct RunRecord: Codable, Sendable {
     }
 
     /// The code that a replay is compared with.
-    var writer: WorkerVersion? { self.copiedCode ?? self.code }
+    package var writer: WorkerVersion? { self.copiedCode ?? self.code }
 
     /// The id of the child that a step of this run starts, unless the attempt chooses one in the run's partition.
     func child(at step: String, of run: String) -> String { digest(run, String(self.created), step) }

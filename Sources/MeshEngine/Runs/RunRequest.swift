@@ -1,6 +1,8 @@
-internal import MeshAPI
+package import MeshAPI
 internal import MeshCore
-internal import MeshWorkers
+package import MeshRuns
+internal import MeshStore
+package import MeshWorkers
 
 /// Everything that starts a run. It waits in mailboxes, so it is a stored format, like `JournalEntry`.
 package struct RunRequest: Codable, Sendable {
@@ -11,24 +13,24 @@ package struct RunRequest: Codable, Sendable {
         private enum CodingKeys: String, CodingKey { case blob, fingerprint }
     }
 
-    var agent: String
-    var session: String?
-    var input: RawJSON
+    package var agent: String
+    package var session: String?
+    package var input: RawJSON
     /// An object.
-    var variables: RawJSON?
-    var definition: StoredAgent
+    package var variables: RawJSON?
+    package var definition: StoredAgent
     /// The session and the concurrency limit, which admit the run in this order.
-    var gates: [Gate] = []
+    package var gates: [Gate] = []
     /// In milliseconds.
-    var timeout: UInt64?
+    package var timeout: UInt64?
     var retention: UInt64
-    var parent: RunParent?
-    var budget: Budget?
+    package var parent: RunParent?
+    package var budget: Budget?
     /// The `Caller.id` that started the run or its root, and that caller's budget at the time.
-    var owner: String?
-    var tokensPerDay: Int?
+    package var owner: String?
+    package var tokensPerDay: Int?
     /// Ids of the nodes to notify of changes.
-    var watchers: [String] = []
+    package var watchers: [String] = []
     /// In place of `input` and `variables`.
     var large: LargeInput?
     /// The caller's W3C trace context.
@@ -40,20 +42,20 @@ package struct RunRequest: Codable, Sendable {
     var created: UInt64?
     /// Another run has started it without becoming its parent.
     var isDetached: Bool?
-    var attachments: Attachments?
+    package var attachments: Attachments?
     /// The sender computes the fingerprint, so that the run actor need not parse the input.
-    var inputDigest: String?
+    package var inputDigest: String?
     /// Of the numbers that the fingerprint may have rounded. Nil if there are none.
     private(set) var digitsDigest: String?
-    var tags: RunTags?
+    package var tags: RunTags?
     /// Of the contract that has accepted the input.
-    var code: WorkerVersion?
-    var waitsForVersion: Bool?
-    var lineage: Lineage?
-    var fork: RunFork?
+    package var code: WorkerVersion?
+    package var waitsForVersion: Bool?
+    package var lineage: Lineage?
+    package var fork: RunFork?
     /// Of the runs that it continues: for their parent, and against their budget.
     var usage: Usage?
-    var spent: Usage?
+    package var spent: Usage?
 
     private enum CodingKeys: String, CodingKey {
         case agent, session, input, variables, definition, gates, timeout, retention, parent, budget, owner
@@ -61,7 +63,7 @@ package struct RunRequest: Codable, Sendable {
         case attachments, digitsDigest, tags, code, waitsForVersion, lineage, fork, usage, spent
     }
 
-    init(
+    package init(
         agent: String, session: String? = nil, input: JSONValue, variables: [String: JSONValue],
         definition: StoredAgent, retention: Duration
     ) {
@@ -99,8 +101,8 @@ package struct RunRequest: Codable, Sendable {
 }
 
 /// A `GateActor`, and how many runs it admits at once.
-struct Gate: Codable, Hashable, Sendable {
-    var path: String
+package struct Gate: Codable, Hashable, Sendable {
+    package var path: String
     var capacity: Int
     /// Of a limit: the run keeps its place however long it waits.
     var isKept: Bool?
@@ -110,19 +112,24 @@ struct Gate: Codable, Hashable, Sendable {
     private enum CodingKeys: String, CodingKey { case path, capacity, isKept, rejects }
 
     var actor: ActorPath? { try? ActorPath(self.path) }
-    var isSession: Bool { self.actor?.segments.dropFirst().first == SystemPath.session.rawValue[...] }
+    package var isSession: Bool { self.actor?.segments.dropFirst().first == SystemPath.session.rawValue[...] }
 }
 
-struct RunParent: Codable, Hashable, Sendable {
-    var run: String
-    var agent: String
+package struct RunParent: Codable, Hashable, Sendable {
+    package var run: String
+    package var agent: String
     var step: String
     /// 1 for a child of a run without a parent.
-    var depth: Int
+    package var depth: Int
     /// The paths of the gates that ancestors hold.
-    var gates: [String]
+    package var gates: [String]
     /// The ancestors that have a budget.
-    var budgets: [String]?
+    package var budgets: [String]?
+
+    package init(run: String, agent: String, step: String, depth: Int, gates: [String], budgets: [String]? = nil) {
+        (self.run, self.agent, self.step, self.depth) = (run, agent, step, depth)
+        (self.gates, self.budgets) = (gates, budgets)
+    }
 
     private enum CodingKeys: String, CodingKey { case run, agent, step, depth, gates, budgets }
 }

@@ -1,12 +1,16 @@
 public import MeshAPI
 internal import MeshCore
+internal import MeshRuns
+internal import MeshStore
 
 /// A message to a run. A stored format, like `JournalEntry`.
-struct RunSignal: Codable, Sendable {
+package struct RunSignal: Codable, Sendable {
     static let bytesMax = 64 << 10
 
     var name: String
     var input: RawJSON
+
+    package init(name: String, input: RawJSON) { (self.name, self.input) = (name, input) }
 
     private enum CodingKeys: String, CodingKey { case name, input }
 
@@ -20,7 +24,7 @@ struct RunSignal: Codable, Sendable {
 }
 
 /// The signals that a run has not received yet. They are stored beside its record.
-struct SignalQueue: Codable, Sendable {
+package struct SignalQueue: Codable, Sendable {
     static let key = "signals"
     static let countMax = 1_000
     static let bytesMax = 512 << 10
@@ -28,6 +32,8 @@ struct SignalQueue: Codable, Sendable {
     var waiting: [RunSignal] = []
     /// Of the latest signals: a digest of the idempotency key, a space, and one of the signal.
     var tokens: [String] = []
+
+    package init(waiting: [RunSignal] = []) { self.waiting = waiting }
 
     private enum CodingKeys: String, CodingKey { case waiting, tokens }
 }

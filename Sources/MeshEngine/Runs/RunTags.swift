@@ -1,29 +1,29 @@
 internal import MeshAPI
-internal import MeshCore
+package import MeshCore
 
 /// What a caller says about a run besides its input. Children inherit it. A stored format, like `JournalEntry`.
-struct RunTags: Codable, Equatable, Sendable {
+package struct RunTags: Codable, Equatable, Sendable {
     private static let labelsMax = 16
     private static let textBytesMax = 256
     private static let priorities = -1_000...1_000
 
     var labels: [String: String]?
     var priority: Int?
-    var user: String?
+    package var user: String?
     /// `Caller.userTokensPerDay` when the run started.
     var userTokensPerDay: Int?
     /// The namespace whose callers may see the run: its caller's, or else its agent's.
-    var namespace: String?
+    package var namespace: String?
     /// The namespace that limits what the run calls. Nil if neither its caller nor its code is a team's.
     var reach: String?
-    var evaluation: Evaluation?
+    package var evaluation: Evaluation?
 
     private enum CodingKeys: String, CodingKey {
         case labels, priority, user, userTokensPerDay, namespace, reach, evaluation
     }
 
     /// Nil if the call has none.
-    static func of(_ start: RunStart) throws(MeshError) -> RunTags? {
+    package static func of(_ start: RunStart) throws(MeshError) -> RunTags? {
         try Self.check(start.labels)
         guard Self.priorities.contains(start.priority) else {
             throw MeshError(.invalidArgument, "'priority' is a whole number from -1000 to 1000")

@@ -1,4 +1,5 @@
 public import MeshAPI
+public import MeshRuns
 
 /// A run, as the API shows it.
 public struct RunView: Codable, Sendable {
@@ -56,6 +57,19 @@ public struct RunView: Codable, Sendable {
         case continuedFrom = "continued_from"
         case waitingFor = "waiting_for"
         case traceID = "trace_id"
+    }
+
+    /// For a caller that may see only some questions of the run.
+    package func showingOnly(_ isShown: (Question) -> Bool) -> RunView {
+        let questions = self.questions.filter(isShown)
+        let steps = self.steps.filter { $0.question.map(isShown) ?? false }
+        var view = RunView(
+            id: self.id, agent: self.agent, session: nil, owner: self.owner, status: self.status, input: .null,
+            output: nil,
+            error: nil, usage: Usage(), attempts: self.attempts, parent: self.parent, question: questions.first,
+            questions: questions, steps: steps, created: self.created, ended: self.ended, waitingFor: nil)
+        (view.labels, view.priority, view.user) = (self.labels, self.priority, self.user)
+        return view
     }
 }
 

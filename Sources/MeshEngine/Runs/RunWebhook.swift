@@ -1,5 +1,7 @@
 internal import MeshAPI
 internal import MeshCore
+internal import MeshRuns
+internal import MeshStore
 
 /// A URL that gets a run's state when the run ends, and when a question opens or closes. This is a stored format.
 public struct RunWebhook: Codable, Equatable, Sendable {
@@ -10,7 +12,7 @@ public struct RunWebhook: Codable, Equatable, Sendable {
     /// Tells `WebhookDelivery` which body to send.
     public var format: String
     /// In the stored form, the encrypted URL and headers.
-    var encrypted: String?
+    package var encrypted: String?
 
     private enum CodingKeys: String, CodingKey {
         case id, url, headers, format
@@ -23,51 +25,16 @@ public struct RunWebhook: Codable, Equatable, Sendable {
         self.headers = headers
         self.format = format
     }
-}
 
-extension AgentService {
-    private static let webhookBytesMax = 16 << 10
+    /// To the actor that delivers it.
+    package struct Message: Codable {
+        package var run: String
+        package var webhook: String
+        package var failures: Int
 
-    /// Throws if the webhook is malformed, or if this node may not post to its URL. Each delivery checks the URL again.
-    public func check(_ webhook: RunWebhook) async throws {
-        guard webhook.id.utf8.count <= 256, JSON.encode(webhook).count <= Self.webhookBytesMax else {
-            throw MeshError(.invalidArgument, "a webhook has at most 16 KiB, and its id at most 256 bytes")
+        package init(run: String, webhook: String, failures: Int) {
+            (self.run, self.webhook, self.failures) = (run, webhook, failures)
         }
-        guard webhook.headers.values.allSatisfy({ $0.utf8.allSatisfy { (0x20..<0x7F).contains($0) } }) else {
-            throw MeshError(.invalidArgument, "a webhook's token and credentials must be printable ASCII")
-        }
-        do { _ = try await self.settings.webhookAddresses.resolve(webhook.url) } catch let error as AgentError {
-            throw MeshError(
-                .invalidArgument, error.message,
-                hint: error.has(.addressRefused) ? "the nodes can permit it with --push-host" : "")
-        }
-    }
-
-    /// Replaces the webhook with the same id. If the run has already ended or needs input, it is notified at once.
-    public func add(_ webhook: RunWebhook, to id: String) async throws {
-        let stored = try await webhook.encrypted(in: self.engine.mesh)
-        _ = try await self.changeWebhooks(of: id, .webhooks(put: stored, remove: nil))
-    }
-
-    public func removeWebhook(_ webhook: String, from id: String) async throws {
-        _ = try await self.changeWebhooks(of: id, .webhooks(put: nil, remove: webhook))
-    }
-
-    public func webhooks(of id: String) async throws -> [RunWebhook] { try await self.webhooks(of: id) { _ in true } }
-
-    func webhooks(of id: String, where isWanted: (_ id: String) -> Bool) async throws -> [RunWebhook] {
-        var opened: [RunWebhook] = []
-        for stored in try await self.changeWebhooks(of: id, .webhooks(put: nil, remove: nil)) where isWanted(stored.id)
-        {
-            opened.append(try await stored.opened(in: self.engine.mesh))
-        }
-        return opened
-    }
-
-    private func changeWebhooks(of id: String, _ command: RunActor.Command) async throws -> [RunWebhook] {
-        try self.caller.checkMayChange()
-        _ = try await self.run(id)
-        return try await self.actors.call(SystemPath.run(id), command, as: [RunWebhook].self).answer
     }
 }
 
@@ -97,7 +64,7 @@ extension RunMachine {
     }
 
     private mutating func notify(_ webhook: RunWebhook) {
-        let delivery = WebhookDelivery.Message(run: self.turn.runID, webhook: webhook.id, failures: 0)
+        let delivery = RunWebhook.Message(run: self.turn.runID, webhook: webhook.id, failures: 0)
         self.turn.tell(SystemPath.webhook(self.turn.runID, digest(webhook.id)), delivery)
     }
 }

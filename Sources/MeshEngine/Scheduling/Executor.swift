@@ -1,6 +1,8 @@
 internal import Logging
 internal import MeshAPI
 internal import MeshCore
+internal import MeshRuns
+internal import MeshStore
 internal import MeshWorkers
 internal import Synchronization
 

@@ -1,5 +1,5 @@
 /// Calls `body` for the elements in order, a limited number at once, and `then` with each result as it comes.
-func forEach<Element: Sendable, Value: Sendable>(
+package func forEach<Element: Sendable, Value: Sendable>(
     _ elements: [Element], atOnce limit: Int, _ body: @escaping @Sendable (Element) async throws -> Value,
     then: (Value) async throws -> Void
 ) async throws {

@@ -3,9 +3,9 @@ internal import MeshAPI
 internal import Synchronization
 
 /// A semaphore whose waiters are grouped by a key. The groups take turns, so a long line does not delay a short one.
-final class Permits: Sendable {
+package final class Permits: Sendable {
     /// Counts until `release` is called or the object is released.
-    final class Permit: Sendable {
+    package final class Permit: Sendable {
         private let permits: Permits
         private let isHeld = Atomic(true)
 

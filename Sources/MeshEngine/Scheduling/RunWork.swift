@@ -4,7 +4,7 @@ internal import MeshWorkers
 ///
 /// It is derived from the record, and stored as a key of the partition. A finished run has none, and a parked one only
 /// if it has stalled.
-struct RunWork: Codable, Equatable, Sendable {
+package struct RunWork: Codable, Equatable, Sendable {
     enum Stage: Codable, Equatable, Sendable {
         /// It waits at a gate. The gate's path is given if the run's ancestors hold gates, so that it may be in a cycle.
         case gated(suspect: String?)
@@ -19,7 +19,7 @@ struct RunWork: Codable, Equatable, Sendable {
     }
 
     /// What a run asks of its worker; see `Engine.route`.
-    struct Need: Codable, Hashable, Sendable {
+    package struct Need: Codable, Hashable, Sendable {
         var version: String?
         /// Tells workers apart whose code has changed under one given version.
         var source: String?
@@ -49,7 +49,7 @@ struct RunWork: Codable, Equatable, Sendable {
     var needsWorker: Bool
     var hasBegun: Bool
     var stage: Stage
-    var need: Need?
+    package var need: Need?
     var priority: Int?
 
     var queue: Queue { Queue(agent: self.agent, needsWorker: self.needsWorker, need: self.need) }
@@ -61,7 +61,7 @@ struct RunWork: Codable, Equatable, Sendable {
 }
 
 extension RunRecord {
-    var work: RunWork? {
+    package var work: RunWork? {
         guard let open = self.open, open.isScheduled else { return nil }
         let stage: RunWork.Stage
         switch open.phase {

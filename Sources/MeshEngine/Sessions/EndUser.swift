@@ -1,5 +1,7 @@
-internal import MeshAPI
-internal import MeshCore
+package import MeshAPI
+package import MeshCore
+internal import MeshRuns
+internal import MeshStore
 
 /// A person that a caller acts for. The same name behind two keys is two people. A stored format, like `JournalEntry`.
 package struct EndUser: Codable, Equatable, Sendable {
@@ -21,8 +23,8 @@ package struct EndUser: Codable, Equatable, Sendable {
 }
 
 /// Finds the actors that hold data of one end user, in the keys `eu/USER/PATH` of their partitions.
-struct UserTraces: PartitionQuery {
-    static let serviceName = "user-traces"
+package struct UserTraces: PartitionQuery {
+    package static let serviceName = "user-traces"
     /// An answer must fit into one message between nodes.
     private static let countMax = 1_024
 
@@ -30,18 +32,20 @@ struct UserTraces: PartitionQuery {
     var user: String
     var after = ""
 
+    package init(user: String) { self.user = user }
+
     static func prefix(of user: String) -> String { "eu/" + user }
 
-    func read(_ partition: Partition, of mesh: any PartitionedMesh) async throws -> [String] {
+    package func read(_ partition: Partition, of mesh: any PartitionedMesh) async throws -> [String] {
         let prefix = Self.prefix(of: self.user)
         return try await mesh.entries(
             prefix: prefix, from: prefix + self.after + "\0", limit: Self.countMax, in: partition
         ).map { String(decoding: $0.key.dropFirst(prefix.utf8.count), as: UTF8.self) }
     }
 
-    func merge(_ results: [[String]]) -> [String] { Array(results.joined().sorted().prefix(Self.countMax)) }
+    package func merge(_ results: [[String]]) -> [String] { Array(results.joined().sorted().prefix(Self.countMax)) }
 
-    func all(in engine: Engine) async throws -> [ActorPath] {
+    package func all(in engine: Engine) async throws -> [ActorPath] {
         var (query, paths) = (self, [ActorPath]())
         while true {
             let page = try await engine.gather(query)
@@ -68,23 +72,6 @@ extension RunRecord {
 
     /// The `GateActor` with the files of this user's runs without a session.
     var userFilesPath: ActorPath? { self.endUser.map { SystemPath.files(self.agent, $0.key) } }
-}
-
-extension AgentService {
-    /// `RunStart.user` for a protocol that has always accepted any text there, and must not begin to refuse some.
-    ///
-    /// Nil during an upgrade, because older members would drop it.
-    public func user(_ text: String?) -> String? {
-        guard let text, !text.isEmpty, self.engine.mesh.supports(.tags) else { return nil }
-        return EndUser.shortened(text)
-    }
-
-    /// The end user that one of the caller's sessions belongs to.
-    public func user(ofSession name: String, of agent: String) async throws -> String? {
-        try await self.gate(at: self.path(ofSession: name, agent: agent)).user?.name
-    }
-
-    func endUser(_ name: String?) -> EndUser? { name.map { EndUser($0, owner: self.caller.id) } }
 }
 
 extension MeshError {

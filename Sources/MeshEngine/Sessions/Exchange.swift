@@ -1,5 +1,7 @@
 internal import MeshAPI
-internal import MeshCore
+package import MeshCore
+package import MeshRuns
+internal import MeshStore
 
 /// The messages that one run adds to its session's conversation.
 struct Exchange: Sendable {
@@ -53,7 +55,7 @@ struct Exchange: Sendable {
 }
 
 extension [ChatMessage] {
-    var withoutReasoning: [ChatMessage] {
+    package var withoutReasoning: [ChatMessage] {
         self.map { message in
             var message = message
             message.reasoning = nil
@@ -64,7 +66,7 @@ extension [ChatMessage] {
 
 extension ActorClient {
     /// The messages of a range of a session's exchanges. Stops early, at `end`, once it has read `bytesMax`.
-    func conversation(
+    package func conversation(
         at path: ActorPath, _ range: Range<Int>, bytesMax: Int = .max
     ) async throws -> (messages: [ChatMessage], end: Int) {
         var (messages, index, bytes) = ([ChatMessage](), range.lowerBound, 0)

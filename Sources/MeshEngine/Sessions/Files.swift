@@ -1,22 +1,26 @@
 internal import FoundationEssentials
 internal import MeshAPI
-internal import MeshCore
+package import MeshCore
+internal import MeshRuns
+package import MeshStore
 internal import MeshWorkers
 
 /// What a completed run does to one file.
-struct FileChange: Codable, Sendable {
+package struct FileChange: Codable, Sendable {
     var path: String
     /// Nil deletes it.
     var content: StoredBytes?
+
+    package init(path: String, content: StoredBytes? = nil) { (self.path, self.content) = (path, content) }
 
     private enum CodingKeys: String, CodingKey { case path, content }
 }
 
 /// The files of a `GateActor`, by path. A stored format. A small file's bytes have a key of their own in the state.
-struct FileTable: Codable, Sendable {
-    struct File: Codable, Sendable {
-        var size: Int
-        var modified: UInt64
+package struct FileTable: Codable, Sendable {
+    package struct File: Codable, Sendable {
+        package var size: Int
+        package var modified: UInt64
         var blob: Blob?
 
         private enum CodingKeys: String, CodingKey { case size, modified, blob }
@@ -24,12 +28,12 @@ struct FileTable: Codable, Sendable {
 
     /// With a conversation's entries they fit an actor's keys, and a turn can claim and release a blob for each.
     static let countMax = 500
-    static let pathBytesMax = 255
+    package static let pathBytesMax = 255
     private static let key = "files"
 
-    var files: [String: File] = [:]
+    package var files: [String: File] = [:]
     /// The id of the `Volume` with the shared files, once one has been written.
-    var volume: String?
+    package var volume: String?
 
     private enum CodingKeys: String, CodingKey { case files, volume }
 
@@ -80,14 +84,9 @@ struct FileTable: Codable, Sendable {
     }
 }
 
-extension AgentContract {
-    /// Its input is an Asya payload, and its files are shared.
-    public var isAsyaActor: Bool { self.tags.contains("x-asya") }
-}
-
 extension RunRecord {
     /// The `GateActor` that has this run's files.
-    var filesOwner: ActorPath? {
+    package var filesOwner: ActorPath? {
         guard self.session == nil else { return self.open?.gates.all.first?.actor }
         // An SDK that reports no source reads the agent's files, for every user.
         let knowsUsers = (self.open?.claim?.code ?? self.code)?.source != nil
@@ -128,12 +127,5 @@ extension Attempt {
         }
         guard JSON.encode(changes).count <= Self.changesMax.bytes else { throw tooMany }
         return changes
-    }
-}
-
-extension AgentService {
-    func hasFiles(at owner: ActorPath) async throws -> Bool {
-        let table = try await self.actors.call(owner, GateActor.Command.listFiles, as: FileTable.self).answer
-        return !table.files.isEmpty || table.volume != nil
     }
 }

@@ -1,12 +1,14 @@
-internal import MeshAPI
-internal import MeshCore
+package import MeshAPI
+package import MeshCore
+internal import MeshRuns
+package import MeshStore
 
 /// Admits runs in order, a limited number at once.
 ///
 /// A session is a gate for one run that also keeps the conversation and the files. An agent's `max_concurrency` is a
 /// gate without them, and the files of its runs without a session are in a gate that no run enters.
-struct GateActor: CommandActor {
-    enum Command: Codable, Sendable {
+package struct GateActor: CommandActor {
+    package enum Command: Codable, Sendable {
         /// A run that `returns` has had a place before, and goes ahead of new ones. One that `rejects` fails instead of
         /// waiting. A session belongs to the first `user` that enters it.
         case enter(
@@ -33,22 +35,22 @@ struct GateActor: CommandActor {
     }
 
     /// A stored format, like `JournalEntry`.
-    struct Record: Codable, Sendable {
+    package struct Record: Codable, Sendable {
         var capacity = 1
-        var running: [String] = []
+        package var running: [String] = []
         /// The front of the queue. The rest is in `pages`.
-        var waiting: [String] = []
+        package var waiting: [String] = []
         /// How many at its start return to the gate.
         var returning: Int?
-        var pages: QueuePages?
+        package var pages: QueuePages?
         var lanes: GateLanes?
         var timeToLive: UInt64?
-        var hasEpisodes: Bool?
+        package var hasEpisodes: Bool?
         /// One entry for each run: the `ChatMessage`s that it added.
-        var conversation = SegmentedLog()
+        package var conversation = SegmentedLog()
         /// Of the runs that have left.
         var usage: Usage?
-        var user: EndUser?
+        package var user: EndUser?
         /// Since when it has episodes that expire with it. Nil if they outlast it in the agent's log.
         var episodesSince: UInt64?
         /// Its place in the list of sessions.
@@ -83,14 +85,14 @@ struct GateActor: CommandActor {
         GateActor(waitingMax: 125_000, pageSize: 128, mayUsePages: mayUsePages)
     }
 
-    func isRead(_ command: Command) -> Bool {
+    package func isRead(_ command: Command) -> Bool {
         switch command {
         case .read, .readQueue, .listFiles, .readFile: true
         case .enter, .leave, .clear, .writeFiles, .openVolume, .keep, .expire: false
         }
     }
 
-    func demand(of command: Command) -> MessageDemand {
+    package func demand(of command: Command) -> MessageDemand {
         switch command {
         case .clear, .openVolume: .nothing
         case .writeFiles(let changes): changes.allSatisfy { $0.content == nil } ? .nothing : .newWork
@@ -98,7 +100,7 @@ struct GateActor: CommandActor {
         }
     }
 
-    func handle(_ command: Command, in turn: inout ActorTurn) throws(MeshError) {
+    package func handle(_ command: Command, in turn: inout ActorTurn) throws(MeshError) {
         var gate = try turn.load(Self.key) ?? Record()
         turn.reply(true)
         switch command {

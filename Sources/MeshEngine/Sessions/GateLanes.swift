@@ -1,11 +1,12 @@
 internal import MeshAPI
+internal import MeshStore
 
 /// The further queues of a limit, one for each priority and owner. A stored format, like `JournalEntry`.
 ///
 /// The gate's own queue is the lane of the first owner without a priority. The highest priority goes first, and its
 /// lanes take turns.
-struct GateLanes: Codable, Sendable {
-    struct Rank: Codable, Equatable, Sendable {
+package struct GateLanes: Codable, Sendable {
+    package struct Rank: Codable, Equatable, Sendable {
         var priority: Int?
         var owner: String?
 

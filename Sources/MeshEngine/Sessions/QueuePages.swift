@@ -1,9 +1,10 @@
 internal import MeshAPI
+internal import MeshStore
 
 /// The back of a gate's queue, in keys of its state, so that joining it rewrites only the last page.
 ///
 /// A stored format, like `JournalEntry`. A page is ids separated by slashes, which no id contains.
-struct QueuePages: Codable, Sendable {
+package struct QueuePages: Codable, Sendable {
     /// The numbers of the first and the last page. A page between them is missing if all its runs were canceled.
     private var first = 0
     private var last = 0

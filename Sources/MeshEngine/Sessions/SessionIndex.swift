@@ -1,11 +1,13 @@
-internal import MeshAPI
-internal import MeshCore
+package import MeshAPI
+package import MeshCore
+package import MeshRuns
+internal import MeshStore
 
 /// A session in the list of sessions. A stored format, like `JournalEntry`.
 package struct SessionEntry: Codable, Sendable {
-    var agent: String
+    package var agent: String
     var session: String
-    @Nullable var owner: String?
+    @Nullable package var owner: String?
     @Nullable var user: String?
     /// When its last message came, in RFC 3339.
     var updated: String
@@ -21,7 +23,7 @@ package struct SessionEntry: Codable, Sendable {
 /// Which sessions to list. A field that is nil matches every session.
 package struct SessionFilter: Codable, Sendable {
     var agent: String?
-    var owner: String?
+    package var owner: String?
     var user: String?
     /// Occurs in the session's name, in any case.
     var text: String?
@@ -38,7 +40,7 @@ package struct SessionFilter: Codable, Sendable {
 }
 
 /// Finds sessions in the keys `se/POSITION` of their partitions. Positions sort by the last message, newest first.
-struct SessionIndex: PartitionQuery {
+package struct SessionIndex: PartitionQuery {
     /// What a session remembers of its key. A stored format, like `JournalEntry`.
     struct Mark: Codable, Sendable {
         var time: UInt64
@@ -51,28 +53,30 @@ struct SessionIndex: PartitionQuery {
         }
     }
 
-    struct Match: Codable, Sendable {
-        var position: String
-        var entry: SessionEntry
+    package struct Match: Codable, Sendable {
+        package var position: String
+        package var entry: SessionEntry
     }
 
-    struct Page: Codable, Sendable {
-        var matches: [Match] = []
+    package struct Page: Codable, Sendable {
+        package var matches: [Match] = []
         /// There are no other matches up to this position. Nil if there are none at all.
-        var horizon: String?
+        package var horizon: String?
     }
 
-    static let serviceName = "session-index"
+    package static let serviceName = "session-index"
     fileprivate static let prefix = "se/"
     /// Of one partition in one round.
     private static let readMax = 64
     /// An answer must fit into one message between nodes.
     private static let matchesMax = 256
 
-    var filter: SessionFilter
-    var after: String?
+    package var filter: SessionFilter
+    package var after: String?
 
-    func read(_ partition: Partition, of mesh: any PartitionedMesh) async throws -> Page {
+    package init(filter: SessionFilter, after: String? = nil) { (self.filter, self.after) = (filter, after) }
+
+    package func read(_ partition: Partition, of mesh: any PartitionedMesh) async throws -> Page {
         let start = Self.prefix + (self.after.map { $0 + "\0" } ?? "")
         let all = try await mesh.entries(prefix: Self.prefix, from: start, limit: Self.readMax, in: partition).map {
             Match(
@@ -84,7 +88,7 @@ struct SessionIndex: PartitionQuery {
             horizon: all.count == Self.readMax ? all.last?.position : nil)
     }
 
-    func merge(_ pages: [Page]) -> Page {
+    package func merge(_ pages: [Page]) -> Page {
         let horizon = pages.compactMap(\.horizon).min()
         let matches = pages.flatMap(\.matches).filter { $0.position <= horizon ?? $0.position }
             .sorted { $0.position < $1.position }

@@ -1,15 +1,16 @@
 internal import MeshAPI
 package import MeshCore
+internal import MeshStore
 internal import MeshSupport
 
 /// What the path of a session's actor says.
-struct SessionPath {
-    let path: ActorPath
-    let agent: String
-    let name: String
+package struct SessionPath {
+    package let path: ActorPath
+    package let agent: String
+    package let name: String
     private let ownerDigest: String?
 
-    init?(_ path: ActorPath) {
+    package init?(_ path: ActorPath) {
         let parts = path.segments.map(String.init)
         guard parts.count >= 4, parts[1] == SystemPath.session.rawValue, let name = percentDecoded(parts[3]) else {
             return nil
@@ -18,7 +19,7 @@ struct SessionPath {
     }
 
     /// The logs that have the session's episodes among those of other sessions.
-    func sharedEpisodes(of user: EndUser?) -> [ActorPath] {
+    package func sharedEpisodes(of user: EndUser?) -> [ActorPath] {
         [SystemPath.episodes(of: self.agent, ownerDigest: self.ownerDigest)]
             + (user.map { [SystemPath.episodes(of: self.agent, user: $0)] } ?? [])
     }

@@ -1,5 +1,7 @@
 internal import MeshAPI
 internal import MeshCore
+internal import MeshRuns
+internal import MeshStore
 
 // What a run actor reports: its usage to the ledger, and its end and its waits to the node's `Telemetry`.
 extension RunMachine {

@@ -1,4 +1,5 @@
 internal import MeshAPI
+internal import MeshRuns
 internal import Metrics
 internal import Synchronization
 

@@ -1,3 +1,5 @@
+internal import MeshRuns
+
 /// A run's place in a trace. This is a stored format, like `JournalEntry`.
 ///
 /// Span ids are derived from the run and the step's key, so every attempt on every node uses the same ones.
@@ -39,9 +41,13 @@ struct RunTrace: Codable, Hashable, Sendable {
 }
 
 /// Decides which traces are exported. Every node decides alike, since the decision depends only on the trace.
-struct TraceSampler: Hashable, Sendable {
-    var ratio = 1.0
-    var followsParent = true
+package struct TraceSampler: Hashable, Sendable {
+    package var ratio = 1.0
+    package var followsParent = true
+
+    package init(ratio: Double = 1, followsParent: Bool = true) {
+        (self.ratio, self.followsParent) = (ratio, followsParent)
+    }
 
     func samples(_ trace: String, parent: Bool?) -> Bool {
         if self.followsParent, let parent { return parent }

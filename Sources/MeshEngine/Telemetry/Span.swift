@@ -1,25 +1,26 @@
-internal import MeshAPI
+package import MeshAPI
+internal import MeshRuns
 
 /// A span that has ended. Its names follow the OpenTelemetry conventions for generative AI.
-struct Span: Codable, Sendable {
+package struct Span: Codable, Sendable {
     /// Of one text in an attribute, in Unicode scalars.
     private static let textMax = 8_192
     /// Of a model's input, the last ones are kept.
     private static let messagesMax = 32
 
-    var trace: String
-    var id: String
-    var parent: String?
-    var name: String
+    package var trace: String
+    package var id: String
+    package var parent: String?
+    package var name: String
     /// Otherwise it is internal.
-    var isClient = false
+    package var isClient = false
     /// In milliseconds since 1970.
-    var start: UInt64
-    var end: UInt64
+    package var start: UInt64
+    package var end: UInt64
     /// Strings, numbers and lists of strings.
-    var attributes: [String: JSONValue] = [:]
+    package var attributes: [String: JSONValue] = [:]
     /// The status message of a span that failed.
-    var failure: String?
+    package var failure: String?
 
     /// The span of a run, or of one of its steps. Nil if the run is not traced.
     init?(run: String, _ record: RunRecord, step: String? = nil, name: String, start: UInt64, end: UInt64) {
@@ -33,7 +34,7 @@ struct Span: Codable, Sendable {
     }
 
     /// Roughly, for the limits of the queue and of a request.
-    var byteCount: Int {
+    package var byteCount: Int {
         self.attributes.reduce(256 + (self.failure?.utf8.count ?? 0)) { $0 + 64 + ($1.value.string?.utf8.count ?? 0) }
     }
 

@@ -1,7 +1,8 @@
-public import Logging
-public import MeshAPI
+internal import Logging
+package import MeshAPI
 internal import MeshCore
-public import MeshModels
+internal import MeshRuns
+internal import MeshStore
 
 /// Turns the steps and runs that end on this node into metrics and spans.
 ///
@@ -18,8 +19,8 @@ public final class Telemetry: Sendable {
 
     /// A step that an attempt has executed.
     struct Step {
-        var start: StepStart
-        var end: StepEnd
+        package var start: StepStart
+        package var end: StepEnd
         var notes: StepActivity.Notes
         var began: UInt64
         var ended: UInt64
@@ -46,13 +47,13 @@ public final class Telemetry: Sendable {
 
     let metrics = RunMetrics()
     private let node: NodeID
-    private let exporter: SpanExporter?
+    private let exporter: (any SpanSink)?
     private let usage: UsageForwarder
 
-    /// Without `traces` there are only metrics.
-    public init(mesh: any MeshClient, traces: TraceSettings?, http: OutboundClient, logger: Logger) {
+    /// Without an exporter there are only metrics.
+    package init(mesh: any MeshClient, exporter: (any SpanSink)?) {
         self.node = mesh.localNode
-        self.exporter = traces.map { SpanExporter($0, http: http, logger: logger) }
+        self.exporter = exporter
         self.usage = UsageForwarder(actors: ActorClient(mesh: mesh))
     }
 
@@ -66,8 +67,8 @@ public final class Telemetry: Sendable {
 
     var service: any MeshService { Notices(telemetry: self) }
     /// Nil if tracing is off.
-    var sampler: TraceSampler? { self.exporter?.settings.sampler }
-    var capturesContent: Bool { self.exporter?.settings.capturesContent == true }
+    var sampler: TraceSampler? { self.exporter?.sampler }
+    var capturesContent: Bool { self.exporter?.capturesContent == true }
 
     func notice(_ report: Report) -> Notice {
         Notice(to: self.node, service: Self.serviceName, body: JSON.encode(report))
@@ -85,4 +86,12 @@ public final class Telemetry: Sendable {
         span.describeStep(start, step.end, step.notes, withContent: self.capturesContent)
         exporter.add(span)
     }
+}
+
+package protocol SpanSink: Sendable {
+    var sampler: TraceSampler { get }
+    var capturesContent: Bool { get }
+    func add(_ span: Span)
+    /// Until the task is cancelled.
+    func run() async
 }

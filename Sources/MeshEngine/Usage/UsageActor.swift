@@ -1,5 +1,7 @@
 internal import MeshAPI
 internal import MeshCore
+internal import MeshRuns
+internal import MeshStore
 
 /// A page of the usage ledger: the sums of one day by agent, model, key and hour.
 ///
@@ -7,8 +9,8 @@ internal import MeshCore
 /// ledger that is named by the date alone has the usage of ephemeral runs, and of nodes of protocol 7.
 ///
 /// A day begins with one page. A full page passes new groups on to up to 16 further pages, chosen by the group's digest.
-struct UsageActor: CommandActor {
-    enum Command: Codable, Sendable {
+package struct UsageActor: CommandActor {
+    package enum Command: Codable, Sendable {
         /// A run's message arrives once. A node may repeat its call, so it names the batch.
         case add([UsageRow], hour: Int, batch: Batch?)
         /// Answers a `Page` with the sums of the hours `from..<to`.
@@ -16,22 +18,24 @@ struct UsageActor: CommandActor {
         case expired
     }
 
-    struct Batch: Codable, Hashable, Sendable {
+    package struct Batch: Codable, Hashable, Sendable {
         var node: String
         var id: String
     }
 
     /// Asks for a row for each interval of a day.
-    struct Split: Codable, Sendable {
+    package struct Split: Codable, Sendable {
         var interval: UsageQuery.Interval
         /// Since 1970.
         var day: Int
+
+        package init(interval: UsageQuery.Interval, day: Int) { (self.interval, self.day) = (interval, day) }
     }
 
-    struct Page: Codable, Sendable {
-        var rows: [UsageRow]
+    package struct Page: Codable, Sendable {
+        package var rows: [UsageRow]
         /// The names of further pages.
-        var next: [String]
+        package var next: [String]
     }
 
     /// A stored format, like `JournalEntry`.
@@ -64,7 +68,7 @@ struct UsageActor: CommandActor {
 
     /// A full page stays below 512 KiB.
     static let groupsMax = 128
-    static let retentionDays: UInt64 = 365
+    package static let retentionDays: UInt64 = 365
 
     func isRead(_ command: Command) -> Bool { if case .read = command { true } else { false } }
 
@@ -122,13 +126,13 @@ struct UsageActor: CommandActor {
 }
 
 /// An hour in UTC, the ledger's unit of time.
-struct UsageHour {
-    static let milliseconds: UInt64 = 3_600_000
+package struct UsageHour {
+    package static let milliseconds: UInt64 = 3_600_000
 
     /// Since 1970.
-    let number: Int
+    package let number: Int
 
-    init(milliseconds: UInt64) { self.number = Int(milliseconds / Self.milliseconds) }
+    package init(milliseconds: UInt64) { self.number = Int(milliseconds / Self.milliseconds) }
 
     var ofDay: Int { self.number % 24 }
     var ledger: ActorPath { SystemPath.usage(Self.page(ofDay: self.number / 24)) }
@@ -139,5 +143,7 @@ struct UsageHour {
     }
 
     /// The first page of a day is named by its date.
-    static func page(ofDay day: Int) -> String { String(wallTime(UInt64(day) * 24 * Self.milliseconds).prefix(10)) }
+    package static func page(ofDay day: Int) -> String {
+        String(wallTime(UInt64(day) * 24 * Self.milliseconds).prefix(10))
+    }
 }

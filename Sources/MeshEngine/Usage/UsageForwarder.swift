@@ -1,5 +1,6 @@
 internal import MeshAPI
 internal import MeshCore
+internal import MeshStore
 internal import Synchronization
 
 /// Sums the usage of a node's ephemeral runs in memory, and adds it to the ledger about once a second.

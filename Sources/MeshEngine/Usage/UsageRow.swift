@@ -26,7 +26,7 @@ public struct UsageRow: Codable, Hashable, Sendable {
         return group
     }
 
-    mutating func add(_ other: UsageRow) {
+    package mutating func add(_ other: UsageRow) {
         self.steps &+= other.steps
         self.tokensIn &+= other.tokensIn
         self.tokensOut &+= other.tokensOut

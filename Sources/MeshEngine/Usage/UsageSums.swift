@@ -1,9 +1,10 @@
-internal import MeshAPI
-internal import MeshCore
+package import MeshAPI
+package import MeshCore
+internal import MeshRuns
 
 /// Sums the ledgers of all partitions by agent, model and key.
-struct UsageSums: PartitionQuery {
-    static let serviceName = "run-usage"
+package struct UsageSums: PartitionQuery {
+    package static let serviceName = "run-usage"
     static let prefix = "u/"
 
     /// Since 1970.
@@ -12,7 +13,11 @@ struct UsageSums: PartitionQuery {
     /// Only the groups whose digest begins with this, if all of them are too many for one answer.
     var slice = ""
 
-    func read(_ partition: Partition, of mesh: any PartitionedMesh) async throws -> [UsageRow] {
+    package init(hours: Range<Int>, interval: UsageQuery.Interval? = nil, slice: String = "") {
+        (self.hours, self.interval, self.slice) = (hours, interval, slice)
+    }
+
+    package func read(_ partition: Partition, of mesh: any PartitionedMesh) async throws -> [UsageRow] {
         let days = self.hours.lowerBound / 24...(self.hours.upperBound - 1) / 24
         let numbers = Dictionary(uniqueKeysWithValues: days.map { (UsageHour.page(ofDay: $0)[...], $0) })
         var sums: [UsageRow: UsageRow] = [:]
@@ -31,7 +36,7 @@ struct UsageSums: PartitionQuery {
         return Array(sums.values)
     }
 
-    func merge(_ results: [[UsageRow]]) -> [UsageRow] {
+    package func merge(_ results: [[UsageRow]]) -> [UsageRow] {
         Array(results.joined().reduce(into: [UsageRow: UsageRow]()) { $0[$1.group, default: $1.group].add($1) }.values)
     }
 
@@ -39,7 +44,7 @@ struct UsageSums: PartitionQuery {
         self.slice.isEmpty || digest(row.agent ?? "", row.model ?? "", row.key ?? "").hasPrefix(self.slice)
     }
 
-    func rows(in engine: Engine) async throws -> [UsageRow] {
+    package func rows(in engine: Engine) async throws -> [UsageRow] {
         do { return try await engine.gather(self) } catch let error as MeshError
             where error.code == .tooLarge && self.slice.count < 2
         {

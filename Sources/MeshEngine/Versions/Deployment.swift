@@ -1,8 +1,8 @@
 internal import MeshAPI
-internal import MeshWorkers
+package import MeshWorkers
 
 /// What an agent's stored contract says about its versions.
-struct Deployment: Sendable {
+package struct Deployment: Sendable {
     /// Of the contract itself.
     var code: WorkerVersion
     /// The given versions, in the order in which the mesh first saw them.
@@ -20,13 +20,13 @@ struct Deployment: Sendable {
 }
 
 extension Engine {
-    func deployment(of agent: String) -> Deployment? {
+    package func deployment(of agent: String) -> Deployment? {
         self.mesh.definition(named: AgentCatalog.key(of: agent)).flatMap(StoredAgent.init)
             .flatMap { try? self.catalog.load($0) }?.deployment
     }
 
     /// The workers that may execute a run now.
-    func route(of agent: String, _ need: RunWork.Need?) -> AgentRoute {
+    package func route(of agent: String, _ need: RunWork.Need?) -> AgentRoute {
         var route = AgentRoute(agent)
         let (attached, need) = (self.workers?.versions(of: agent) ?? [], need ?? RunWork.Need())
         route.suspicion = need.suspicion ?? 0
@@ -42,5 +42,5 @@ extension Engine {
         return route
     }
 
-    func route(for request: RunRequest) -> AgentRoute { self.route(of: request.agent, request.need) }
+    package func route(for request: RunRequest) -> AgentRoute { self.route(of: request.agent, request.need) }
 }

@@ -1,5 +1,6 @@
 internal import MeshAPI
 internal import MeshCore
+internal import MeshStore
 internal import MeshWorkers
 
 // An agent has one stored contract: that of the version that gets its new runs. Only a worker's own node knows the

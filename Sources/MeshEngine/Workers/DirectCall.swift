@@ -1,5 +1,7 @@
 internal import MeshAPI
 internal import MeshCore
+internal import MeshRuns
+internal import MeshStore
 internal import MeshWorkers
 
 /// An ephemeral call that was sent straight to a worker of this node.
@@ -31,7 +33,7 @@ extension AgentService {
     /// Like `call`, for a run that exists in this process only. Canceling the calling task ends it.
     public func callEphemeral(_ start: RunStart) async throws -> RunHistory {
         let request = try self.request(for: start)
-        try await self.checkBudget()
+        try await self.budgets.checkBudget()
         guard request.needsWorker, request.gates.isEmpty, start.files.isEmpty, request.timeout == nil,
             self.trace.isEmpty,
             self.telemetry?.sampler == nil, try !self.definition(of: start.agent).agent.contract.streaming,

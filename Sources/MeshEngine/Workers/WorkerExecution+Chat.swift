@@ -1,4 +1,5 @@
 internal import MeshAPI
+internal import MeshRuns
 
 // The frame `chat`: a model step that the node executes for a worker.
 extension WorkerExecution {
@@ -13,7 +14,8 @@ extension WorkerExecution {
 
     /// While the request exceeds the model's context, it loses the older half of the session's exchanges.
     private func reply(to frame: WorkerFrame.Chat, in step: RunStep) async throws -> ChatReply {
-        let model = try self.attempt.service.engine.service(forOwnerOf: self.attempt.record).model(named: frame.model)
+        let model = try self.attempt.service.engine.service(forOwnerOf: self.attempt.record).permissions.model(
+            named: frame.model)
         var request = try await self.request(for: frame)
         let (given, streams) = (request.messages, frame.stream == true)
         let instructions = given.prefix { $0.role == .system }

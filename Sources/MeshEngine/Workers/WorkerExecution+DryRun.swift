@@ -1,6 +1,7 @@
 internal import MeshAPI
 internal import MeshCore
-internal import MeshWorkers
+internal import MeshRuns
+package import MeshWorkers
 internal import Synchronization
 
 // Replays an open run on a worker that is being checked. Its attempt executes no step, and sends the run actor nothing.

@@ -1,5 +1,7 @@
 internal import MeshAPI
 internal import MeshCore
+internal import MeshRuns
+internal import MeshStore
 internal import Synchronization
 
 // The frames for which the worker executes nothing itself.

@@ -1,9 +1,11 @@
 internal import MeshAPI
+internal import MeshRuns
+internal import MeshStore
 internal import MeshWorkers
 internal import Synchronization
 
 /// One execution of a run's function in a worker. It takes the steps that the worker's frames ask for.
-final class WorkerExecution: Sendable {
+package final class WorkerExecution: Sendable {
     /// What the worker sends about a step that it executes.
     private enum StepFrame: Sendable {
         case output(WorkerFrame.Output)

@@ -1,4 +1,5 @@
 internal import MeshAPI
+internal import MeshRuns
 
 /// One line from a worker. A value that is too large is not parsed, and fails the step or the run that it belongs to.
 enum WorkerLine {

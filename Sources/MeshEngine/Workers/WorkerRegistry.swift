@@ -1,6 +1,7 @@
 public import MeshAPI
 public import MeshCore
 internal import MeshDocuments
+internal import MeshRuns
 public import MeshWorkers
 
 /// The contract of an agent that workers execute. It is the stored spec of a definition of the kind `Function`.

@@ -1,6 +1,7 @@
 internal import MeshAPI
-public import MeshAgents
 internal import MeshCore
+public import MeshEngine
+public import MeshRuns
 
 /// The body of `POST /v1/apikeys`.
 public struct APIKeyRequest: Codable, Sendable {

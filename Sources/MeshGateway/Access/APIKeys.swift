@@ -1,7 +1,7 @@
 internal import CSodium
 public import MeshAPI
-internal import MeshAgents
 public import MeshCore
+internal import MeshEngine
 
 /// The mesh's API keys. Each is a definition of its own kind, so every node has all of them in memory.
 public struct APIKeys: Sendable {

@@ -1,5 +1,5 @@
-internal import MeshAgents
 internal import MeshCore
+internal import MeshEngine
 
 /// Who may use the gateway besides the holder of a listener's token, and from where.
 public struct AccessPolicy: Sendable {

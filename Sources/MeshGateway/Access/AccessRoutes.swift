@@ -1,8 +1,8 @@
 internal import HTTPTypes
 internal import HummingbirdCore
 internal import MeshAPI
-public import MeshAgents
 internal import MeshCore
+public import MeshEngine
 
 /// API keys, and what a caller may know about itself.
 public struct AccessRoutes: RouteGroup {
@@ -12,7 +12,7 @@ public struct AccessRoutes: RouteGroup {
     public init(_ engine: Engine, _ keys: APIKeys) { (self.engine, self.keys) = (engine, keys) }
 
     public func register(in routes: inout Routes) {
-        routes.add(.get, "/v1/whoami", label: "whoami", access: .answer) { try await self.whoami($0) }
+        routes.add(.get, "/v1/whoami", label: "whoami", teams: .scoped, access: .answer) { try await self.whoami($0) }
         routes.add(.get, "/v1/apikeys", label: "apikeys") { _ in .json(["keys": self.keys.all.map(\.view)]) }
         routes.add(.post, "/v1/apikeys", label: "apikeys", options: [.body, .uninterrupted], on: self.engine) {
             .json(
@@ -32,7 +32,7 @@ public struct AccessRoutes: RouteGroup {
             "expires": credential.expires.map { .string(wallTime($0)) },
             "requests_per_minute": credential.requestsPerMinute.map(JSONValue.integer),
             "tokens_per_day": caller.tokensPerDay.map(JSONValue.integer),
-            "tokens_used_today": try await request.agents(self.engine).tokensUsedToday().map(JSONValue.integer),
+            "tokens_used_today": try await request.agents(self.engine).budgets.tokensUsedToday().map(JSONValue.integer),
         ]
         let optional: [String: JSONValue?] = [
             "namespace": caller.namespace.map(JSONValue.string),
@@ -50,7 +50,7 @@ extension Routes {
             [
                 "method": .string(route.method.rawValue), "path": .string(route.path),
                 "roles": route.access == .anyone ? .null : .array(route.roles.map { .string($0.rawValue) }),
-                "namespaces": .bool(NamespacedRoutes.contains(route)),
+                "namespaces": .bool(route.isOpenToTeams),
             ]
         }
         let own: JSONValue = ["method": "GET", "path": "/v1/routes", "roles": ["admin"], "namespaces": false]

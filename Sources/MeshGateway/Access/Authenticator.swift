@@ -1,7 +1,7 @@
 internal import HTTPTypes
 internal import HummingbirdCore
-internal import MeshAgents
 internal import MeshCore
+internal import MeshEngine
 
 /// Finds out who sends a request to one listener, and whether that caller may use the route.
 struct Authenticator: Sendable {
@@ -26,7 +26,7 @@ struct Authenticator: Sendable {
         if !route.options.contains(.whileJoining) { try self.policy.requireJoined() }
         guard route.access != .anyone else { return }
         try await self.policy.count(credential)
-        try NamespacedRoutes.admit(credential.caller, to: route)
+        try route.admit(credential.caller)
         let (roles, role) = (route.roles, credential.caller.role)
         guard !roles.contains(role) else { return }
         throw AccessError(

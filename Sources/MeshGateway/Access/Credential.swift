@@ -1,5 +1,5 @@
 internal import HTTPTypes
-internal import MeshAgents
+internal import MeshEngine
 
 /// A caller that has shown who it is.
 struct Credential: Sendable {

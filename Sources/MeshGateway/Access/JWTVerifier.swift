@@ -2,8 +2,8 @@ internal import FoundationEssentials
 internal import JWTKit
 public import Logging
 internal import MeshAPI
-internal import MeshAgents
 internal import MeshCore
+internal import MeshEngine
 
 /// Checks the JWTs of one issuer, and reads the caller from their claims.
 public struct JWTVerifier: Sendable {

@@ -1,6 +1,6 @@
 internal import HTTPTypes
 internal import Hummingbird
-internal import MeshAgents
+internal import MeshEngine
 
 /// Decides which web pages may use one listener.
 struct Origins: Sendable {

@@ -1,6 +1,7 @@
 internal import MeshAPI
 internal import MeshAgents
 internal import MeshCore
+internal import MeshEngine
 
 /// The definitions as one caller lists, applies and deletes them. With a namespace, it has only that namespace's.
 struct CallerDefinitions {

@@ -1,9 +1,9 @@
 internal import HTTPTypes
 internal import HummingbirdCore
 internal import MeshAPI
-internal import MeshAgents
 internal import MeshCore
 internal import MeshDocuments
+internal import MeshEngine
 internal import MeshSupport
 
 /// Definitions: list, read, apply and delete.
@@ -12,20 +12,23 @@ struct DefinitionRoutes: RouteGroup {
     let decode: DefinitionDecoder
 
     func register(in routes: inout Routes) {
-        routes.add(.get, "/v1/definitions", label: "definitions", query: ["kind"]) {
+        routes.add(.get, "/v1/definitions", label: "definitions", teams: .scoped, query: ["kind"]) {
             .json(["definitions": await CallerDefinitions(self.control, for: $0).list(kind: $0.kind)])
         }
         routes.add(
-            .post, "/v1/definitions", label: "apply", query: ["dry_run", "watched"], options: [.body, .uninterrupted]
+            .post, "/v1/definitions", label: "apply", teams: .scoped, query: ["dry_run", "watched"],
+            options: [.body, .uninterrupted]
         ) {
             try await self.apply($0)
         }
-        routes.add(.get, "/v1/definitions/{name}", label: "definitions", query: ["kind"]) {
+        routes.add(.get, "/v1/definitions/{name}", label: "definitions", teams: .scoped, query: ["kind"]) {
             let definition = try await self.definition($0)
             let wantsYAML = $0.headers[.accept]?.contains("yaml") ?? false
             return wantsYAML ? .text(definition.source, type: "application/yaml") : .json(definition)
         }
-        routes.add(.delete, "/v1/definitions/{name}", label: "delete", query: ["kind"], options: .uninterrupted) {
+        routes.add(
+            .delete, "/v1/definitions/{name}", label: "delete", teams: .scoped, query: ["kind"], options: .uninterrupted
+        ) {
             let isActor = DefinitionView.word($0.kind, names: ActorDefinition.actorKind)
             let key = isActor ? nil : try await self.definition($0).key
             try await CallerDefinitions(self.control, for: $0).delete(key ?? $0["name"])
@@ -71,9 +74,4 @@ struct DefinitionRoutes: RouteGroup {
         }
         return definition
     }
-}
-
-extension RoutedRequest {
-    /// Kinds have separate sets of names. Without `kind`, a request is about actors.
-    fileprivate var kind: String { self.query["kind"].map(String.init) ?? ActorDefinition.actorKind }
 }

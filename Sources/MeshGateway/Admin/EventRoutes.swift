@@ -3,8 +3,8 @@ internal import HTTPTypes
 internal import HummingbirdCore
 internal import Logging
 internal import MeshAPI
-internal import MeshAgents
 internal import MeshCore
+internal import MeshEngine
 
 /// The node's events and log lines.
 struct EventRoutes: RouteGroup {

@@ -1,8 +1,9 @@
 internal import HTTPTypes
 internal import HummingbirdCore
 internal import MeshAPI
-internal import MeshAgents
 internal import MeshCore
+internal import MeshEngine
+internal import MeshStore
 internal import NIOCore
 
 /// Messages to actors. The path reaches `ActorPath` as it was received, with its percent-encoding.
@@ -10,10 +11,12 @@ struct MessageRoutes: RouteGroup {
     let control: any NodeControl
 
     func register(in routes: inout Routes) {
-        routes.add(.post, "/v1/send/**", label: "send", access: .work, options: [.body, .uninterrupted]) {
+        routes.add(
+            .post, "/v1/send/**", label: "send", teams: .ownActor, access: .work, options: [.body, .uninterrupted]
+        ) {
             try await self.send($0, to: $0["**"])
         }
-        routes.add(.post, "/v1/call/**", label: "call", access: .work, options: .body) {
+        routes.add(.post, "/v1/call/**", label: "call", teams: .ownActor, access: .work, options: .body) {
             try await self.call($0, to: $0["**"])
         }
     }

@@ -29,7 +29,7 @@ final class OpenAPIRoutes: RouteGroup {
     var servesWhileJoining: Bool { true }
 
     func register(in routes: inout Routes) {
-        routes.add(.get, "/openapi.json", label: "openapi", access: .read) { [self] _ in
+        routes.add(.get, "/openapi.json", label: "openapi", teams: .scoped, access: .read) { [self] _ in
             let json = try self.state.withLock { state in
                 let json = try state.json ?? Self.document(for: state.routes).json
                 state.json = json

@@ -11,7 +11,7 @@ struct PipelineRoutes: RouteGroup {
 
     func register(in routes: inout Routes) {
         let writes: Route.Options = [.body, .uninterrupted]
-        routes.add(.post, "/v1/rag/pipelines", label: "rag", options: writes) {
+        routes.add(.post, "/v1/rag/pipelines", label: "rag", teams: .scoped, options: writes) {
             let (name, file) = try Self.document(of: $0)
             guard await !self.exists(name, for: $0) else {
                 throw MeshError(
@@ -20,7 +20,7 @@ struct PipelineRoutes: RouteGroup {
             try await CallerDefinitions(self.control, for: $0).apply(self.decode(DefinitionFiles([file])))
             return .json(["name": name, "status": "created"], status: .created)
         }
-        routes.add(.put, "/v1/rag/pipelines/{name}", label: "rag", options: writes) {
+        routes.add(.put, "/v1/rag/pipelines/{name}", label: "rag", teams: .scoped, options: writes) {
             try await self.require($0["name"], for: $0)
             let (name, file) = try Self.document(of: $0)
             guard name == $0["name"] else {
@@ -29,7 +29,7 @@ struct PipelineRoutes: RouteGroup {
             try await CallerDefinitions(self.control, for: $0).apply(self.decode(DefinitionFiles([file])))
             return .json(["name": name, "status": "updated"])
         }
-        routes.add(.delete, "/v1/rag/pipelines/{name}", label: "rag", options: .uninterrupted) {
+        routes.add(.delete, "/v1/rag/pipelines/{name}", label: "rag", teams: .scoped, options: .uninterrupted) {
             try await self.require($0["name"], for: $0)
             try await CallerDefinitions(self.control, for: $0).delete(RAGSpec.key(of: $0["name"]))
             return .json(["name": $0["name"], "status": "deleted"])

@@ -1,8 +1,10 @@
-internal import HTTPTypes
-internal import HummingbirdCore
+package import HTTPTypes
+package import HummingbirdCore
 internal import MeshAPI
-public import MeshAgents
 internal import MeshCore
+public import MeshEngine
+internal import MeshRuns
+internal import MeshServices
 
 /// Agents: their contracts, starting a run, and sessions.
 public struct AgentRoutes: RouteGroup {
@@ -12,34 +14,42 @@ public struct AgentRoutes: RouteGroup {
 
     public func register(in routes: inout Routes) {
         let session = "/v1/agents/{name}/sessions/{session}"
-        routes.add(.get, "/v1/agents", label: "agents", access: .read, query: ["namespace", "label"], on: self.engine) {
+        routes.add(
+            .get, "/v1/agents", label: "agents", teams: .scoped, access: .read, query: ["namespace", "label"],
+            on: self.engine
+        ) {
             try self.list($0)
         }
-        routes.add(.get, "/v1/agents/{name}", label: "agents", access: .read, on: self.engine) {
+        routes.add(.get, "/v1/agents/{name}", label: "agents", teams: .scoped, access: .read, on: self.engine) {
             .json(try $0.agents(self.engine).agent($0["name"]))
         }
-        routes.add(.post, "/v1/agents/{name}/run", label: "run", access: .invoke, options: .largeBody, on: self.engine)
-        {
+        routes.add(
+            .post, "/v1/agents/{name}/run", label: "run", teams: .scoped, access: .invoke, options: .largeBody,
+            on: self.engine
+        ) {
             let service = $0.agents(self.engine)
             return try await Self.run(RunCall($0, for: service), service)
         }
         routes.add(
-            .get, "/v1/sessions", label: "sessions", access: .read,
+            .get, "/v1/sessions", label: "sessions", teams: .scoped, access: .read,
             query: ["agent", "owner", "user", "q", "after", "limit"], on: self.engine
         ) {
             try await self.sessions($0)
         }
-        routes.add(.get, session, label: "sessions", access: .read, query: ["after", "owner"], on: self.engine) {
+        routes.add(
+            .get, session, label: "sessions", teams: .scoped, access: .read, query: ["after", "owner"], on: self.engine
+        ) {
             .json(
-                try await $0.sessions(self.engine).session(
+                try await $0.owned(self.engine).sessions.session(
                     $0["session"], of: $0["name"], after: $0.query["after"].map(String.init))
             )
         }
         routes.add(
-            .delete, session, label: "sessions", access: .invoke, query: ["owner"], options: .uninterrupted,
+            .delete, session, label: "sessions", teams: .scoped, access: .invoke, query: ["owner"],
+            options: .uninterrupted,
             on: self.engine
         ) {
-            try await $0.sessions(self.engine).deleteSession($0["session"], of: $0["name"])
+            try await $0.owned(self.engine).sessions.deleteSession($0["session"], of: $0["name"])
             return Response(status: .noContent)
         }
     }
@@ -62,7 +72,7 @@ public struct AgentRoutes: RouteGroup {
         func given(_ name: String) -> String? { request.value(name).flatMap { $0.isEmpty ? nil : $0 } }
         let filter = SessionFilter(agent: given("agent"), owner: given("owner"), user: given("user"), text: given("q"))
         let limit = try request.number("limit", in: 1...1_000) ?? 50
-        return .json(try await request.agents(self.engine).sessions(filter, after: given("after"), limit: limit))
+        return .json(try await request.agents(self.engine).sessions.list(filter, after: given("after"), limit: limit))
     }
 
     static func run(_ call: RunCall, _ service: AgentService) async throws -> Response {
@@ -81,7 +91,7 @@ public struct AgentRoutes: RouteGroup {
     private static func runEphemeral(_ call: RunCall, _ service: AgentService) async throws -> Response {
         guard call.answer == .events else { return call.response(for: try await service.callEphemeral(call.start)) }
         try service.check(call.start)
-        try await service.checkBudget(of: call.start.user)
+        try await service.budgets.checkBudget(of: call.start.user)
         return .eventStream { stream in
             try await service.ephemeral { try await stream.send($0.events(of: $0.start(call.start))) }
         }
@@ -90,12 +100,13 @@ public struct AgentRoutes: RouteGroup {
 
 extension Routes {
     /// Adds a route that answers 503 until every member can run agents.
-    mutating func add(
-        _ method: HTTPRequest.Method, _ path: String, label: String, access: Route.Access = .admin,
+    package mutating func add(
+        _ method: HTTPRequest.Method, _ path: String, label: String, teams: Route.Teams = .closed,
+        access: Route.Access = .admin,
         query: [String] = [], options: Route.Options = [],
         on engine: Engine, handler: @escaping @Sendable (RoutedRequest) async throws -> Response
     ) {
-        self.add(method, path, label: label, access: access, query: query, options: options) { request in
+        self.add(method, path, label: label, teams: teams, access: access, query: query, options: options) { request in
             try await engine.checkAvailable()
             do { return try await handler(request) } catch let refusal as InputRequired {
                 return .inputRequired(refusal.run)

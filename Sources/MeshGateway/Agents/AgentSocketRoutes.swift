@@ -1,8 +1,9 @@
 internal import HTTPTypes
 internal import HummingbirdCore
 internal import MeshAPI
-public import MeshAgents
 internal import MeshCore
+public import MeshEngine
+internal import MeshRuns
 
 /// Astromesh's WebSocket: each `{"query": …}` starts a run, whose text, tool calls and answer come back as messages.
 public struct AgentSocketRoutes: RouteGroup {
@@ -12,7 +13,8 @@ public struct AgentSocketRoutes: RouteGroup {
 
     public func register(in routes: inout Routes) {
         routes.add(
-            .get, "/v1/ws/agent/{name}", label: "agent_socket", access: .invoke, query: ["session_id", "user"],
+            .get, "/v1/ws/agent/{name}", label: "agent_socket", teams: .scoped, access: .invoke,
+            query: ["session_id", "user"],
             on: self.engine
         ) {
             request in

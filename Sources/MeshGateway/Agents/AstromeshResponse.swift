@@ -1,7 +1,8 @@
 internal import HTTPTypes
 internal import HummingbirdCore
 internal import MeshAPI
-internal import MeshAgents
+internal import MeshEngine
+internal import MeshRuns
 
 extension Response {
     /// A finished run in the shape of Astromesh's `POST /v1/agents/{name}/run`, with our run's id as `run`.

@@ -1,8 +1,9 @@
 internal import HTTPTypes
 internal import HummingbirdCore
 internal import MeshAPI
-public import MeshAgents
 internal import MeshCore
+public import MeshEngine
+internal import MeshServices
 
 /// The audit log.
 public struct AuditRoutes: RouteGroup {
@@ -14,7 +15,8 @@ public struct AuditRoutes: RouteGroup {
 
     public func register(in routes: inout Routes) {
         let query = ["action", "subject", "credential", "since", "until", "after", "limit"]
-        routes.add(.get, "/v1/audit", label: "audit", access: .observe, query: query, on: self.engine) { request in
+        routes.add(.get, "/v1/audit", label: "audit", teams: .scoped, access: .observe, query: query, on: self.engine) {
+            request in
             let query = RunQuery(listing: request)
             guard let limit = Int(query["limit"] ?? "100"), Self.limits.contains(limit) else {
                 throw MeshError(.invalidArgument, "limit is a whole number from 1 to \(Self.limits.upperBound)")
@@ -25,7 +27,8 @@ public struct AuditRoutes: RouteGroup {
             )
             filter.since = try query["since"].map { try UsageQuery.time($0, named: "since", now: wallClock()) }
             filter.until = try query["until"].map { try UsageQuery.time($0, named: "until", now: wallClock()) }
-            return .json(try await request.agents(self.engine).audit(filter, after: query["after"], limit: limit))
+            return .json(
+                try await request.agents(self.engine).auditLog.audit(filter, after: query["after"], limit: limit))
         }
     }
 }

@@ -3,6 +3,8 @@ internal import HummingbirdCore
 internal import MeshAPI
 public import MeshAgents
 internal import MeshCore
+public import MeshEngine
+internal import MeshRuns
 
 /// The webhooks of agents' channels. They need no token: a signature or a verify token authenticates each request.
 public struct ChannelRoutes: RouteGroup {

@@ -1,10 +1,13 @@
 internal import HTTPTypes
 internal import HummingbirdCore
 public import MeshAPI
-public import MeshAgents
+internal import MeshAgents
 internal import MeshCore
 internal import MeshDocuments
+public import MeshEngine
 internal import MeshModels
+internal import MeshRuns
+internal import MeshServices
 
 /// Evaluation: read cases from a file, make them of stored runs, and start the run that evaluates one.
 public struct EvaluationRoutes: RouteGroup {
@@ -22,18 +25,21 @@ public struct EvaluationRoutes: RouteGroup {
 
     public func register(in routes: inout Routes) {
         routes.add(
-            .post, "/v1/agents/{name}/evaluate", label: "evaluate", access: .invoke,
+            .post, "/v1/agents/{name}/evaluate", label: "evaluate", teams: .scoped, access: .invoke,
             options: [.largeBody, .uninterrupted], on: self.engine
         ) {
             try await self.evaluate($0)
         }
         routes.add(
-            .get, "/v1/cases", label: "cases", access: .read, query: RunQuery.filters + ["run", "after", "limit"],
+            .get, "/v1/cases", label: "cases", teams: .scoped, access: .read,
+            query: RunQuery.filters + ["run", "after", "limit"],
             on: self.engine
         ) {
             try await self.save($0)
         }
-        routes.add(.post, "/v1/cases", label: "cases", access: .read, query: ["name"], options: .largeBody) {
+        routes.add(
+            .post, "/v1/cases", label: "cases", teams: .scoped, access: .read, query: ["name"], options: .largeBody
+        ) {
             try Self.read($0)
         }
     }
@@ -58,8 +64,8 @@ public struct EvaluationRoutes: RouteGroup {
         guard let limit = Int(query["limit"] ?? "50"), 1...Self.runsMax ~= limit else {
             throw MeshError(.invalidArgument, "limit is a whole number from 1 to \(Self.runsMax)")
         }
-        guard ids.isEmpty else { return .json(try await service.cases(ofRuns: ids)) }
-        return .json(try await service.cases(matching: filter, after: query["after"], limit: limit))
+        guard ids.isEmpty else { return .json(try await service.evaluations.cases(ofRuns: ids)) }
+        return .json(try await service.evaluations.cases(matching: filter, after: query["after"], limit: limit))
     }
 
     private func evaluate(_ request: RoutedRequest) async throws -> Response {
@@ -104,12 +110,12 @@ public struct EvaluationRoutes: RouteGroup {
             start.draft = try await Drafts(self.control, self.decode, request).draft(from: text, named: start.agent)
         }
         let service = request.agents(self.engine)
-        start = try service.evaluation(of: test, as: start, options)
+        start = try service.evaluations.evaluation(of: test, as: start, options)
         guard try field("dry_run", "true or false", \.bool) != true else { return Response(status: .noContent) }
         if let draft = start.draft {
             var entry = AuditEntry(
                 .draftRun, AgentCatalog.key(of: start.agent), details: ["draft": .string(draft.fingerprint)])
-            entry.namespace = request.caller.namespace ?? service.namespace(of: start.agent)
+            entry.namespace = request.caller.namespace ?? service.permissions.namespace(of: start.agent)
             try await self.audit.recording([entry]) {}
         }
         let id = try await service.start(start)

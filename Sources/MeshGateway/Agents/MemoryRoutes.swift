@@ -3,7 +3,10 @@ internal import HummingbirdCore
 internal import MeshAPI
 public import MeshAgents
 internal import MeshCore
+public import MeshEngine
 internal import MeshModels
+internal import MeshRuns
+internal import MeshServices
 
 /// Memory, RAG and the built-in tools, with Astromesh's paths and fields.
 public struct MemoryRoutes: RouteGroup {
@@ -16,17 +19,18 @@ public struct MemoryRoutes: RouteGroup {
 
     public func register(in routes: inout Routes) {
         func add(
-            _ method: HTTPRequest.Method, _ path: String, _ access: Route.Access, query: [String] = [],
+            _ method: HTTPRequest.Method, _ path: String, _ access: Route.Access, teams: Route.Teams = .scoped,
+            query: [String] = [],
             _ handler: @escaping Handler
         ) {
             let label = String(path.dropFirst(4).prefix { $0 != "/" })
             routes.add(
-                method, path, label: label, access: access, query: query,
+                method, path, label: label, teams: teams, access: access, query: query,
                 options: method == .post ? .body : method == .put ? .upload : label == "users" ? .uninterrupted : [],
                 on: self.engine
             ) {
-                let service = try $0.sessions(self.engine)
-                if label == "memory" { try service.checkMayUse($0["name"]) }
+                let service = try $0.owned(self.engine)
+                if label == "memory" { try service.permissions.checkMayUse($0["name"]) }
                 do {
                     return try await handler(
                         $0, self.tools.memory().owned(by: service.caller.id).limited(to: service.caller.namespace))
@@ -45,7 +49,7 @@ public struct MemoryRoutes: RouteGroup {
         add(.get, semantic, .read, query: ["query", "top_k", "session", "user", "owner"]) {
             try await self.search($0, $1)
         }
-        add(.delete, semantic, .admin, query: ["run"]) {
+        add(.delete, semantic, .admin, teams: .ownAgent, query: ["run"]) {
             try await $1.forget(run: $0.value("run"), ofAgent: $0["name"])
             return Response(status: .noContent)
         }
@@ -57,7 +61,7 @@ public struct MemoryRoutes: RouteGroup {
             return Response(status: .noContent)
         }
         add(.delete, "/v1/users/{user}", .invoke, query: ["owner"]) {
-            .json(try await $1.erase(user: $0["user"], for: $0.sessions(self.engine)))
+            .json(try await $1.erase(user: $0["user"], for: $0.owned(self.engine)))
         }
         add(.post, "/v1/rag/ingest", .admin, Self.ingest)
         add(.post, "/v1/rag/query", .work, Self.query)
@@ -80,7 +84,7 @@ public struct MemoryRoutes: RouteGroup {
                 .json(["tools": .array(Builtin.catalog), "count": .integer(Builtin.catalog.count)] as JSONValue)
             }
         }
-        add(.post, "/v1/tools/execute", .admin) { request, _ in try await self.execute(request) }
+        add(.post, "/v1/tools/execute", .admin, teams: .closed) { request, _ in try await self.execute(request) }
     }
 
     private func history(_ request: RoutedRequest) async throws -> Response {
@@ -89,7 +93,7 @@ public struct MemoryRoutes: RouteGroup {
         var (turns, next): ([ChatMessage], String?) = ([], "0")
         while let cursor = next {
             do {
-                let page = try await request.sessions(self.engine).session(session, of: agent, after: cursor)
+                let page = try await request.owned(self.engine).sessions.session(session, of: agent, after: cursor)
                 let said = page.messages.filter { [.user, .assistant].contains($0.role) && $0.toolCalls == nil }
                 (turns, next) = ((turns + said).suffix(limit), page.next)
             } catch let error as MeshError where error.code == .notFound {
@@ -107,7 +111,8 @@ public struct MemoryRoutes: RouteGroup {
 
     private func clearHistory(_ request: RoutedRequest) async throws -> Response {
         let (agent, session) = (request["name"], request["session"])
-        do { try await request.sessions(self.engine).deleteSession(session, of: agent) } catch let error as MeshError
+        do { try await request.owned(self.engine).sessions.deleteSession(session, of: agent) } catch let error
+            as MeshError
             where error.code == .notFound
         {
             _ = try request.agents(self.engine).agent(agent)
@@ -120,7 +125,7 @@ public struct MemoryRoutes: RouteGroup {
         var (session, user) = (request.value("session"), request.value("user"))
         if session == "" { session = nil }
         if let session, user == nil {
-            user = try await request.sessions(self.engine).user(ofSession: session, of: request["name"])
+            user = try await request.owned(self.engine).sessions.user(ofSession: session, of: request["name"])
         }
         let results = try await memory.search(
             query, ofAgent: request["name"], session: session, user: user, limit: limit)
@@ -188,23 +193,5 @@ private struct Found: Encodable {
     private enum CodingKeys: String, CodingKey {
         case agent, query, results
         case topK = "top_k"
-    }
-}
-
-extension RoutedRequest {
-    func value(_ name: String) -> String? { self.query[name].map(String.init) }
-
-    func number(_ name: String, in range: ClosedRange<Int>) throws(MeshError) -> Int? {
-        guard let text = self.query[name] else { return nil }
-        guard let number = Int(text), range.contains(number) else {
-            throw MeshError(.invalidArgument, "\(name) must be from \(range.lowerBound) to \(range.upperBound)")
-        }
-        return number
-    }
-
-    fileprivate func json<Body: Decodable>(like example: String) throws(MeshError) -> Body {
-        do { return try JSON.decode(from: self.body) } catch {
-            throw MeshError(.invalidArgument, "the body is not the expected JSON in UTF-8", hint: "send \(example)")
-        }
     }
 }

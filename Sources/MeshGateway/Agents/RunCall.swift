@@ -3,7 +3,9 @@ internal import HummingbirdCore
 internal import MeshAPI
 internal import MeshAgents
 internal import MeshCore
+internal import MeshEngine
 internal import MeshModels
+internal import MeshRuns
 
 /// A checked `POST /v1/agents/{name}/run`.
 struct RunCall: Sendable {
@@ -137,10 +139,6 @@ struct RunCall: Sendable {
 
     /// The answer for a run that has ended or needs input.
     func response(for run: RunHistory) -> Response { self.isAstromesh ? .astromesh(run) : .json(run.view) }
-}
-
-extension RoutedRequest {
-    var lastEventID: String? { self.headers[.lastEventID].flatMap { $0.isEmpty ? nil : $0 } }
 }
 
 extension HTTPField.Name {

@@ -1,6 +1,8 @@
 internal import MeshAPI
-internal import MeshAgents
 internal import MeshCore
+internal import MeshEngine
+internal import MeshRuns
+internal import MeshServices
 
 /// The filters of a listing or a bulk command, from the query and from a JSON body.
 struct RunQuery {
@@ -79,5 +81,5 @@ extension RoutedRequest {
     }
 
     /// The parameter `id`, which may be a prefix.
-    func runID(_ engine: Engine) async throws -> String { try await self.agents(engine).runID(for: self["id"]) }
+    func runID(_ engine: Engine) async throws -> String { try await self.agents(engine).search.runID(for: self["id"]) }
 }

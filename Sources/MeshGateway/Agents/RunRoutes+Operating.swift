@@ -1,25 +1,32 @@
 internal import HTTPTypes
 internal import HummingbirdCore
 internal import MeshAPI
-internal import MeshAgents
 internal import MeshCore
+internal import MeshEngine
+internal import MeshRuns
+internal import MeshServices
 
 // Retries, signals and bulk commands.
 extension RunRoutes {
     func registerOperating(in routes: inout Routes) {
         let options: Route.Options = [.body, .uninterrupted]
-        routes.add(.post, "/v1/runs/{id}/retry", label: "retry", access: .invoke, options: options, on: self.engine) {
+        routes.add(
+            .post, "/v1/runs/{id}/retry", label: "retry", teams: .scoped, access: .invoke, options: options,
+            on: self.engine
+        ) {
             try await self.retry($0)
         }
         routes.add(
-            .post, "/v1/runs/{id}/signals/{name}", label: "signals", access: .invoke, options: options, on: self.engine
+            .post, "/v1/runs/{id}/signals/{name}", label: "signals", teams: .scoped, access: .invoke, options: options,
+            on: self.engine
         ) {
             try await self.signal($0)
         }
         for action in BulkCommand.Action.allCases {
             let accepted = RunQuery.filters + ["dry_run"] + (action == .retry ? ["accept_changes"] : [])
             routes.add(
-                .post, "/v1/runs/\(action.rawValue)", label: "bulk", access: .invoke, query: accepted, options: options,
+                .post, "/v1/runs/\(action.rawValue)", label: "bulk", teams: .scoped, access: .invoke, query: accepted,
+                options: options,
                 on: self.engine
             ) {
                 try await self.perform(action, RunQuery(bulk: $0, accepted: accepted), for: $0)
@@ -34,7 +41,8 @@ extension RunRoutes {
             throw MeshError(.invalidArgument, "'from' is the key of a step, and 'accept_changes' is true or false")
         }
         let service = request.agents(self.engine)
-        let id = try await service.retry(request.runID(self.engine), from: step.string, acceptsChanges: accepts == true)
+        let id = try await service.retries.retry(
+            request.runID(self.engine), from: step.string, acceptsChanges: accepts == true)
         return .json(try await service.run(id).view, status: .accepted, headers: [.location: "/v1/runs/\(id)"])
     }
 
@@ -53,11 +61,11 @@ extension RunRoutes {
         command.acceptsChanges = try query.flag("accept_changes") == true
         let service = request.agents(self.engine)
         guard request.headers[.accept]?.contains(EventStream.contentType) == true else {
-            return .json(try await service.perform(command) { _, _ in })
+            return .json(try await service.bulk.perform(command) { _, _ in })
         }
         return .eventStream { [command] stream in
             do {
-                let outcome = try await service.perform(command) {
+                let outcome = try await service.bulk.perform(command) {
                     try await stream.send("progress", json: ["done": $0, "total": $1])
                 }
                 try await stream.send("done", json: outcome)

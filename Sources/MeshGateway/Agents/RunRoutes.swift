@@ -1,8 +1,11 @@
 internal import HTTPTypes
 internal import HummingbirdCore
 internal import MeshAPI
-public import MeshAgents
+internal import MeshAgents
 internal import MeshCore
+public import MeshEngine
+internal import MeshRuns
+internal import MeshServices
 internal import NIOCore
 
 /// Runs: list, read, follow, answer, cancel and delete.
@@ -15,43 +18,54 @@ public struct RunRoutes: RouteGroup {
 
     public func register(in routes: inout Routes) {
         routes.add(
-            .get, "/v1/runs", label: "runs", access: .answer,
+            .get, "/v1/runs", label: "runs", teams: .scoped, access: .answer,
             query: RunQuery.filters + ["after", "limit"], on: self.engine
         ) {
             try await self.list($0)
         }
-        routes.add(.get, "/v1/runs/{id}", label: "runs", access: .answer, on: self.engine) {
-            .json(try await $0.agents(self.engine).view(ofRun: $0["id"]))
+        routes.add(.get, "/v1/runs/{id}", label: "runs", teams: .scoped, access: .answer, on: self.engine) {
+            .json(try await $0.agents(self.engine).questions.view(ofRun: $0["id"]))
         }
-        routes.add(.delete, "/v1/runs/{id}", label: "runs", access: .invoke, options: .uninterrupted, on: self.engine) {
+        routes.add(
+            .delete, "/v1/runs/{id}", label: "runs", teams: .scoped, access: .invoke, options: .uninterrupted,
+            on: self.engine
+        ) {
             try await $0.agents(self.engine).delete($0.runID(self.engine))
             return Response(status: .noContent)
         }
-        routes.add(.get, "/v1/runs/{id}/files/{index}", label: "files", access: .read, on: self.engine) {
-            let bytes = try await $0.agents(self.engine).file(at: Int($0["index"]) ?? -1, ofRun: $0.runID(self.engine))
+        routes.add(.get, "/v1/runs/{id}/files/{index}", label: "files", teams: .scoped, access: .read, on: self.engine)
+        {
+            let bytes = try await $0.agents(self.engine).files.file(
+                at: Int($0["index"]) ?? -1, ofRun: $0.runID(self.engine))
             return Response(
                 status: .ok, headers: [.contentType: "application/octet-stream"],
                 body: ResponseBody(byteBuffer: ByteBuffer(bytes: bytes)))
         }
-        routes.add(.get, "/v1/runs/{id}/steps", label: "steps", access: .read, query: ["after"], on: self.engine) {
+        routes.add(
+            .get, "/v1/runs/{id}/steps", label: "steps", teams: .scoped, access: .read, query: ["after"],
+            on: self.engine
+        ) {
             let cursor = $0.query["after"].map(String.init)
-            return .json(try await $0.agents(self.engine).steps(ofRun: $0.runID(self.engine), after: cursor))
+            return .json(
+                try await $0.agents(self.engine).guardedSteps.steps(ofRun: $0.runID(self.engine), after: cursor))
         }
-        routes.add(.get, "/v1/runs/{id}/steps/**", label: "steps", access: .read, on: self.engine) {
-            .json(try await $0.agents(self.engine).step($0.name(), ofRun: $0.runID(self.engine)))
+        routes.add(.get, "/v1/runs/{id}/steps/**", label: "steps", teams: .scoped, access: .read, on: self.engine) {
+            .json(try await $0.agents(self.engine).guardedSteps.step($0.name(), ofRun: $0.runID(self.engine)))
         }
-        routes.add(.get, "/v1/runs/{id}/events", label: "run_events", access: .read, on: self.engine) {
+        routes.add(.get, "/v1/runs/{id}/events", label: "run_events", teams: .scoped, access: .read, on: self.engine) {
             let events = try await $0.agents(self.engine).events(of: $0.runID(self.engine), after: $0.lastEventID)
             return .eventStream { try await $0.send(events) }
         }
         routes.add(
-            .post, "/v1/runs/{id}/cancel", label: "cancel", access: .invoke, options: [.body, .uninterrupted],
+            .post, "/v1/runs/{id}/cancel", label: "cancel", teams: .scoped, access: .invoke,
+            options: [.body, .uninterrupted],
             on: self.engine
         ) {
             .json(try await $0.agents(self.engine).cancel($0.runID(self.engine)).view)
         }
         routes.add(
-            .post, "/v1/runs/{id}/resume", label: "resume", access: .answer, options: [.body, .uninterrupted],
+            .post, "/v1/runs/{id}/resume", label: "resume", teams: .scoped, access: .answer,
+            options: [.body, .uninterrupted],
             on: self.engine
         ) {
             try await self.resume($0)
@@ -76,7 +90,8 @@ public struct RunRoutes: RouteGroup {
         }
         let answer = Answer(input, by: body["by"]?.string ?? request.caller.name, comment: body["comment"]?.string)
         return .json(
-            try await request.agents(self.engine).answer(request["id"], with: answer, to: body["question"]?.string))
+            try await request.agents(self.engine).questions.answer(
+                request["id"], with: answer, to: body["question"]?.string))
     }
 
     private func list(_ request: RoutedRequest) async throws -> Response {
@@ -85,6 +100,7 @@ public struct RunRoutes: RouteGroup {
         guard let limit = Int(query["limit"] ?? "50"), Self.limits.contains(limit) else {
             throw MeshError(.invalidArgument, "limit is a whole number from 1 to \(Self.limits.upperBound)")
         }
-        return .json(try await request.agents(self.engine).listing(filter, after: query["after"], limit: limit))
+        return .json(
+            try await request.agents(self.engine).questions.listing(filter, after: query["after"], limit: limit))
     }
 }

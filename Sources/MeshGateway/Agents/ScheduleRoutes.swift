@@ -1,8 +1,10 @@
 internal import HTTPTypes
 internal import HummingbirdCore
 internal import MeshAPI
-package import MeshAgents
 internal import MeshCore
+internal import MeshEngine
+internal import MeshRuns
+package import MeshServices
 
 /// Schedules: list, read, set and cancel. Only admins use them, since a scheduled run has no owner.
 /// The admin of a namespace reads those that it has applied as definitions.
@@ -13,14 +15,14 @@ package struct ScheduleRoutes: RouteGroup {
 
     package func register(in routes: inout Routes) {
         let (path, engine) = ("/v1/schedules/{name}", self.schedules.engine)
-        routes.add(.get, "/v1/schedules", label: "schedules", access: .admin, on: engine) { request in
+        routes.add(.get, "/v1/schedules", label: "schedules", teams: .scoped, access: .admin, on: engine) { request in
             let namespaces = request.agents(engine).namespaces
             let views = try await self.schedules.views().filter { view in
                 request.caller.sees(namespace: namespaces.namespace(of: "schedule/" + (view["name"]?.text ?? "")))
             }
             return .json(["schedules": views])
         }
-        routes.add(.get, path, label: "schedules", access: .admin, on: engine) {
+        routes.add(.get, path, label: "schedules", teams: .ownSchedule, access: .admin, on: engine) {
             .json(try await self.schedules.view(of: $0["name"]))
         }
         routes.add(.put, path, label: "schedules", access: .admin, options: [.body, .uninterrupted], on: engine) {

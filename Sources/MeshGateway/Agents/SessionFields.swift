@@ -1,11 +1,12 @@
-internal import HTTPTypes
-internal import MeshAPI
-internal import MeshAgents
-internal import MeshCore
+package import HTTPTypes
+package import MeshAPI
+package import MeshCore
+internal import MeshEngine
+internal import MeshRuns
 
 extension RoutedRequest {
     /// The session that the header `Meshnode-Session`, a member of `json` or the protocol's own field names.
-    func session(in json: JSONValue, besides own: String? = nil) throws(MeshError) -> String? {
+    package func session(in json: JSONValue, besides own: String? = nil) throws(MeshError) -> String? {
         try Self.session(among: Self.sessionNames(in: json) + [own, try self.text(.sessionName)].compactMap(\.self))
     }
 
@@ -19,7 +20,7 @@ extension RoutedRequest {
         return names
     }
 
-    static func session(among names: [String]) throws(MeshError) -> String? {
+    package static func session(among names: [String]) throws(MeshError) -> String? {
         guard let other = names.first(where: { $0 != names.first }) else { return names.first }
         throw MeshError(
             .invalidArgument, "the request names two sessions, '\(names[0].prefix(64))' and '\(other.prefix(64))'",
@@ -35,5 +36,5 @@ extension RunStart {
 }
 
 extension HTTPField.Name {
-    static let sessionName = Self("Meshnode-Session") ?? .eTag
+    package static let sessionName = Self("Meshnode-Session") ?? .eTag
 }

@@ -1,8 +1,9 @@
 internal import HTTPTypes
 internal import HummingbirdCore
 internal import MeshAPI
-public import MeshAgents
 internal import MeshCore
+public import MeshEngine
+internal import MeshServices
 
 /// Tokens and cost, summed over a period.
 public struct UsageRoutes: RouteGroup {
@@ -14,8 +15,8 @@ public struct UsageRoutes: RouteGroup {
 
     public func register(in routes: inout Routes) {
         let query = ["since", "until", "by", "interval", "agent", "model", "key"]
-        routes.add(.get, "/v1/usage", label: "usage", access: .read, query: query, on: self.engine) {
-            .json(try await $0.agents(self.engine).usage(Self.query(of: $0)))
+        routes.add(.get, "/v1/usage", label: "usage", teams: .scoped, access: .read, query: query, on: self.engine) {
+            .json(try await $0.agents(self.engine).usageReports.usage(Self.query(of: $0)))
         }
     }
 

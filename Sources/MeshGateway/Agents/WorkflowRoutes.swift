@@ -1,8 +1,11 @@
 internal import HTTPTypes
 internal import HummingbirdCore
 public import MeshAPI
-public import MeshAgents
+internal import MeshAgents
 internal import MeshCore
+public import MeshEngine
+internal import MeshRuns
+internal import MeshServices
 
 /// Astromesh's routes for workflows and chains. They serve flows too.
 public struct WorkflowRoutes: RouteGroup {
@@ -20,39 +23,45 @@ public struct WorkflowRoutes: RouteGroup {
 
     public func register(in routes: inout Routes) {
         let (label, engine, writes) = ("workflows", self.engine, Route.Options([.body, .uninterrupted]))
-        routes.add(.get, "/v1/agents/{name}/chain", label: label, access: .read, on: engine) {
-            .json(try $0.agents(engine).chain(of: $0["name"]))
+        routes.add(.get, "/v1/agents/{name}/chain", label: label, teams: .scoped, access: .read, on: engine) {
+            .json(try $0.agents(engine).workflows.chain(of: $0["name"]))
         }
         // Astromesh's path ends in a slash, and the router writes an empty segment as `%`.
         for path in ["/v1/workflows", "/v1/workflows/%"] {
-            routes.add(.get, path, label: label, access: .read, on: engine) { request in
+            routes.add(.get, path, label: label, teams: .scoped, access: .read, on: engine) { request in
                 let service = request.agents(engine)
                 let kinds = [FlowSpec.kind, FlowSpec.workflowKind]
                 return .json(["workflows": service.agents().filter { kinds.contains($0.kind) }.map(\.name)])
             }
         }
-        routes.add(.get, "/v1/workflows/approvals", label: label, access: .read, query: ["approver"], on: engine) {
+        routes.add(
+            .get, "/v1/workflows/approvals", label: label, teams: .scoped, access: .read, query: ["approver"],
+            on: engine
+        ) {
             try await self.approvals(for: $0.query["approver"].map(String.init), $0.agents(engine))
         }
         routes.add(.post, "/v1/workflows/register", label: label, options: writes, on: engine) {
             try await self.register(Self.body(of: $0))
         }
-        routes.add(.get, "/v1/workflows/runs/{id}", label: label, access: .read, on: engine) {
+        routes.add(.get, "/v1/workflows/runs/{id}", label: label, teams: .scoped, access: .read, on: engine) {
             .json(Self.view(try await $0.agents(engine).run($0["id"])))
         }
         for verb in ["resume", "approve", "reject"] {
             routes.add(
-                .post, "/v1/workflows/runs/{id}/\(verb)", label: label, access: .invoke, options: .body, on: engine
+                .post, "/v1/workflows/runs/{id}/\(verb)", label: label, teams: .scoped, access: .invoke, options: .body,
+                on: engine
             ) {
                 try await self.answer($0["id"], verb: verb, body: Self.body(of: $0), $0.agents(engine))
             }
         }
-        routes.add(.get, "/v1/workflows/{name}", label: label, access: .read, on: engine) {
-            .json(try $0.agents(engine).workflow($0["name"]))
+        routes.add(.get, "/v1/workflows/{name}", label: label, teams: .scoped, access: .read, on: engine) {
+            .json(try $0.agents(engine).workflows.workflow($0["name"]))
         }
-        routes.add(.post, "/v1/workflows/{name}/run", label: label, access: .invoke, options: .body, on: engine) {
+        routes.add(
+            .post, "/v1/workflows/{name}/run", label: label, teams: .scoped, access: .invoke, options: .body, on: engine
+        ) {
             let service = $0.agents(engine)
-            _ = try service.workflow($0["name"])
+            _ = try service.workflows.workflow($0["name"])
             let body = try Self.body(of: $0)
             let trigger = body["trigger"]?.object ?? [:]
             let input: JSONValue = trigger.isEmpty ? ["query": body["query"] ?? ""] : .object(trigger)
@@ -105,14 +114,14 @@ public struct WorkflowRoutes: RouteGroup {
         }
         let input: JSONValue = isDecision ? .bool(verb == "approve") : body["payload"] ?? [:]
         let answer = Answer(input, by: body["approver"]?.string, comment: body["comment"]?.string)
-        _ = try await service.resume(id, with: answer, to: question.id)
+        _ = try await service.questions.resume(id, with: answer, to: question.id)
         return .json(Self.view(try await service.endOrQuestion(of: id)))
     }
 
     private func approvals(for approver: String?, _ service: AgentService) async throws -> Response {
         var (approvals, cursor) = ([JSONValue](), String?.none)
         for _ in 0..<Self.approvalPagesMax {
-            let page = try await service.runs(RunFilter(status: .inputRequired), after: cursor, limit: 500)
+            let page = try await service.search.runs(RunFilter(status: .inputRequired), after: cursor, limit: 500)
             for run in page.runs where run.parent == nil {
                 for question in run.questions where question.isApproval {
                     let named = question.schema["x-approver"] ?? .null

@@ -2,8 +2,9 @@ internal import CDashboard
 internal import HTTPTypes
 internal import HummingbirdCore
 internal import MeshAPI
-public import MeshAgents
+internal import MeshAgents
 internal import MeshCore
+public import MeshEngine
 internal import NIOCore
 
 /// The dashboard's files, and the graphs that it draws. The files hold no data, so they need no credentials.
@@ -28,8 +29,8 @@ public struct DashboardRoutes: RouteGroup {
             routes.add(.get, path, label: "ui", access: .anyone) { _ in try Self.file("index.html") }
         }
         routes.add(.get, "/ui/{file}", label: "ui", access: .anyone) { try Self.file($0["file"]) }
-        routes.add(.get, "/v1/agents/{name}/graph", label: "agents", access: .read, on: self.engine) {
-            .json(try $0.agents(self.engine).graph(of: $0["name"]))
+        routes.add(.get, "/v1/agents/{name}/graph", label: "agents", teams: .scoped, access: .read, on: self.engine) {
+            .json(try $0.agents(self.engine).workflows.graph(of: $0["name"]))
         }
     }
 

@@ -1,9 +1,10 @@
 internal import HTTPTypes
 internal import HummingbirdCore
 public import MeshAPI
-public import MeshAgents
 internal import MeshCore
 internal import MeshDocuments
+public import MeshEngine
+internal import MeshRuns
 internal import Synchronization
 
 /// Drafts of agents and flows: open, edit, check, run and apply. The node keeps no draft; each request carries its text.
@@ -26,12 +27,18 @@ public struct DraftRoutes: RouteGroup {
     }
 
     public func register(in routes: inout Routes) {
-        routes.add(.post, "/v1/drafts", label: "drafts", options: .body, on: self.engine) { try await self.check($0) }
-        routes.add(.get, "/v1/drafts/{name}", label: "drafts", on: self.engine) { try await self.open($0) }
-        routes.add(.put, "/v1/drafts/{name}", label: "apply", options: [.body, .uninterrupted], on: self.engine) {
+        routes.add(.post, "/v1/drafts", label: "drafts", teams: .scoped, options: .body, on: self.engine) {
+            try await self.check($0)
+        }
+        routes.add(.get, "/v1/drafts/{name}", label: "drafts", teams: .scoped, on: self.engine) {
+            try await self.open($0)
+        }
+        routes.add(
+            .put, "/v1/drafts/{name}", label: "apply", teams: .scoped, options: [.body, .uninterrupted], on: self.engine
+        ) {
             try await self.apply($0)
         }
-        routes.add(.post, "/v1/drafts/{name}/run", label: "run", options: .largeBody, on: self.engine) {
+        routes.add(.post, "/v1/drafts/{name}/run", label: "run", teams: .scoped, options: .largeBody, on: self.engine) {
             try await self.run($0)
         }
     }
@@ -126,7 +133,7 @@ public struct DraftRoutes: RouteGroup {
         try service.check(call.start)
         var entry = AuditEntry(
             .draftRun, AgentCatalog.key(of: request["name"]), details: ["draft": .string(draft.fingerprint)])
-        entry.namespace = request.caller.namespace ?? service.namespace(of: request["name"])
+        entry.namespace = request.caller.namespace ?? service.permissions.namespace(of: request["name"])
         try await self.audit.recording([entry]) {}
         return try await AgentRoutes.run(call, service)
     }

@@ -2,6 +2,7 @@ internal import MeshAPI
 internal import MeshAgents
 internal import MeshCore
 internal import MeshDocuments
+internal import MeshEngine
 
 /// Checks the texts of agents and flows for one caller, exactly as applying them would.
 struct Drafts {

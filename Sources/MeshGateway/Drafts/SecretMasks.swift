@@ -1,7 +1,8 @@
 internal import MeshAPI
-internal import MeshAgents
 internal import MeshCore
 internal import MeshDocuments
+internal import MeshEngine
+internal import MeshRuns
 
 /// Hides the credentials that applied agents and flows have written out, and puts them back into an edited text.
 ///

@@ -1,5 +1,5 @@
-internal import HTTPTypes
-internal import HummingbirdCore
+package import HTTPTypes
+package import HummingbirdCore
 internal import MeshAPI
 internal import NIOCore
 
@@ -8,7 +8,7 @@ extension Response {
     ///
     /// The connection sends keep-alive comments while the stream is silent. The task is cancelled when the reader
     /// hangs up or the gateway stops. A write waits for a slow reader, and throws after `Limits.writeTimeout`.
-    static func eventStream(
+    package static func eventStream(
         headers: HTTPFields = [:], _ produce: @escaping @Sendable (inout EventStream) async throws -> Void
     ) -> Response {
         var headers = headers
@@ -27,20 +27,22 @@ extension Response {
 /// The writing end of `Response.eventStream`.
 ///
 /// Unchecked because Hummingbird's writer is not `Sendable`: the stream is lent `inout` to one task, and not copied.
-struct EventStream: @unchecked Sendable {
-    static let contentType = "text/event-stream"
+package struct EventStream: @unchecked Sendable {
+    package static let contentType = "text/event-stream"
 
     fileprivate var writer: any ResponseBodyWriter
 
     /// Sends one event with `data` as JSON. `name` and `id` must not contain a line break.
-    mutating func send(_ name: String, id: String? = nil, json data: some Encodable) async throws {
+    package mutating func send(_ name: String, id: String? = nil, json data: some Encodable) async throws {
         let json = String(decoding: JSON.encode(data), as: UTF8.self)
         try await self.write((id.map { "id: \($0)\n" } ?? "") + "event: \(name)\ndata: \(json)\n\n")
     }
 
     /// Sends formatted events. They must be whole, because a comment may follow any write.
     @concurrent
-    mutating func write(_ events: String) async throws { try await self.writer.write(ByteBuffer(string: events)) }
+    package mutating func write(_ events: String) async throws {
+        try await self.writer.write(ByteBuffer(string: events))
+    }
 }
 
 extension HTTPResponse {

@@ -1,13 +1,15 @@
 internal import HTTPTypes
 internal import Hummingbird
-internal import MeshAgents
 internal import MeshCore
+internal import MeshEngine
+internal import MeshStore
 internal import MeshSupport
 internal import NIOCore
 
 /// Hummingbird's router with the gateway's middleware and routes. It turns every request into a response.
 struct GatewayRouter: Sendable {
     private let responder: RouterResponder<GatewayContext>
+    private let dialects: [any Dialect]
 
     init(
         _ groups: [any RouteGroup], authenticator: Authenticator, limits: HTTPGateway.Limits,
@@ -19,11 +21,12 @@ struct GatewayRouter: Sendable {
         ResourceMetadataRoutes(issuer: authenticator.policy.jwt?.issuer).register(in: &routes)
         for group in groups { routes.add(group) }
         routes.addList()
+        self.dialects = routes.dialects
         let origins = Origins(authenticator: authenticator)
         let router = Router(context: GatewayContext.self)
         router.add(middleware: RequestMetrics(registry: metrics))
         router.add(middleware: CORSHeaders(origins: origins))
-        router.add(middleware: ErrorResponses())
+        router.add(middleware: ErrorResponses(dialects: routes.dialects))
         router.add(middleware: RequestLimits(limits: limits))
         router.add(middleware: OriginCheck(origins: origins))
         router.add(middleware: UnknownRoutes(routes.all, authenticator))
@@ -42,7 +45,8 @@ struct GatewayRouter: Sendable {
     @concurrent
     func respond(to request: Request, _ exchange: Exchange) async throws -> Response {
         try await self.responder.respond(
-            to: request.withProtocolSpellings().markingEmptySegments(), context: GatewayContext(source: exchange))
+            to: self.dialects.reduce(request) { $1.normalized($0) }.markingEmptySegments(),
+            context: GatewayContext(source: exchange))
     }
 }
 
@@ -75,7 +79,7 @@ private struct RouteResponder: HTTPResponder {
             parameters: parameters, headers: request.headers, query: request.uri.query, accepted: self.route.query)
         routed.connection = exchange.connection
         (routed.credential, routed.policy) = (credential, self.authenticator.policy)
-        try NamespacedRoutes.checkTarget(of: routed, self.route)
+        try self.route.checkTarget(of: routed)
         routed.makeBaseURL = { self.authenticator.baseURL(of: request) }
         if !self.route.options.isDisjoint(with: [.body, .largeBody]) {
             if let coding = request.headers[.contentEncoding], Self.isCompression(coding) {
@@ -135,10 +139,8 @@ private struct UnknownRoutes: RouterMiddleware {
 extension GatewayContext {
     fileprivate var notFound: HTTPFailure {
         let path = self.exchange.path
-        // OpenAI's clients show only the message.
-        let advice = OpenAIRoutes.covers("/v1" + path) ? "; the base URL must end with /v1" : ""
         return HTTPFailure(
-            .notFound, MeshError.Code.notFound.rawValue, "there is no \(path.prefix(200))\(advice)",
+            .notFound, MeshError.Code.notFound.rawValue, "there is no \(path.prefix(200))",
             hint: path.hasPrefix("/v1/")
                 ? "GET /openapi.json lists the routes" : "the routes begin with /v1/, such as /v1/status")
     }

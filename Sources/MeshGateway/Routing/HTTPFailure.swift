@@ -1,22 +1,22 @@
 internal import FoundationEssentials
-internal import HTTPTypes
-internal import HummingbirdCore
+package import HTTPTypes
+package import HummingbirdCore
 internal import MeshAPI
-internal import MeshAgents
-internal import MeshCore
+package import MeshCore
+internal import MeshEngine
 internal import NIOCore
 
 /// An answer that is not a success: what the error body says, and the status and headers around it.
-struct HTTPFailure: Error, Sendable {
-    var status: HTTPResponse.Status
+package struct HTTPFailure: Error, Sendable {
+    package var status: HTTPResponse.Status
     /// Stable, for programs: a `MeshError.Code`, or one of the few that only HTTP knows.
-    var code: String
-    var message: String
-    var hint: String
+    package var code: String
+    package var message: String
+    package var hint: String
     var accepted: MeshError.Accepted
-    var headers: HTTPFields
+    package var headers: HTTPFields
 
-    init(
+    package init(
         _ status: HTTPResponse.Status, _ code: String, _ message: String, hint: String = "",
         accepted: MeshError.Accepted = .no, headers: HTTPFields = [:]
     ) {
@@ -28,7 +28,7 @@ struct HTTPFailure: Error, Sendable {
         self.headers = headers
     }
 
-    init(_ error: MeshError) {
+    package init(_ error: MeshError) {
         let status = error.code.status
         self.init(status, error.code.rawValue, error.message, hint: error.hint, accepted: error.accepted)
         if status == .tooManyRequests || status == .serviceUnavailable {
@@ -39,7 +39,7 @@ struct HTTPFailure: Error, Sendable {
 
     /// Whatever a handler threw. Text of errors we do not know stays in the log: it may hold what is not the
     /// caller's business.
-    init(unexpected error: any Error) {
+    package init(unexpected error: any Error) {
         switch error {
         case let failure as HTTPFailure: self = failure
         case let error as MeshError: self.init(error)
@@ -104,7 +104,7 @@ extension MeshError.Code {
 
 extension Response {
     /// Keys are sorted, so that equal values have equal bytes.
-    static func json(
+    package static func json(
         _ value: some Encodable, status: HTTPResponse.Status = .ok, headers: HTTPFields = [:]
     ) -> Response {
         var headers = headers
@@ -113,7 +113,9 @@ extension Response {
             status: status, headers: headers, body: ResponseBody(byteBuffer: ByteBuffer(bytes: JSON.encode(value))))
     }
 
-    static func text(_ text: String, status: HTTPResponse.Status = .ok, type: String = "text/plain; charset=utf-8")
+    package static func text(
+        _ text: String, status: HTTPResponse.Status = .ok, type: String = "text/plain; charset=utf-8"
+    )
         -> Response
     {
         Response(

@@ -34,6 +34,8 @@ struct RequestMetrics: RouterMiddleware {
 
 /// Turns errors into responses with the JSON error body.
 struct ErrorResponses: RouterMiddleware {
+    let dialects: [any Dialect]
+
     @concurrent
     func handle(_ request: Request, context: GatewayContext, next: Next) async throws -> Response {
         do {
@@ -42,13 +44,20 @@ struct ErrorResponses: RouterMiddleware {
             // The server answers it and closes the connection.
             throw error
         } catch {
-            let failure = HTTPFailure(unexpected: error)
+            var failure = HTTPFailure(unexpected: error)
             if failure.status == .internalServerError {
                 context.logger.error(
                     "request failed", metadata: ["route": "\(context.exchange.label)", "error": "\(error)"])
             }
-            if let response = await RPCError.response(to: failure, for: request, context.exchange) { return response }
-            return OpenAIRoutes.covers(context.exchange.path) ? failure.openAIResponse : failure.response
+            let path = context.exchange.path
+            // Such clients show only the message.
+            if failure.status == .notFound, self.dialects.contains(where: { $0.covers("/v1" + path) }) {
+                failure.message += "; the base URL must end with /v1"
+            }
+            guard let dialect = self.dialects.first(where: { $0.covers(path) }) else { return failure.response }
+            return await dialect.response(to: failure, for: request, at: path) {
+                try? await context.exchange.body.collect(upTo: 64 << 10, within: .seconds(1))
+            }
         }
     }
 }

@@ -1,5 +1,5 @@
-internal import HTTPTypes
-internal import HummingbirdCore
+package import HTTPTypes
+package import HummingbirdCore
 
 /// Routes that belong together. A group is one file, and one entry in the list that `HTTPGateway` is given.
 ///
@@ -26,6 +26,7 @@ extension RouteGroup {
 /// The routes of a gateway, in the order in which they were added.
 public struct Routes {
     private(set) var all: [Route] = []
+    package var dialects: [any Dialect] = []
 
     mutating func add(_ group: any RouteGroup) {
         let first = self.all.count
@@ -36,44 +37,46 @@ public struct Routes {
 
     /// Adds a route. A `GET` route also answers `HEAD`. The handler gets only authorized requests, and may throw a
     /// `MeshError` or an `HTTPFailure`. For server-sent events it returns `Response.eventStream`.
-    /// A caller with a namespace gets 403 until `NamespacedRoutes` lists the route.
     ///
     /// - Parameters:
     ///   - path: `{name}` matches one segment, and a final `**` matches the rest. Routes with the same prefix must
     ///     use the same parameter names.
     ///   - label: the value of `route` in the HTTP metrics.
     ///   - query: the query parameters that the route accepts; any other gets 400.
-    mutating func add(
-        _ method: HTTPRequest.Method, _ path: String, label: String, access: Route.Access = .admin,
+    package mutating func add(
+        _ method: HTTPRequest.Method, _ path: String, label: String, teams: Route.Teams = .closed,
+        access: Route.Access = .admin,
         query: [String] = [], options: Route.Options = [],
         handler: @escaping @Sendable (RoutedRequest) async throws -> Response
     ) {
         self.all.append(
             Route(
-                method: method, path: path, label: label, access: access, query: query, options: options,
+                method: method, path: path, label: label, teams: teams, access: access, query: query, options: options,
                 handler: handler))
     }
 }
 
 /// One method on one path; see `Routes.add`.
-struct Route: Sendable {
-    struct Options: OptionSet {
+package struct Route: Sendable {
+    package struct Options: OptionSet {
         /// The body is read, up to `Limits.bodyBytesMax`, before the handler is called.
-        static let body = Options(rawValue: 1)
+        package static let body = Options(rawValue: 1)
         /// The handler runs to its end even if the caller hangs up. By default its task is cancelled.
-        static let uninterrupted = Options(rawValue: 2)
+        package static let uninterrupted = Options(rawValue: 2)
         /// The handler reads the body itself, from `RoutedRequest.upload`, and sets its own limit.
-        static let upload = Options(rawValue: 128)
+        package static let upload = Options(rawValue: 128)
         /// Like `body`, up to `Limits.largeBodyBytesMax`.
-        static let largeBody = Options(rawValue: 64)
+        package static let largeBody = Options(rawValue: 64)
         /// See `RouteGroup.servesWhileJoining`.
-        static let whileJoining = Options(rawValue: 32)
+        package static let whileJoining = Options(rawValue: 32)
 
-        let rawValue: UInt8
+        package let rawValue: UInt8
+
+        package init(rawValue: UInt8) { self.rawValue = rawValue }
     }
 
     /// The callers that may use a route.
-    enum Access {
+    package enum Access {
         /// No credentials are needed.
         case anyone
         /// Reading: every role but the approver.
@@ -92,6 +95,7 @@ struct Route: Sendable {
     var method: HTTPRequest.Method
     var path: String
     var label: String
+    var teams: Teams
     var access: Access
     var query: [String]
     var options: Options

@@ -1,7 +1,7 @@
-internal import HTTPTypes
+package import HTTPTypes
 internal import MeshAPI
-internal import MeshAgents
-internal import MeshCore
+package import MeshCore
+package import MeshEngine
 internal import MeshSupport
 
 extension HTTPField.Name {
@@ -20,7 +20,7 @@ extension HTTPField.Name {
 }
 
 /// A request whose route is known and whose body, if the route takes one, has been read.
-struct RoutedRequest: Sendable {
+package struct RoutedRequest: Sendable {
     static let headerValueBytesMax = 128
     static let deadlineMax: Int64 = 3_600_000
     /// A year: of a message that nobody waits for.
@@ -29,11 +29,11 @@ struct RoutedRequest: Sendable {
     private static let noPolicy = AccessPolicy()
 
     private let parameters: [String: String]
-    var headers: HTTPFields
-    var query: [String: Substring]
+    package var headers: HTTPFields
+    package var query: [String: Substring]
     /// All values of each parameter, in order. `query` has the last.
     var repeated: [String: [String]] = [:]
-    var body: [UInt8] = []
+    package var body: [UInt8] = []
     var credential = Credential.admin
     var policy = RoutedRequest.noPolicy
     var makeBaseURL: @Sendable () -> String = { "http://localhost" }
@@ -63,25 +63,25 @@ struct RoutedRequest: Sendable {
         }
     }
 
-    var caller: Caller { self.credential.caller }
+    package var caller: Caller { self.credential.caller }
     /// The node's URL, without a path, as this request's client reaches it.
-    var origin: String { self.makeBaseURL() }
+    package var origin: String { self.makeBaseURL() }
 
     /// The decoded path segment that `{name}` matched. `**` gives the rest of the path, still percent-encoded.
-    subscript(name: String) -> String {
+    package subscript(name: String) -> String {
         guard let value = self.parameters[name] else { preconditionFailure("the route has no parameter \(name)") }
         return value
     }
 
     /// The service as this request's caller may use it. It continues the request's trace.
-    func agents(_ engine: Engine) -> AgentService {
+    package func agents(_ engine: Engine) -> AgentService {
         var service = engine.service(for: self.caller)
         service.trace = self.trace
         return service
     }
 
     /// Like `agents`, with the sessions and the memory of the caller that the parameter `owner` names.
-    func sessions(_ engine: Engine, admitsWorkers: Bool = false) throws(AccessError) -> AgentService {
+    func owned(_ engine: Engine, admitsWorkers: Bool = false) throws(AccessError) -> AgentService {
         try self.agents(engine).viewing(self.query["owner"].map(String.init), admitsWorkers: admitsWorkers)
     }
 
@@ -94,7 +94,7 @@ struct RoutedRequest: Sendable {
     }
 
     /// A query parameter that is `true` or `false`; false if it is missing.
-    func flag(_ name: String) throws(MeshError) -> Bool {
+    package func flag(_ name: String) throws(MeshError) -> Bool {
         switch self.query[name] {
         case nil, "false": return false
         case "true": return true
@@ -133,4 +133,23 @@ struct RoutedRequest: Sendable {
         }
         return text
     }
+
+    func value(_ name: String) -> String? { self.query[name].map(String.init) }
+
+    func number(_ name: String, in range: ClosedRange<Int>) throws(MeshError) -> Int? {
+        guard let text = self.query[name] else { return nil }
+        guard let number = Int(text), range.contains(number) else {
+            throw MeshError(.invalidArgument, "\(name) must be from \(range.lowerBound) to \(range.upperBound)")
+        }
+        return number
+    }
+
+    func json<Body: Decodable>(like example: String) throws(MeshError) -> Body {
+        do { return try JSON.decode(from: self.body) } catch {
+            throw MeshError(.invalidArgument, "the body is not the expected JSON in UTF-8", hint: "send \(example)")
+        }
+    }
+
+    /// Kinds have separate sets of names. Without `kind`, a request is about actors.
+    var kind: String { self.query["kind"].map(String.init) ?? ActorDefinition.actorKind }
 }

@@ -1,7 +1,8 @@
 internal import HTTPTypes
 internal import HummingbirdCore
-public import MeshAgents
 internal import MeshCore
+public import MeshEngine
+internal import MeshServices
 internal import NIOCore
 
 /// The files that runs keep below `/state`.
@@ -16,7 +17,8 @@ public struct FileRoutes: RouteGroup {
     public func register(in routes: inout Routes) {
         let (root, scope) = ("/v1/agents/{name}/files", ["session", "owner", "run", "shared"])
         routes.add(
-            .get, root, label: "files", access: .read, query: scope + ["prefix", "from", "limit"], on: self.engine
+            .get, root, label: "files", teams: .files, access: .read, query: scope + ["prefix", "from", "limit"],
+            on: self.engine
         ) {
             guard let limit = Int($0.query["limit"] ?? "1000"), Self.limits.contains(limit) else {
                 throw MeshError(.invalidArgument, "limit is a whole number from 1 to \(Self.limits.upperBound)")
@@ -24,11 +26,12 @@ public struct FileRoutes: RouteGroup {
             return .json(
                 try await self.files($0).list(prefix: $0.prefix(), from: String($0.query["from"] ?? ""), limit: limit))
         }
-        routes.add(.get, root + "/**", label: "files", access: .read, query: scope, on: self.engine) {
+        routes.add(.get, root + "/**", label: "files", teams: .files, access: .read, query: scope, on: self.engine) {
             try await self.content(of: $0.name(), in: self.files($0))
         }
         routes.add(
-            .put, root + "/**", label: "files", access: .work, query: scope + ["revision"], options: .upload,
+            .put, root + "/**", label: "files", teams: .ownAgent, access: .work, query: scope + ["revision"],
+            options: .upload,
             on: self.engine
         ) { request in
             let revision = try await self.files(request).put(
@@ -36,11 +39,16 @@ public struct FileRoutes: RouteGroup {
             ) { try await request.upload() }
             return .json(["revision": revision])
         }
-        routes.add(.delete, root + "/**", label: "files", access: .work, query: scope + ["revision"], on: self.engine) {
+        routes.add(
+            .delete, root + "/**", label: "files", teams: .ownAgent, access: .work, query: scope + ["revision"],
+            on: self.engine
+        ) {
             try await self.files($0).delete($0.name(), $0.writeOptions())
             return Response(status: .noContent)
         }
-        routes.add(.delete, root, label: "files", query: ["shared"], options: .uninterrupted, on: self.engine) {
+        routes.add(
+            .delete, root, label: "files", teams: .ownAgent, query: ["shared"], options: .uninterrupted, on: self.engine
+        ) {
             try await self.files($0).clear()
             return Response(status: .noContent)
         }
@@ -51,7 +59,7 @@ public struct FileRoutes: RouteGroup {
             agent: request["name"], session: request.query["session"].map(String.init),
             run: request.query["run"].map(String.init),
             isShared: request.query["shared"] == nil ? nil : try request.flag("shared"))
-        return try await FileService(scope, for: request.sessions(self.engine, admitsWorkers: true), in: self.storage)
+        return try await FileService(scope, for: request.owned(self.engine, admitsWorkers: true), in: self.storage)
     }
 
     private func content(of path: String, in files: FileService) async throws -> Response {

@@ -1,8 +1,9 @@
 internal import HTTPTypes
 internal import HummingbirdCore
 internal import MeshAPI
-public import MeshAgents
 internal import MeshCore
+internal import MeshEngine
+public import MeshStore
 internal import MeshSupport
 internal import NIOCore
 
@@ -18,16 +19,17 @@ public struct StoreRoutes: RouteGroup {
         for space in Store.Space.allCases {
             let (label, root) = (space.rawValue, "/v1/\(space.rawValue)")
             let query = ["prefix", "match", "from", "limit", "namespace"] + (space == .kv ? ["watch"] : [])
-            routes.add(.get, root, label: label, access: .work, query: query) {
+            routes.add(.get, root, label: label, teams: .scoped, access: .work, query: query) {
                 try await self.store.checkAvailable()
                 return try await self.list($0, in: space)
             }
-            routes.add(.get, root + "/**", label: label, access: .work, query: ["namespace"]) {
+            routes.add(.get, root + "/**", label: label, teams: .scoped, access: .work, query: ["namespace"]) {
                 try await self.store.checkAvailable()
                 return self.value(of: try await self.store.get($0.name(), in: space, of: $0.storeNamespace()))
             }
             routes.add(
-                .put, root + "/**", label: label, access: .work, query: ["revision", "namespace"], options: .upload
+                .put, root + "/**", label: label, teams: .scoped, access: .work, query: ["revision", "namespace"],
+                options: .upload
             ) {
                 request in
                 try await self.store.checkAvailable()
@@ -37,7 +39,9 @@ public struct StoreRoutes: RouteGroup {
                 ) { try await request.upload() }
                 return .json(["revision": revision])
             }
-            routes.add(.delete, root + "/**", label: label, access: .work, query: ["revision", "namespace"]) {
+            routes.add(
+                .delete, root + "/**", label: label, teams: .scoped, access: .work, query: ["revision", "namespace"]
+            ) {
                 try await self.store.checkAvailable()
                 try await self.store.delete($0.name(), in: space, of: $0.storeNamespace(), $0.writeOptions())
                 return Response(status: .noContent)
@@ -113,6 +117,20 @@ extension RoutedRequest {
         return Store.WriteOptions(
             revision: revision, idempotencyKey: try self.text(.idempotencyKey),
             age: try self.duration(.tryAge, max: Self.deadlineMax))
+    }
+
+    /// The namespace whose keys, artifacts and subjects the request is about: the caller's, or the one that a caller
+    /// without one names. Nil for those of no namespace.
+    func storeNamespace() async throws -> String? {
+        guard let named = self.query["namespace"].map(String.init), named != self.caller.namespace else {
+            return self.caller.namespace
+        }
+        if let own = self.caller.namespace {
+            throw AccessError(.forbidden, "a caller in the namespace \(own) may not name another")
+        }
+        try Namespaces.check(name: named)
+        try await self.policy.namespaces?.mesh.awaitSupport(of: .namespaces)
+        return named
     }
 }
 

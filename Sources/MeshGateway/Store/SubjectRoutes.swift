@@ -1,8 +1,9 @@
 internal import HTTPTypes
 internal import HummingbirdCore
 internal import MeshAPI
-public import MeshAgents
 internal import MeshCore
+internal import MeshEngine
+public import MeshStore
 
 /// Publishing to a subject, and subscribing to a pattern.
 public struct SubjectRoutes: RouteGroup {
@@ -12,7 +13,7 @@ public struct SubjectRoutes: RouteGroup {
 
     public func register(in routes: inout Routes) {
         routes.add(
-            .post, "/v1/subjects/**", label: "publish", access: .work, query: ["namespace"],
+            .post, "/v1/subjects/**", label: "publish", teams: .scoped, access: .work, query: ["namespace"],
             options: [.body, .uninterrupted]
         ) {
             request in
@@ -25,7 +26,9 @@ public struct SubjectRoutes: RouteGroup {
             }
             return Response(status: .noContent)
         }
-        routes.add(.get, "/v1/subjects/**", label: "subscribe", access: .work, query: ["group", "namespace"]) {
+        routes.add(
+            .get, "/v1/subjects/**", label: "subscribe", teams: .scoped, access: .work, query: ["group", "namespace"]
+        ) {
             request in
             let namespace = try await request.storeNamespace()
             let (pattern, group) = (try NamePattern(request.name()), request.query["group"].map(String.init))

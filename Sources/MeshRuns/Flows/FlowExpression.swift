@@ -85,4 +85,15 @@ extension JSONValue {
     /// The text in lower case, without white space and punctuation.
     var word: String { self.plainText.lowercased().filter { !$0.isWhitespace && !$0.isPunctuation } }
     var isYes: Bool { ["true", "yes", "1"].contains(self.word) }
+
+    var kindName: String {
+        switch self {
+        case .null: "null"
+        case .bool: "boolean"
+        case .integer, .number, .numeral: "number"
+        case .string: "string"
+        case .array: "array"
+        case .object: "object"
+        }
+    }
 }

@@ -245,26 +245,3 @@ extension RunContext {
         }
     }
 }
-
-extension AgentError {
-    fileprivate static func flow(_ rule: String, got value: JSONValue) -> AgentError {
-        AgentError(.invalidFlowValue, "\(rule), not \(value.json.prefix(200))", hint: "convert it with a map step")
-    }
-
-    fileprivate var json: JSONValue {
-        ["code": .string(self.code), "message": .string(self.message), "hint": .string(self.hint)]
-    }
-}
-
-extension JSONValue {
-    fileprivate var kindName: String {
-        switch self {
-        case .null: "null"
-        case .bool: "boolean"
-        case .integer, .number, .numeral: "number"
-        case .string: "string"
-        case .array: "array"
-        case .object: "object"
-        }
-    }
-}

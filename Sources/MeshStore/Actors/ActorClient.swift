@@ -1,5 +1,6 @@
 package import MeshAPI
 package import MeshCore
+internal import MeshRuns
 
 /// Calls `CommandActor`s. Every command is idempotent, so a call whose outcome is unknown is simply repeated.
 package struct ActorClient: Sendable {

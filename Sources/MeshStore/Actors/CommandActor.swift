@@ -1,5 +1,6 @@
 package import MeshAPI
 package import MeshCore
+internal import MeshRuns
 package import Synchronization
 
 /// An inline actor whose messages are JSON commands. Its timers carry commands too.

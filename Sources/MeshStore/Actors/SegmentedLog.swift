@@ -1,5 +1,6 @@
 package import MeshAPI
 package import MeshCore
+internal import MeshRuns
 
 /// An append-only list in an actor's state: a run's journal, or a session's conversation.
 ///

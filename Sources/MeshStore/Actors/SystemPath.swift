@@ -1,4 +1,5 @@
 package import MeshCore
+internal import MeshRuns
 
 /// The kinds of system actors, and where each lives below `/meshnode/`.
 package enum SystemPath: String {

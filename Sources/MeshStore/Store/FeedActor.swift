@@ -1,5 +1,6 @@
 internal import MeshAPI
 internal import MeshCore
+internal import MeshRuns
 
 /// Keeps the latest changes of one namespace's key-value store while a node watches it.
 struct FeedActor: CommandActor {

@@ -1,5 +1,6 @@
 internal import MeshAPI
 internal import MeshCore
+internal import MeshRuns
 
 /// Holds the keys of a store from its own first key up to the next range's.
 ///

@@ -1,5 +1,6 @@
 public import MeshAPI
 internal import MeshCore
+internal import MeshRuns
 internal import Synchronization
 
 /// The key-value store and the artifacts, as one node offers them. Operations on one key are linearizable.

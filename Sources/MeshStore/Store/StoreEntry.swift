@@ -1,4 +1,5 @@
 internal import FoundationEssentials
+public import MeshRuns
 
 /// A key with its value, or the news of its deletion. This is a stored format, like `JournalEntry`.
 public struct StoreEntry: Codable, Sendable {

@@ -1,5 +1,6 @@
 internal import MeshAPI
 internal import MeshCore
+internal import MeshRuns
 
 /// Keys like those of the store, in ranges of their own, so that an actor's turn can remove them all.
 package struct Volume: Sendable {

@@ -3,6 +3,7 @@ internal import MeshAgents
 internal import MeshClient
 internal import MeshCore
 internal import MeshDaemon
+internal import MeshEngine
 internal import MeshServing
 
 /// The definitions of a mesh, for looking them up by the words of a command line, as kubectl does.

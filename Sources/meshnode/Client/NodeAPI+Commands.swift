@@ -2,6 +2,7 @@ internal import MeshAPI
 internal import MeshClient
 internal import MeshCore
 internal import MeshGateway
+internal import MeshRuns
 internal import MeshSupport
 internal import NIOHTTP1
 

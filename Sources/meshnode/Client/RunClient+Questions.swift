@@ -1,6 +1,8 @@
 internal import MeshAPI
-internal import MeshAgents
 internal import MeshCore
+internal import MeshEngine
+internal import MeshRuns
+internal import MeshServices
 internal import MeshSupport
 
 extension RunClient {

@@ -1,5 +1,5 @@
 internal import MeshAPI
-internal import MeshAgents
+internal import MeshEngine
 
 extension RunClient {
     private static let descendantsMax = 20

@@ -1,9 +1,10 @@
 internal import FoundationEssentials
 internal import Glibc
 internal import MeshAPI
-internal import MeshAgents
 internal import MeshClient
 internal import MeshCore
+internal import MeshEngine
+internal import MeshRuns
 internal import MeshSupport
 internal import Synchronization
 

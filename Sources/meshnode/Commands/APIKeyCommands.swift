@@ -1,7 +1,7 @@
 internal import ArgumentParser
 internal import MeshAPI
-internal import MeshAgents
 internal import MeshDocuments
+internal import MeshEngine
 internal import MeshGateway
 internal import MeshSupport
 

@@ -2,8 +2,9 @@ internal import ArgumentParser
 internal import FoundationEssentials
 internal import Glibc
 internal import MeshAPI
-internal import MeshAgents
 internal import MeshClient
+internal import MeshEngine
+internal import MeshRuns
 internal import MeshSupport
 
 /// What `run` and `chat` have in common.

@@ -1,6 +1,6 @@
 internal import ArgumentParser
 internal import MeshAPI
-internal import MeshAgents
+internal import MeshEngine
 
 struct AuditCommand: DataDirectoryCommand {
     static let configuration = CommandConfiguration(

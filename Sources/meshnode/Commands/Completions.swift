@@ -1,8 +1,8 @@
 internal import ArgumentParser
 internal import FoundationEssentials
 internal import MeshAPI
-internal import MeshAgents
 internal import MeshClient
+internal import MeshEngine
 
 // Words that only the node knows. A shell waits for them, so whatever fails completes to nothing, soon.
 

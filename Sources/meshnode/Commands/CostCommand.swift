@@ -1,6 +1,7 @@
 internal import ArgumentParser
 internal import MeshAPI
-internal import MeshAgents
+internal import MeshEngine
+internal import MeshServices
 
 struct CostCommand: DataDirectoryCommand {
     static let configuration = CommandConfiguration(

@@ -4,6 +4,8 @@ internal import MeshAgents
 internal import MeshCore
 internal import MeshDaemon
 internal import MeshDocuments
+internal import MeshEngine
+internal import MeshRuns
 
 struct FlowCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(

@@ -1,7 +1,7 @@
 internal import ArgumentParser
 internal import MeshAPI
-internal import MeshAgents
 internal import MeshClient
+internal import MeshStore
 internal import MeshSupport
 
 struct KVCommand: AsyncParsableCommand {

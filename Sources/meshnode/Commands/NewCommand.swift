@@ -3,6 +3,8 @@ internal import FoundationEssentials
 internal import Glibc
 internal import MeshAPI
 internal import MeshAgents
+internal import MeshEngine
+internal import MeshRuns
 
 struct NewCommand: ParsableCommand {
     enum Kind: String, CaseIterable, ExpressibleByArgument { case project, agent, flow, tool }

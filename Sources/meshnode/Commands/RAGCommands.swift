@@ -3,6 +3,7 @@ internal import FoundationEssentials
 internal import MeshAPI
 internal import MeshAgents
 internal import MeshClient
+internal import MeshRuns
 
 struct RAGCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(

@@ -1,7 +1,9 @@
 internal import ArgumentParser
 internal import MeshAPI
-internal import MeshAgents
 internal import MeshClient
+internal import MeshEngine
+internal import MeshRuns
+internal import MeshServices
 internal import MeshSupport
 
 struct RunsCommand: AsyncParsableCommand {

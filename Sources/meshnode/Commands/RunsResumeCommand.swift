@@ -1,7 +1,8 @@
 internal import ArgumentParser
 internal import FoundationEssentials
 internal import MeshAPI
-internal import MeshAgents
+internal import MeshEngine
+internal import MeshRuns
 
 struct RunsResumeCommand: DataDirectoryCommand {
     static let configuration = CommandConfiguration(

@@ -1,7 +1,7 @@
 internal import ArgumentParser
 internal import MeshAPI
-internal import MeshAgents
 internal import MeshClient
+internal import MeshEngine
 internal import MeshRuns
 
 struct RunsRetryCommand: DataDirectoryCommand {

@@ -1,8 +1,9 @@
 internal import ArgumentParser
 internal import MeshAPI
-internal import MeshAgents
 internal import MeshClient
 internal import MeshCore
+internal import MeshEngine
+internal import MeshServices
 internal import MeshSupport
 
 struct ScheduleSetCommand: ScheduleClient {

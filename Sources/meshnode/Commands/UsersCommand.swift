@@ -1,6 +1,6 @@
 internal import ArgumentParser
 internal import MeshAPI
-internal import MeshAgents
+internal import MeshServices
 internal import MeshSupport
 
 struct UsersCommand: AsyncParsableCommand {

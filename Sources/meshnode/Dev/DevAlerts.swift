@@ -1,6 +1,6 @@
 internal import MeshAPI
-internal import MeshAgents
 internal import MeshClient
+internal import MeshServices
 
 /// Prints each stalled run and each frozen worker of a dev mesh once.
 struct DevAlerts: Sendable {

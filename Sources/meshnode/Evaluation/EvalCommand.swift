@@ -5,6 +5,7 @@ internal import MeshAPI
 internal import MeshAgents
 internal import MeshCore
 internal import MeshDocuments
+internal import MeshServices
 
 struct EvalCommand: DataDirectoryCommand {
     static let configuration = CommandConfiguration(

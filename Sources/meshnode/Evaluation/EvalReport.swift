@@ -1,6 +1,9 @@
 internal import MeshAPI
 internal import MeshAgents
 internal import MeshCore
+internal import MeshEngine
+internal import MeshRuns
+internal import MeshServices
 
 /// How one case went with one subject.
 struct EvalResult: Encodable, Sendable {

@@ -4,6 +4,8 @@ internal import MeshAPI
 internal import MeshAgents
 internal import MeshClient
 internal import MeshCore
+internal import MeshEngine
+internal import MeshRuns
 internal import MeshSupport
 internal import Synchronization
 

@@ -3,6 +3,7 @@ internal import MeshAgents
 internal import MeshClient
 internal import MeshCore
 internal import MeshDocuments
+internal import MeshEngine
 
 /// What `eval` runs the cases with: an applied agent, a version of its workers, or a file.
 struct EvalSubject: Sendable {

@@ -1,6 +1,7 @@
 internal import FoundationEssentials
 internal import MeshAPI
-internal import MeshAgents
+internal import MeshEngine
+internal import MeshRuns
 
 /// Runs, for people.
 struct RunText {

@@ -1,5 +1,7 @@
 internal import MeshAPI
-internal import MeshAgents
+internal import MeshEngine
+internal import MeshRuns
+internal import MeshServices
 
 /// The input and output of steps, for people.
 enum StepText {

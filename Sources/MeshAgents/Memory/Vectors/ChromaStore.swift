@@ -1,6 +1,7 @@
 internal import MeshAPI
 internal import MeshDocuments
 internal import MeshModels
+internal import MeshRuns
 internal import NIOHTTP1
 
 /// A collection of a Chroma server, through version 2 of its API.

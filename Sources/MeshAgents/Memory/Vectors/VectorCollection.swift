@@ -1,6 +1,9 @@
 internal import MeshAPI
 internal import MeshCore
 internal import MeshModels
+internal import MeshRuns
+internal import MeshServices
+internal import MeshStore
 
 /// The passages of one semantic memory or one RAG pipeline, in the mesh or in an external store.
 struct VectorCollection: Sendable {

@@ -1,5 +1,6 @@
 internal import MeshAPI
 internal import MeshCore
+internal import MeshStore
 internal import Synchronization
 
 /// The collections that this node has in memory. Each use first reads what their logs have gained.

@@ -1,7 +1,9 @@
 public import MeshAPI
 internal import MeshCore
 internal import MeshDocuments
+internal import MeshEngine
 internal import MeshModels
+internal import MeshStore
 
 /// A tool that the daemon brings along. Each is made from the `config` of its entry in `spec.tools`.
 public struct Builtin: Sendable {
@@ -104,9 +106,4 @@ public struct Builtin: Sendable {
         do { try tool.check(arguments) } catch { throw MeshError(.invalidArgument, error.message) }
         return try await builtin.call(name, arguments, timeout: tool.timeout, in: Context(environment: environment))
     }
-}
-
-extension JSONValue {
-    /// A string member, which the tool's schema has checked. Empty if it is absent.
-    func string(at key: String) -> String { self[key]?.string ?? "" }
 }

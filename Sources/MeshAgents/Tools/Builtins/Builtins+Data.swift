@@ -1,6 +1,9 @@
 internal import MeshAPI
 internal import MeshCore
 internal import MeshDocuments
+internal import MeshEngine
+internal import MeshRuns
+internal import MeshStore
 
 // The built-ins that compute, or use the mesh or a database.
 extension Builtin.Kind {

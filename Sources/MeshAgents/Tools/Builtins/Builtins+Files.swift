@@ -1,6 +1,8 @@
 internal import Glibc
 internal import MeshAPI
 internal import MeshDocuments
+internal import MeshRuns
+internal import MeshServices
 
 // The built-ins that read and write files of the node that executes the run.
 extension Builtin.Kind {

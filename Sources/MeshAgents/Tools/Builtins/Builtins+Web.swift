@@ -2,6 +2,8 @@ internal import AsyncHTTPClient
 internal import MeshAPI
 internal import MeshDocuments
 internal import MeshModels
+internal import MeshRuns
+internal import MeshServices
 internal import NIOCore
 internal import NIOHTTP1
 

@@ -1,5 +1,6 @@
 internal import MeshAPI
 internal import MeshCore
+internal import MeshRuns
 internal import MeshWorkers
 
 /// Offsets of time zones. FoundationEssentials has no zone rules, and libc has them only for the whole process, so

@@ -2,6 +2,7 @@ internal import AsyncHTTPClient
 internal import FoundationEssentials
 internal import MeshAPI
 internal import MeshModels
+internal import MeshRuns
 internal import MeshSupport
 internal import NIOCore
 internal import NIOHTTP1

@@ -1,6 +1,7 @@
 internal import MeshAPI
 internal import MeshCore
 internal import MeshModels
+internal import MeshRuns
 internal import MeshSupport
 internal import MeshWorkers
 internal import Synchronization

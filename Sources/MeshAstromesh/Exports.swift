@@ -1,2 +1,0 @@
-// Workflows are functions over the run context.
-@_exported public import MeshRuns

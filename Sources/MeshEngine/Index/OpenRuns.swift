@@ -1,0 +1,35 @@
+package import MeshAPI
+package import MeshCore
+internal import MeshWorkers
+
+/// Counts the open runs of each agent and version.
+package struct OpenRuns: PartitionQuery {
+    package struct Count: Codable, Sendable {
+        package var agent: String
+        var version: String?
+        var open = 0
+        var stalled = 0
+    }
+
+    package static let serviceName = "open-runs"
+
+    package func read(_ partition: Partition, of mesh: any PartitionedMesh) async throws -> [Count] {
+        var counts: [Count] = []
+        try await mesh.forEachEntry(prefix: RunIndex.openPrefix, in: partition, pageSize: 1_024) { _, value in
+            let entry = try JSON.decode(IndexEntry.self, from: value)
+            counts.append(
+                Count(agent: entry.agent, version: entry.version, open: 1, stalled: entry.isStalled == true ? 1 : 0))
+        }
+        return self.merge([counts])
+    }
+
+    package func merge(_ results: [[Count]]) -> [Count] {
+        var sums: [[String?]: Count] = [:]
+        for count in results.joined() {
+            let (name, zero) = ([count.agent, count.version], Count(agent: count.agent, version: count.version))
+            sums[name, default: zero].open += count.open
+            sums[name, default: zero].stalled += count.stalled
+        }
+        return Array(sums.values)
+    }
+}

@@ -1,0 +1,149 @@
+internal import MeshAPI
+internal import MeshCore
+internal import MeshRuns
+internal import MeshStore
+package import MeshWorkers
+
+/// What a retry starts with besides its request. A stored format, like `JournalEntry`.
+package struct RunFork: Codable, Sendable {
+    /// A child of the earlier run, and its retry.
+    package struct Child: Codable, Sendable {
+        var step: String
+        var old: String
+        var new: String
+        var progress: Int
+
+        package init(step: String, old: String, new: String, progress: Int) {
+            (self.step, self.old, self.new, self.progress) = (step, old, new, progress)
+        }
+
+        private enum CodingKeys: String, CodingKey { case step, old, new, progress }
+    }
+
+    var code: WorkerVersion?
+    package var children: [Child] = []
+    /// See `RunRecord`.
+    package var history: Int?
+    package var isAside: Bool?
+
+    package init(code: WorkerVersion? = nil) { self.code = code }
+
+    private enum CodingKeys: String, CodingKey { case code, children, history, isAside }
+}
+
+extension RunRecord {
+    /// Grows with every entry of the journal but those of attempts.
+    package var progress: Int { self.journal.count - self.attempts }
+}
+
+// A retry is started on hold, gets its journal, and begins only when the earlier run hands over to it. So a retry that is
+// interrupted leaves the earlier run as it was, and of two retries only one begins.
+extension RunMachine {
+    private static let holdTimeout: UInt64 = 600_000
+    private static let returnedKey = "returned"
+
+    /// The turn's entry has the signals that it must receive again.
+    mutating func hold(for fork: RunFork) {
+        (self.record.copiedCode, self.record.history, self.record.isAside) = (fork.code, fork.history, fork.isAside)
+        self.record.open?.phase = .held(fork)
+        for child in fork.children { self.record.open?.waits.byKey[child.step] = .child(child.new) }
+        self.turn.state[Self.returnedKey] = self.turn.entries.first
+        self.turn.setTimer("hold", after: Self.holdTimeout, RunActor.Command.discard)
+    }
+
+    mutating func copyEntries(from index: Int) throws(MeshError) {
+        guard self.record.open?.hold != nil, self.record.journal.count == index else { return }
+        for line in self.turn.entries {
+            guard let entry = try? JSON.decode(JournalEntry.self, from: line) else {
+                throw MeshError(.invalidArgument, "a copied entry cannot be read", accepted: .yes)
+            }
+            if case .ended(let end) = entry, end.undo == true { self.record.open?.hasUndo = true }
+            self.append(entry)
+        }
+    }
+
+    /// A run that is still open ends as canceled. Its steps are not undone, since the retry has them.
+    mutating func handOver(to retry: String, progress: Int) {
+        guard self.record.lineage?.next != retry else { return }
+        guard self.record.lineage?.next == nil, self.record.progress == progress, self.record.open?.claim == nil,
+            self.record.open?.stop == nil
+        else {
+            self.turn.tell(SystemPath.run(retry), RunActor.Command.discard)
+            return self.turn.reply(false)
+        }
+        self.setNext(retry)
+        if let open = self.record.open, open.gates.admitted > 0, let session = open.gates.all.first, session.isSession,
+            let path = session.actor
+        {
+            // The retry goes before the messages that came after this run.
+            self.turn.tell(path, GateActor.Command.enter(run: retry, capacity: 1, returns: true))
+        }
+        self.finish(RunEnd(status: .canceled))
+        let signals = self.takeSignals()
+        self.turn.tell(SystemPath.run(retry), RunActor.Command.takeOver, entries: signals)
+    }
+
+    mutating func takeOver() {
+        guard let fork = self.record.open?.hold else { return }
+        self.record.open?.phase = .gated
+        self.turn.cancelTimer("hold")
+        for child in fork.children {
+            self.turn.tell(
+                SystemPath.run(child.old), RunActor.Command.handOver(to: child.new, progress: child.progress))
+        }
+        self.open()
+        self.adoptSignals(self.turn.state[Self.returnedKey])
+        self.turn.state[Self.returnedKey] = nil
+        if let stop = self.record.open?.stop { self.finish(stop) }
+    }
+
+    mutating func discard() throws(MeshError) {
+        guard let fork = self.record.open?.hold else { return }
+        for child in fork.children { self.turn.tell(SystemPath.run(child.new), RunActor.Command.discard) }
+        // Only a parent that was retried with it waits for this run. An earlier parent still waits for the earlier run.
+        if let parent = self.record.parent, self.record.lineage?.origin == nil {
+            let error = AgentError(.conflict, "the run of \(self.record.agent) was retried by someone else meanwhile")
+            self.tellParent(.waitEnded(StepEnd(key: parent.step, error: error)))
+        }
+        self.turn.cancelTimer("hold")
+        self.record.open = nil
+        try self.delete()
+    }
+
+    /// Just before the run finishes.
+    mutating func continueAsNew(_ request: RunRequest) {
+        guard let open = self.record.open else { return }
+        let run = self.turn.runID
+        let next = self.engine.mesh.placement.id(like: self.record.child(at: "", of: run), beside: self.turn.path)
+        var request = request
+        request.lineage = Lineage(origin: self.record.lineage?.origin ?? run, continuedFrom: run)
+        (request.parent, request.watchers, request.keyMarker) = (
+            self.record.parent, open.watchers, self.record.keyMarker
+        )
+        (request.budget, request.spent, request.usage) = (open.costs.budget, open.costs.spent, open.costs.usage)
+        if request.parent != nil, let due = open.timeout?.due { request.timeout = due - min(due, self.turn.now) }
+        self.setNext(next)
+        let signals = self.takeSignals()
+        self.turn.tell(SystemPath.run(next), RunActor.Command.start(request), entries: signals)
+    }
+
+    mutating func setNext(_ run: String) {
+        var lineage = self.record.lineage ?? Lineage()
+        (lineage.next, lineage.isOpen) = (run, lineage.origin == nil ? true : nil)
+        self.record.lineage = lineage
+    }
+
+    mutating func tellOrigin(isOpen: Bool) {
+        guard let origin = self.record.lineage?.origin else { return }
+        self.turn.tell(SystemPath.run(origin), RunActor.Command.succeeded(by: self.turn.runID, isOpen: isOpen))
+    }
+
+    mutating func succeeded(by run: String, isOpen: Bool) {
+        // An idempotency key may have created another run with this id.
+        guard self.record.lineage?.next != nil else { return }
+        self.record.lineage?.latest = run
+        self.record.lineage?.isOpen = isOpen ? true : nil
+        guard !isOpen else { return self.turn.cancelTimer("expiry") }
+        self.turn.setTimer("expiry", after: self.record.retention, RunActor.Command.expired)
+    }
+}

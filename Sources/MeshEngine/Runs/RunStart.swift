@@ -1,0 +1,56 @@
+internal import Logging
+public import MeshAPI
+internal import MeshCore
+internal import MeshDocuments
+public import MeshRuns
+internal import MeshWorkers
+
+/// A call of an agent.
+public struct RunStart: Sendable {
+    /// What a message does if its session has an open run.
+    public enum OnBusy: String, CaseIterable, Sendable {
+        case queue
+        /// Cancels the earlier runs.
+        case interrupt
+        case reject
+    }
+
+    public var agent: String
+    public var input: JSONValue
+    /// For templates.
+    public var variables: [String: JSONValue]
+    public var session: String?
+    /// The same caller, agent and key give the same run, for as long as that run is kept.
+    public var idempotencyKey: String?
+    /// Replaces the key for a protocol that must find the run without knowing its agent: 32 hexadecimal digits.
+    package var id: String?
+    /// A compiled `kind: Agent` for this run alone, in place of the applied definition.
+    package var spec: String?
+    /// Takes the place of the applied definition, and makes the run a `Trial`.
+    package var draft: Draft?
+    /// Already checked. It replaces what the other fields would give, except the files.
+    @Boxed package var prepared: RunRequest?
+    /// For the models of this run, but not of its children. Only this node's memory has it.
+    public var providerKey: ProviderKey?
+    public var budget: Budget?
+    /// With their bytes. The earlier ones belong to messages that the caller supplies.
+    public var files: [ChatFile] = []
+    package var earlierFiles: [ChatFile] = []
+    public var labels: [String: String] = [:]
+    /// Among runs that wait, the highest goes first.
+    public var priority = 0
+    /// The end user that the caller acts for.
+    public var user: String?
+    public var onBusy = OnBusy.queue
+
+    public init(
+        agent: String, input: JSONValue, variables: [String: JSONValue] = [:], session: String? = nil,
+        idempotencyKey: String? = nil
+    ) {
+        self.agent = agent
+        self.input = input
+        self.variables = variables
+        self.session = session
+        self.idempotencyKey = idempotencyKey
+    }
+}

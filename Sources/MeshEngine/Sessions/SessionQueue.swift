@@ -1,0 +1,80 @@
+internal import MeshAPI
+package import MeshCore
+internal import MeshStore
+
+/// Admits a new message to a session that may have an open run.
+package struct SessionQueue: CallerService {
+    package let service: AgentService
+
+    /// A session takes no message of another user, and none while its run needs input or its queue is full.
+    func checkSessionTakes(_ start: RunStart, as id: String, at path: ActorPath) async throws {
+        let (gate, onBusy) = (try await self.gate(at: path), start.onBusy)
+        if let user = gate.user?.name {
+            guard start.user ?? user == user else { throw MeshError.sessionOfAnotherUser }
+            if start.user == nil, self.caller.userTokensPerDay != nil, try await self.service.record(of: id) == nil {
+                try await self.service.budgets.checkBudget(of: user)
+            }
+        }
+        if gate.waitingCount >= GateActor.sessionWaitingMax, try await self.service.record(of: id) == nil {
+            throw MeshError(
+                .overloaded, "\(gate.waitingCount) runs already wait for this session",
+                hint: "try again when some have ended", retryAfter: .seconds(5))
+        }
+        guard onBusy != .interrupt, let running = gate.running.first, running != id, !gate.waiting.contains(id) else {
+            return
+        }
+        let open = try await self.service.record(of: running)?.open
+        guard open?.questions != nil || onBusy == .reject, try await self.service.record(of: id) == nil else { return }
+        if open?.questions != nil, let run = try await self.service.find(running)?.view, run.question != nil {
+            throw InputRequired(run: run)
+        }
+        guard onBusy == .reject else { return }
+        guard open == nil else { throw MeshError.sessionIsBusy(with: running) }
+        // The session hears a moment later that its run has ended.
+        var backoff = PollBackoff(for: .seconds(5))
+        while try await self.gate(at: path).running.contains(running), try await backoff.wait() {}
+    }
+
+    /// Returns once the run has its place in the session.
+    func enter(_ session: ActorPath, with start: RunStart, as id: String) async throws {
+        guard start.onBusy != .reject else { return try await self.awaitAdmission(of: id) }
+        let command = GateActor.Command.enter(
+            run: id, capacity: 1, user: self.service.endUser(start.user), owner: self.caller.id)
+        _ = try await self.actors.call(session, command, as: Ignored.self)
+        guard start.onBusy == .interrupt else { return }
+        let running = try await self.gate(at: session).running
+        let queue = try await running + self.actors.call(session, GateActor.Command.readQueue, as: [String].self).answer
+        // Newest first, so that none of them begins. If this run is in neither reading, it has just been admitted.
+        for run in queue.prefix(queue.firstIndex(of: id) ?? 0).reversed() {
+            _ = try await self.actors.call(SystemPath.run(run), RunActor.Command.cancel, as: Ignored.self)
+        }
+    }
+
+    /// The gate decides between two messages that have both found the session free.
+    private func awaitAdmission(of id: String) async throws {
+        var backoff = PollBackoff(for: .seconds(10))
+        while try await self.actors.record(of: id)?.open?.gates.admitted == 0, try await backoff.wait() {}
+        guard let run = try await self.service.find(id, detail: .none), run.attempt == nil, let error = run.end?.error,
+            error.has(.conflict)
+        else { return }
+        try await self.service.delete(id)
+        throw MeshError(.conflict, error.message, hint: error.hint)
+    }
+
+    package func gate(at path: ActorPath) async throws -> GateActor.Record {
+        try await self.actors.call(path, GateActor.Command.read(from: nil), as: GateActor.Record.self).answer
+    }
+}
+
+extension MeshError {
+    static func sessionIsBusy(with run: String) -> MeshError {
+        MeshError(
+            .conflict, "the session is busy with run \(run)",
+            hint: "send the message again when that run has ended, or with on_busy 'queue' or 'interrupt'")
+    }
+}
+
+/// A session's run waits for an answer, so the session takes no new message.
+public struct InputRequired: Error {
+    public var run: RunView
+}

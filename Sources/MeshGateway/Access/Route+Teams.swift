@@ -1,0 +1,52 @@
+internal import HTTPTypes
+internal import MeshAPI
+internal import MeshCore
+internal import MeshEngine
+
+extension Route {
+    /// What a caller with a namespace may reach through the route, if its role allows that.
+    package enum Teams {
+        /// The route concerns the whole mesh.
+        case closed
+        /// The handler reaches data only through the caller's `AgentService`, or limits itself to `Caller.namespace`.
+        case scoped
+        /// `{name}` is an agent of the namespace. Sharing an agent shares neither its data nor control of it.
+        case ownAgent
+        /// Like `ownAgent`, but the files of the caller's own session with a shared agent are open too.
+        case files
+        case ownSchedule
+        /// `**` is the path of one of the namespace's actors.
+        case ownActor
+    }
+
+    var isOpenToTeams: Bool { self.access == .anyone || self.teams != .closed }
+
+    func admit(_ caller: Caller) throws(AccessError) {
+        guard let namespace = caller.namespace, !self.isOpenToTeams else { return }
+        throw AccessError(
+            .forbidden, "a caller in the namespace \(namespace) may not use \(self.method.rawValue) \(self.path)",
+            hint: "it concerns the whole mesh; use a key without a namespace")
+    }
+
+    /// Throws `notFound` if the request's path names something outside the caller's namespace.
+    func checkTarget(of request: RoutedRequest) throws {
+        guard let namespace = request.caller.namespace else { return }
+        func require(_ found: String?, _ target: String) throws(MeshError) {
+            guard found != namespace else { return }
+            throw MeshError(.notFound, "the namespace \(namespace) has no \(printable(String(target.prefix(200))))")
+        }
+        let namespaces = request.policy.namespaces
+        switch self.teams {
+        case .closed, .scoped: break
+        case .files where request.query["session"] != nil && request.query["owner"] ?? request.query["run"] == nil:
+            break
+        case .ownAgent, .files:
+            try require(namespaces?.namespace(of: AgentCatalog.key(of: request["name"])), "agent '\(request["name"])'")
+        case .ownSchedule:
+            try require(namespaces?.namespace(of: "schedule/" + request["name"]), "schedule '\(request["name"])'")
+        case .ownActor:
+            let path = try ActorPath(request["**"])
+            try require(namespaces?.namespace(ofActor: path), "actor at \(path)")
+        }
+    }
+}

@@ -1,0 +1,53 @@
+internal import MeshAPI
+internal import MeshEngine
+internal import MeshRuns
+
+/// What one response shows of a run: from its start or from a question, to the next question or its end.
+struct RunPart: Sendable {
+    private struct Enough: Error {}
+
+    let run: String
+    /// The id of the question after which it begins.
+    var after: String?
+    /// The caller has had it before, and gets only its question again.
+    var isRepeated = false
+
+    /// Passes on the events of the run itself, from its start. Those before the part are not new.
+    ///
+    /// - Parameter skipsAnswered: the part continues past a question that is no longer open.
+    func read(
+        from service: AgentService, skipsAnswered: Bool, _ body: (RunEvent, _ isNew: Bool) async throws -> Void
+    ) async throws {
+        var isNew = self.after == nil
+        // What a function yields is one text across its questions, with no record of where they were. Each part has
+        // all of it so far, since the chunks that precede a question here may have followed it.
+        var yielded: [RunEvent] = []
+        do {
+            try await service.events(of: self.run).read { batch in
+                for event in batch where event.body.run == self.run {
+                    let isYield = event.body.step == WorkerFrame.body
+                    if isYield, event.kind == .reset { yielded = [] }
+                    if isYield, event.kind == .chunk, !isNew { yielded.append(event) }
+                    if isNew, isYield || event.kind == .inputRequired {
+                        for chunk in yielded { try await body(chunk, true) }
+                        yielded = []
+                    }
+                    guard event.kind == .inputRequired else {
+                        try await body(event, isNew || [.completed, .failed, .canceled].contains(event.kind))
+                        continue
+                    }
+                    let id = event.body.data["id"]?.string
+                    guard isNew else {
+                        isNew = id == self.after
+                        continue
+                    }
+                    if skipsAnswered, try await !service.run(self.run).view.questions.contains(where: { $0.id == id }) {
+                        continue
+                    }
+                    try await body(event, true)
+                    throw Enough()
+                }
+            }
+        } catch is Enough {}
+    }
+}

@@ -1,0 +1,162 @@
+internal import HTTPTypes
+internal import MeshAPI
+internal import MeshCore
+internal import MeshEngine
+internal import MeshGateway
+internal import MeshModels
+internal import MeshRuns
+internal import MeshServices
+
+/// A response of the Responses API: a part of a run. All that it shows is stored in that run.
+struct AgentResponse: Sendable {
+    /// What the run's context keeps of the request. A stored format.
+    struct Settings: Codable, Sendable {
+        static let variable = "_response"
+
+        /// The members that the response repeats.
+        var echo: [String: JSONValue]
+        /// The text is that of a stream, which has more than the output.
+        var streams: Bool
+        /// See `HTTPFailure.init(ended:isShaped:)`.
+        var isShaped: Bool
+
+        var isBackground: Bool { self.echo["background"] == true }
+
+        private enum CodingKeys: String, CodingKey {
+            case echo, streams
+            case isShaped = "shaped"
+        }
+    }
+
+    /// How a response has ended.
+    struct Outcome {
+        var text = ""
+        var calls: [ToolCall] = []
+        var isTruncated = false
+        var usage = Usage()
+        var failure: HTTPFailure?
+
+        var hasMessage: Bool { !self.text.isEmpty || self.calls.isEmpty && self.failure == nil }
+
+        var status: String {
+            self.failure.map { $0.code == "canceled" ? "cancelled" : "failed" }
+                ?? (self.isTruncated && self.calls.isEmpty ? "incomplete" : "completed")
+        }
+    }
+
+    let service: AgentService
+    let part: RunPart
+    let settings: Settings
+    let created: Int
+    /// Otherwise a question is an error, as for a caller that waits for JSON.
+    var asksInProse = true
+
+    /// Ends the ids of the response and of its items.
+    var suffix: String { self.part.run + (self.part.after.map { "_" + $0 } ?? "") }
+
+    /// Throws 404 unless the caller may see a stored response with this id.
+    static func find(_ id: String, _ service: AgentService) async throws -> (
+        response: AgentResponse, run: RunHistory, hasEnded: Bool
+    ) {
+        let missing = MeshError(
+            .notFound, "there is no response '\(id.prefix(64))'",
+            hint: "a response expires with its run, and one with store=false cannot be read")
+        let names = id.split(separator: "_").map(String.init)
+        guard 2...3 ~= names.count, names[0] == "resp" else { throw missing }
+        let (part, run): (RunPart, RunHistory)
+        part = RunPart(run: names[1], after: names.dropFirst(2).first)
+        do { run = try await service.run(part.run) } catch let error as MeshError where error.code == .notFound {
+            throw missing
+        }
+        let questions = try await service.questions.questionsAsked(by: run).map(\.id)
+        guard let json = run.context[Settings.variable],
+            let settings = try? JSON.decode(Settings.self, from: JSON.encode(json)), settings.echo["store"] != false,
+            part.after.map(questions.contains) ?? true
+        else { throw missing }
+        let response = AgentResponse(service: service, part: part, settings: settings, created: run.createdAt)
+        return (response, run, run.status.isFinal || questions.last != part.after)
+    }
+
+    /// Waits for the end, and passes on the text as it comes. The run's own failure is an outcome.
+    ///
+    /// - Parameter owns: the run is canceled if this call ends first.
+    func outcome(owns: Bool = false, send: (String) async throws -> Void = { _ in }) async throws -> Outcome {
+        var (answer, outcome) = (RunAnswer(run: self.part.run, streams: self.settings.streams), Outcome())
+        (answer.isShaped, answer.asksInProse) = (self.settings.isShaped, self.asksInProse)
+        do {
+            try await send("")
+            let end = try await answer.read(self.part, from: self.service, skipsAnswered: false) { text in
+                outcome.text += text
+                try await send(text)
+            }
+            (outcome.text, outcome.calls, outcome.isTruncated) = (outcome.text + end.text, end.calls, end.isTruncated)
+            try await send(end.text)
+        } catch let failure as HTTPFailure where !answer.needsCancel {
+            outcome.failure = failure
+        } catch {
+            // This task may be cancelled already.
+            if owns, answer.needsCancel, !self.part.isRepeated {
+                Task { _ = try? await self.service.cancel(self.part.run) }
+            }
+            throw error
+        }
+        outcome.usage = answer.usage
+        return outcome
+    }
+
+    // MARK: JSON
+
+    func json(status: String) -> JSONObject {
+        JSONObject(self.settings.echo).merging([
+            "id": .string("resp_" + self.suffix), "object": "response", "created_at": .integer(self.created),
+            "status": .string(status), "output": [], "error": .null, "incomplete_details": .null, "usage": .null,
+        ]) { $1 }
+    }
+
+    func json(_ outcome: Outcome) -> JSONValue {
+        var (json, usage) = (self.json(status: outcome.status), outcome.usage)
+        json["output"] = .array(self.items(of: outcome))
+        json["usage"] = [
+            "input_tokens": .integer(usage.tokensIn), "output_tokens": .integer(usage.tokensOut),
+            "total_tokens": .integer(usage.tokensIn &+ usage.tokensOut), "cost": .number(usage.cost),
+            "input_tokens_details": [
+                "cached_tokens": .integer(usage.tokensCached ?? 0),
+                "cache_write_tokens": .integer(usage.tokensCacheWrite ?? 0),
+            ],
+            "output_tokens_details": ["reasoning_tokens": .integer(usage.tokensReasoning ?? 0)],
+        ]
+        if outcome.status == "incomplete" { json["incomplete_details"] = ["reason": "max_output_tokens"] }
+        if let failure = outcome.failure, outcome.status == "failed" {
+            // OpenAI's codes are a closed set, so the run's own is the type.
+            let code: JSONValue =
+                failure.status.code == 429
+                ? "rate_limit_exceeded" : failure.status.code < 500 ? "invalid_prompt" : "server_error"
+            json["error"] = [
+                "code": code, "type": .string(failure.code), "message": failure.openAIBody["error"]?["message"] ?? "",
+            ]
+        }
+        return .object(json)
+    }
+
+    func items(of outcome: Outcome) -> [JSONValue] {
+        let status = outcome.status == "completed" ? "completed" : "incomplete"
+        let calls = outcome.calls.enumerated().map { index, call -> JSONValue in
+            [
+                "type": "function_call", "id": .string("fc_\(self.suffix)-\(index)"), "call_id": .string(call.id),
+                "name": .string(call.name), "arguments": .string(call.arguments), "status": "completed",
+            ]
+        }
+        return (outcome.hasMessage ? [self.message([Self.textPart(outcome.text)], status: status)] : []) + calls
+    }
+
+    func message(_ content: [JSONValue], status: String) -> JSONValue {
+        [
+            "type": "message", "id": .string("msg_" + self.suffix), "role": "assistant", "status": .string(status),
+            "content": .array(content),
+        ]
+    }
+
+    static func textPart(_ text: String) -> JSONValue {
+        ["type": "output_text", "text": .string(text), "annotations": [], "logprobs": []]
+    }
+}

@@ -1,0 +1,154 @@
+internal import MeshAPI
+internal import MeshCore
+internal import MeshDocuments
+package import MeshEngine
+package import MeshRuns
+internal import MeshStore
+internal import Synchronization
+
+/// Takes the steps of an evaluation: the case's recording answers for whatever may have an effect.
+package final class CaseInterceptor: StepInterceptor {
+    /// They stand in the journal's entry, and not in a blob.
+    private static let argumentBytesMax = 16 << 10
+
+    private let evaluation: Evaluation
+    private let recording = Mutex<Recording?>(nil)
+
+    package init(_ evaluation: Evaluation) { self.evaluation = evaluation }
+
+    package func replaces(tool: String) -> Bool { !self.evaluation.isLive && !self.evaluation.liveTools.contains(tool) }
+
+    package func conversation(in attempt: Attempt) async throws -> [ChatMessage] {
+        try await Task { try await self.evaluatedCase(attempt).history }.value
+    }
+
+    package func substitute(for start: StepStart, _ step: StepIdentity?, prompt: String?, in attempt: Attempt)
+        async throws -> StepEnd?
+    {
+        // An earlier attempt has begun the wait.
+        guard attempt.history.steps[start.key]?.start.isWait != true else { return nil }
+        var start = start
+        if start.kind != .question, let input = step?.input, JSON.encode(input).count <= Self.argumentBytesMax {
+            start.arguments = Secrets.redactor.redact(input)
+        }
+        let outcome: Result<JSONValue, AgentError>?
+        do { outcome = try await self.outcome(of: start, step, prompt: prompt, in: attempt) } catch {
+            attempt.abandon(ifMeshFailed: error)
+            throw error
+        }
+        guard let outcome else { return nil }
+        return try await attempt.execute(start, mode: .lazy) { _ in try outcome.get() }
+    }
+
+    /// A child has no session, since cases must not see each other.
+    package func prepare(child: inout RunRequest, at start: StepStart, in attempt: Attempt) {
+        var evaluation = self.evaluation
+        // The model may know the child under the name of a tool.
+        let alias = attempt.history.call(of: start, below: [])?.alias
+        if start.isClassifier || evaluation.liveTools.contains(where: { $0 == child.agent || $0 == alias }) {
+            evaluation.isLive = true
+        }
+        evaluation.path.append(start.key)
+        child.tags?.evaluation = evaluation
+        child.session = nil
+        child.gates.removeAll(where: \.isSession)
+    }
+
+    private func evaluatedCase(_ attempt: Attempt) async throws -> EvaluationCase {
+        guard let id = self.evaluation.run, let run = try await attempt.actors.history(of: id) else {
+            throw AgentError(.notFound, "the run of its evaluation has expired or was deleted")
+        }
+        return try EvaluationCase(run.input)
+    }
+
+    private func outcome(of start: StepStart, _ step: StepIdentity?, prompt: String?, in attempt: Attempt)
+        async throws -> Result<JSONValue, AgentError>?
+    {
+        let (evaluation, input) = (self.evaluation, step?.input)
+        if !evaluation.isLive, let result = Self.skipped(start) { return result }
+        // The history may lack the model's step that has asked for the tool.
+        if [.tool, .agent].contains(start.kind) || start.isPydanticTool, !evaluation.isLive { await attempt.refresh() }
+        guard let call = attempt.history.call(of: start, prompt: prompt, below: evaluation.path)
+        else { return nil }
+        // Nobody approves a tool that would execute.
+        let isLive =
+            evaluation.isLive
+            || evaluation.liveTools.contains {
+                call.kind == .tool ? call.isNamed($0) : step?.approvedTool == $0
+            }
+        if isLive { return [.question, .signal].contains(call.kind) ? .failure(.notRecorded(call)) : nil }
+        if start.kind == .agent, self.executesInDaemon(call.name, attempt) { return nil }
+        if self.recording.withLock({ $0 == nil }) {
+            let calls = try await self.evaluatedCase(attempt).recorded ?? []
+            self.recording.withLock { $0 = $0 ?? Recording(calls) }
+        }
+        let schema = call.kind == .question ? input.flatMap { try? JSONSchema($0) } : nil
+        guard let entry = self.recording.withLock({ $0?.answer(call, schema: schema) }) else {
+            return call.kind == .builtin ? nil : .failure(.notRecorded(call))
+        }
+        return entry.error.map { .failure($0) } ?? .success(entry.value(for: start))
+    }
+
+    private func executesInDaemon(_ agent: String, _ attempt: Attempt) -> Bool {
+        let stored = attempt.actors.mesh.definition(named: AgentCatalog.key(of: agent)).flatMap(StoredAgent.init)
+        return stored.map { $0.kind != WorkerRegistry.kind } ?? false
+    }
+
+    /// Steps whose results the function does not use, and the one that cannot be answered.
+    private static func skipped(_ start: StepStart) -> Result<JSONValue, AgentError>? {
+        switch (start.kind, start.node != nil) {
+        case (.rateLimit, false): .success(true)
+        case (.divert, _): .success("")
+        case (.undo, true): .success("null")
+        case (.graph, true):
+            .failure(
+                AgentError(
+                    .unsupported, "a recording cannot answer for the nodes of a LangGraph graph",
+                    hint: "evaluate it with --live, which executes them"))
+        default: nil
+        }
+    }
+}
+
+extension Recording {
+    /// A tool with other arguments still gets a result, so that the run shows what else has changed.
+    fileprivate mutating func answer(_ call: RecordedCall, schema: JSONSchema?) -> RecordedCall? {
+        // Another sleep may be the deadline of a race.
+        if call.kind == .builtin, call.name == "sleep" {
+            return self.take(for: call) { $0.name == call.name && $0.step ?? call.step == call.step }
+        }
+        if let entry = self.takeSame(as: call) { return entry }
+        switch call.kind {
+        case .tool: return self.repeated(by: call) ?? self.take(for: call) { call.isNamed($0.name) }
+        case .question:
+            let entry = self.take(for: call) { schema?.violations(in: $0.result ?? .null).isEmpty ?? true }
+            let isApproval = schema?.json["type"] == "boolean"
+            return entry ?? (isApproval ? RecordedCall(kind: .question, name: call.name, result: true) : nil)
+        case .signal, .builtin: return nil
+        }
+    }
+}
+
+extension RecordedCall {
+    /// The result in the form that the step has in a journal.
+    fileprivate func value(for start: StepStart) -> JSONValue {
+        let result = self.result ?? .null
+        if self.kind == .question { return JSONValue(encoding: Answer(result, by: "evaluation")) }
+        guard start.node != nil else { return start.kind == .tool ? .string(result.text) : result }
+        return self.encoded ?? .string(start.isChatTool ? JSONValue.string(result.text).json : result.json)
+    }
+}
+
+extension AgentError {
+    static let notRecordedCode = "not_recorded"
+
+    fileprivate static func notRecorded(_ call: RecordedCall) -> AgentError {
+        let missing =
+            switch call.kind {
+            case .question: "nobody answers the question \(JSONValue.string(call.name.clipped(to: 200)).json)"
+            case .signal: "nobody sends the signal \(call.name)"
+            case .tool, .builtin: "\(call.name) has no recorded result"
+            }
+        return AgentError(Self.notRecordedCode, "in this evaluation, \(missing)")
+    }
+}

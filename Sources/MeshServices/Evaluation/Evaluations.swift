@@ -1,0 +1,132 @@
+package import MeshAPI
+internal import MeshCore
+internal import MeshDocuments
+package import MeshEngine
+internal import MeshModels
+internal import MeshRuns
+internal import MeshWorkers
+
+/// How a case is evaluated.
+package struct EvaluationOptions: Sendable {
+    package static let timeouts = Duration.seconds(1)...Duration.seconds(86_400)
+
+    /// Of the agent's workers.
+    package var version: String?
+    /// Tools execute although the case has a recording: all, or those named.
+    package var isLive = false
+    package var liveTools: [String] = []
+    package var allowsChangedCalls = false
+    /// A model's name, as workers give it.
+    package var judge: String?
+    package var timeout = Duration.seconds(300)
+
+    package init() {}
+}
+
+/// Prepares the runs that evaluate cases, and makes cases out of runs.
+package struct Evaluations: CallerService {
+    package let service: AgentService
+
+    /// Checks a case, and returns the start of the run that evaluates it.
+    ///
+    /// - Parameter given: names the agent or its draft, the labels, the idempotency key and the case's files.
+    package func evaluation(of json: JSONValue, as given: RunStart, _ options: EvaluationOptions) throws -> RunStart {
+        try self.engine.mesh.require(.evaluations)
+        var start = given
+        let test: EvaluationCase
+        do { test = try EvaluationCase(json) } catch {
+            throw MeshError(.invalidArgument, error.message, hint: error.hint)
+        }
+        let replays = test.recorded != nil && !options.isLive
+        // A recording decides what the agent's checks and approvals say.
+        guard self.caller.role == .admin || !replays && options.version == nil else {
+            throw AccessError(
+                .forbidden, "recorded results and the choice of a version need the role admin",
+                hint: "use an admin's key, or remove 'recorded' from the case")
+        }
+        // No other route lets an invoker choose what the node's provider keys pay for.
+        if self.caller.role == .invoker, let judge = options.judge, judge.contains(":"),
+            try self.service.settings.models?.served(judge) == nil
+        {
+            throw AccessError(
+                .forbidden, "a judge of the form PROVIDER:MODEL needs the role admin or worker",
+                hint: "name an agent or a served model")
+        }
+        start.labels[Trial.label] = "eval"
+        (start.input, start.variables) = (test.input, test.context)
+        let agent = try self.service.catalog.load(self.service.request(for: start, checksInput: false).definition)
+        start.input = Self.fitting(test.input, to: agent.inputSchema)
+        guard !replays || !agent.contract.isAsyaActor else {
+            throw MeshError(
+                .invalidArgument, "\(start.agent) is an Asya actor, whose effects a recording cannot replace",
+                hint: "evaluate it with --live, which repeats them")
+        }
+        // The contract is that of the current version.
+        let subject = try self.subject(
+            of: self.service.request(for: start, checksInput: options.version == nil), options)
+        let definition = CaseRun(
+            subject: subject, isLive: options.isLive, liveTools: options.liveTools,
+            allowsChangedCalls: options.allowsChangedCalls, judge: options.judge, version: options.version)
+        if test.expectations.needsJudge || options.judge != nil {
+            do { _ = try definition.model(for: self.service) } catch let error as AgentError {
+                throw MeshError(.invalidArgument, error.message, hint: error.hint)
+            }
+        }
+        var stored = json.object ?? [:]
+        (stored["input"], stored["files"]) = (start.input, nil)
+        var request = RunRequest(
+            agent: start.agent, input: .object(stored), variables: [:],
+            definition: StoredAgent(
+                kind: Agent.caseKind, spec: String(decoding: JSON.encode(definition), as: UTF8.self)),
+            retention: self.service.settings.retention)
+        (request.owner, request.tokensPerDay, request.tags) = (subject.owner, subject.tokensPerDay, subject.tags)
+        request.tags?.evaluation = Evaluation()
+        request.timeout = options.timeout.timerMilliseconds
+        start.prepared = request
+        return start
+    }
+
+    private func subject(of request: RunRequest, _ options: EvaluationOptions) throws -> RunRequest {
+        var subject = request
+        (subject.input, subject.variables, subject.inputDigest) = (RawJSON.null, nil, nil)
+        guard let version = options.version else { return subject }
+        let attached = self.engine.workers?.versions(of: request.agent) ?? []
+        guard attached.contains(where: { $0.version == version }) else {
+            let given = Set(attached.compactMap(\.version)).sorted().joined(separator: ", ")
+            throw MeshError(
+                .notFound, "no attached worker has \(request.agent) at the version '\(version.prefix(64))'",
+                hint: given.isEmpty ? "give the agent a version, and start its worker" : "attached are: \(given)")
+        }
+        (subject.code, subject.waitsForVersion) = (WorkerVersion(version: version, source: nil), true)
+        return subject
+    }
+
+    /// A spreadsheet cannot say whether `42` is a number or a text, so the agent's contract decides.
+    private static func fitting(_ input: JSONValue, to schema: JSONSchema?) -> JSONValue {
+        guard let schema, !schema.violations(in: input).isEmpty else { return input }
+        var readings: [JSONValue?] = [input.parsed, .string(input.text)]
+        readings.append(
+            input.object.map { members in
+                var typed = members
+                for (key, value) in members where value.string != nil {
+                    let property = schema.json["properties"]?[key].flatMap { try? JSONSchema($0) }
+                    if property?.violations(in: value).isEmpty != true { typed[key] = value.parsed ?? value }
+                }
+                return .object(typed)
+            })
+        return readings.compactMap(\.self).first { schema.violations(in: $0).isEmpty } ?? input
+    }
+}
+
+extension RunHistory {
+    package var isEvaluation: Bool { self.record.tags?.evaluation != nil }
+
+    package var isTrial: Bool { self.record.isTrial }
+
+    package var createdMilliseconds: UInt64 { self.record.created }
+
+    /// Of a case's run: the run of the agent.
+    package var evaluatedRun: String? {
+        self.isEvaluation && self.record.tags?.evaluation?.run == nil ? self.orderedSteps.first?.start.child : nil
+    }
+}

@@ -1,0 +1,103 @@
+internal import MeshAPI
+internal import MeshCore
+internal import MeshEngine
+internal import MeshRuns
+
+// The steps of a run as the calls that a case records.
+extension RunHistory {
+    private static let builtinKinds: Set<StepKind> = [.now, .random, .uuid, .sleep]
+    /// The steps of a worker that need no entry. All others may change something outside.
+    private static let harmlessKinds: Set<StepKind> = [
+        .model, .body, .timeout, .race, .sequence, .zip, .recover, .undo, .graph, .patch,
+    ]
+
+    /// The call that a step makes, without its outcome. Nil for a step that always executes.
+    func call(of start: StepStart, prompt: String? = nil, below path: [String]) -> RecordedCall? {
+        var call = RecordedCall(kind: .tool, name: start.name ?? start.kind.rawValue)
+        call.step = (path + [start.key]).joined(separator: " > ")
+        switch start.kind {
+        case let kind where Self.builtinKinds.contains(kind): (call.kind, call.name) = (.builtin, kind.rawValue)
+        case .question where start.node == nil:
+            (call.kind, call.name) = (.question, prompt ?? self.question(at: start.key)?.prompt ?? "")
+        case .signal where start.node == nil: call.kind = .signal
+        case let kind:
+            // A refused call and a client's tool have no digest.
+            let isDaemonsTool = [.tool, .agent].contains(kind) && start.digest != nil && !start.isClassifier
+            let isHarmless = Self.harmlessKinds.contains(kind) || start.isPydanticModel
+            guard start.node == nil ? isDaemonsTool : !isHarmless else { return nil }
+            let asked = self.request(for: start) ?? self.frameworkRequest(for: start)
+            (call.alias, call.digest) = (asked?["name"]?.string, start.digest)
+            // Neither the name nor the digest of such a step is the tool's.
+            if start.isPydanticTool { (call.name, call.digest) = (call.alias ?? call.name, nil) }
+            let arguments = asked?["arguments"]?.string.flatMap { try? JSON.decode(JSONValue.self, from: $0.utf8) }
+            call.arguments = start.arguments ?? (kind == .agent ? nil : arguments)
+        }
+        return call
+    }
+
+    /// The model's request for a tool. The daemon numbers these within the model's step, and the SDK by their names.
+    private func request(for start: StepStart) -> JSONValue? {
+        let cut = start.key.lastIndex(of: "/")
+        let scope = cut.map { String(start.key[...$0]) } ?? ""
+        let last = start.key.dropFirst(scope.count)
+        func calls(of step: Step?) -> [JSONValue] {
+            step?.start.kind == .model ? step?.end?.result?.value["calls"]?.array ?? [] : []
+        }
+        if let index = Int(last) {
+            return calls(of: self.steps[String(scope.dropLast())]).dropFirst(max(0, index)).first
+        }
+        guard start.isChatTool, let name = start.name, let index = Int(last.dropFirst(name.count + 1)) else {
+            return nil
+        }
+        return self.orderedSteps.filter { $0.start.key.hasPrefix(scope + "model#") }.flatMap(calls)
+            .filter { $0["name"]?.string == name }.dropFirst(max(0, index)).first
+    }
+
+    /// With the outcome of its step.
+    func completing(_ call: RecordedCall, from step: Step) -> RecordedCall {
+        var (call, end) = (call, step.end)
+        // A remote agent answers in the last of its steps.
+        let isRemote = step.start.kind == .tool && step.start.node == nil && end?.result?.value["state"] != nil
+        if isRemote {
+            end = self.orderedSteps.last { $0.start.kind == .remoteAgent && $0.start.isInside(step.start) }?.end ?? end
+        }
+        let value = end?.result?.value ?? .null
+        if var error = end == nil ? .canceled : end?.error {
+            error.details = error.details?.object.map { details in
+                .object(details.filter { !["traceback", "node", "worker"].contains($0.key) })
+            }
+            call.error = error
+        } else if isRemote, value["state"] != "completed" {
+            call.error = AgentError(.toolFailed, value["text"]?.text ?? "")
+        } else if step.start.node == nil {
+            call.result = isRemote ? value["text"] : call.kind == .question ? value["input"] : value
+        } else if let plain = value.string.flatMap({ try? JSON.decode(JSONValue.self, from: $0.utf8) }),
+            plain.depth < AgentLimits.valueDepthMax / 2
+        {
+            // The Python SDK records JSON as text.
+            call.result = plain
+        } else if step.start.isChatTool, let text = value["typed"]?.parsed, text.string != nil {
+            call.result = text
+        } else {
+            call.encoded = value
+        }
+        return call
+    }
+}
+
+extension StepStart {
+    /// A guardrail's classifier, which judges each text anew.
+    var isClassifier: Bool { self.kind == .agent && self.key.hasSuffix("/classifier") }
+
+    /// A tool of a worker's `chat`.
+    var isChatTool: Bool {
+        self.kind == .tool && self.key.split(separator: "/").last?.hasPrefix("\(self.name ?? "")#") == true
+    }
+
+    func isInside(_ other: StepStart) -> Bool { self.key.hasPrefix(other.key + "/") }
+}
+
+extension RunHistory {
+    /// Whether a worker executes its function.
+    package var isWorkers: Bool { self.record.code != nil || self.record.open?.needsWorker == true }
+}

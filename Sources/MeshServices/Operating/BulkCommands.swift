@@ -1,0 +1,190 @@
+package import MeshAPI
+package import MeshCore
+package import MeshEngine
+internal import MeshRuns
+internal import MeshStore
+
+/// One action on all runs that match a filter.
+package struct BulkCommand: Sendable {
+    package enum Action: String, CaseIterable, Sendable {
+        /// Of the open runs.
+        case cancel
+        /// Of the failed runs, or of the canceled or the stalled ones if the filter says so. Ended children go with their parents.
+        case retry
+        /// Of the runs that have ended.
+        case delete
+    }
+
+    package struct Outcome: Codable, Sendable {
+        package struct Failure: Codable, Sendable {
+            package var run: String
+            package var error: AgentError
+        }
+
+        /// The runs that it has changed, or would change.
+        package var count = 0
+        package var failed = 0
+        /// The first of the failures.
+        package var errors: [Failure] = []
+        /// Of the canceled runs, those that are undoing their steps.
+        package var undoing = 0
+    }
+
+    package let action: Action
+    let filter: RunFilter
+    package var isDryRun = false
+    package var acceptsChanges = false
+
+    package init(_ action: Action, _ filter: RunFilter) throws(MeshError) {
+        guard filter != RunFilter() else {
+            throw MeshError(
+                .invalidArgument, "to \(action.rawValue) several runs, give at least one filter",
+                hint: "such as agent, status or label; a dry run shows how many match")
+        }
+        (self.action, self.filter) = (action, filter)
+    }
+}
+
+/// Cancels, retries or deletes all runs that match a filter.
+package struct BulkCommands: CallerService {
+    package let service: AgentService
+
+    private enum Effect: Sendable {
+        case changed
+        /// It was canceled, and has not ended yet.
+        case stopping(String)
+        case undoing
+        /// Another command, or the command for its parent, has got there first.
+        case skipped
+        case failed(BulkCommand.Outcome.Failure)
+    }
+
+    private static let errorsMax = 20
+    /// For the canceled runs that were executing, or have steps to undo.
+    private static let stopWaitMax = Duration.seconds(10)
+
+    /// - Parameter progress: gets the number of runs that are done, and of all.
+    package func perform(_ command: BulkCommand, progress: (_ done: Int, _ total: Int) async throws -> Void)
+        async throws
+        -> BulkCommand.Outcome
+    {
+        if !command.isDryRun { try self.caller.checkMayChange() }
+        var filter = self.service.search.narrowed(command.filter)
+        if command.action != .retry { filter.isOpen = command.action == .cancel }
+        // A caller holds back only runs that it may cancel.
+        let mayHold =
+            self.caller.seesOthers
+            ? self.caller.agents == nil || filter.agent.map(self.caller.mayUse) == true : filter.owner == self.caller.id
+        guard command.action == .cancel, !command.isDryRun, mayHold else {
+            return try await self.perform(command, filter, progress)
+        }
+        return try await self.engine.holds.holding(filter, in: self.engine.mesh) {
+            try await self.perform(command, filter, progress)
+        }
+    }
+
+    private func perform(_ command: BulkCommand, _ filter: RunFilter, _ progress: (Int, Int) async throws -> Void)
+        async throws -> BulkCommand.Outcome
+    {
+        let rounds =
+            command.action == .retry
+            ? try await self.retryRounds(filter) : [try await self.service.search.ids(matching: filter)]
+        let total = rounds.reduce(0) { $0 + $1.count }
+        guard !command.isDryRun else { return BulkCommand.Outcome(count: total) }
+        var (outcome, done, told) = (BulkCommand.Outcome(), 0, ContinuousClock.now)
+        var stopping: [String] = []
+        func note(_ effect: Effect) async throws {
+            switch effect {
+            case .changed: outcome.count += 1
+            case .stopping(let id): return stopping.append(id)
+            case .undoing: (outcome.count, outcome.undoing) = (outcome.count + 1, outcome.undoing + 1)
+            case .skipped: break
+            case .failed(let failure):
+                outcome.failed += 1
+                if outcome.errors.count < Self.errorsMax { outcome.errors.append(failure) }
+            }
+            done += 1
+            guard done == total || .now - told >= .milliseconds(250) else { return }
+            told = .now
+            try await progress(done, total)
+        }
+        try await progress(0, total)
+        for ids in rounds {
+            try await forEach(ids, atOnce: command.action == .retry ? 8 : 64) { id in
+                do { return try await self.apply(command, to: id) } catch {
+                    try Task.checkCancellation()
+                    return .failed(BulkCommand.Outcome.Failure(run: id, error: AgentError(wrapping: error)))
+                }
+            } then: {
+                try await note($0)
+            }
+        }
+        let deadline = ContinuousClock.now + Self.stopWaitMax
+        try await forEach(stopping, atOnce: 64) {
+            try await self.end(ofCanceled: $0, by: deadline)
+        } then: {
+            try await note($0)
+        }
+        return outcome
+    }
+
+    private func end(ofCanceled id: String, by deadline: ContinuousClock.Instant) async throws -> Effect {
+        var backoff = PollBackoff(for: deadline - .now)
+        while let open = try await self.actors.record(of: id)?.open {
+            guard try await backoff.wait() else {
+                return open.hasUndo || open.undoing != nil ? .undoing : .changed
+            }
+        }
+        guard let error = try await self.service.find(id, detail: .none)?.end?.error, error.has(.undoFailed) else {
+            return .changed
+        }
+        return .failed(BulkCommand.Outcome.Failure(run: id, error: error))
+    }
+
+    /// A stalled child comes before its parent, which waits for it. Within a round the oldest is first, as in a session.
+    private func retryRounds(_ filter: RunFilter) async throws -> [[String]] {
+        var filter = filter
+        // The retry of a stalled run may execute a renamed step again, so it must be asked for.
+        if filter.isStalled != true {
+            filter.status = filter.status ?? .failed
+            guard filter.status == .failed || filter.status == .canceled else { return [] }
+        }
+        let ids = try await self.service.search.ids(matching: filter)
+        var runs: [(id: String, round: Int, created: UInt64, isOrdered: Bool)] = []
+        try await forEach(ids, atOnce: 64) {
+            ($0, try await self.service.record(of: $0))
+        } then: { id, record in
+            // A parent may have handled the failure of its child.
+            guard let record, record.lineage?.next == nil, record.open != nil || record.parent == nil else { return }
+            runs.append((id, -(record.parent?.depth ?? 0), record.created, record.session != nil))
+        }
+        runs.sort { $0.created < $1.created }
+        return Dictionary(grouping: runs, by: \.round).sorted { $0.key < $1.key }
+            .flatMap { round -> [[String]] in
+                let ordered: [[String]] = round.value.filter(\.isOrdered).map { [$0.id] }
+                return ordered + [round.value.filter { !$0.isOrdered }.map(\.id)]
+            }
+    }
+
+    private func apply(_ command: BulkCommand, to id: String) async throws -> Effect {
+        switch command.action {
+        case .cancel:
+            let answer = try await self.actors.call(SystemPath.run(id), RunActor.Command.cancel, as: Ignored.self)
+            return answer.entries.isEmpty ? .changed : .stopping(id)
+        case .retry:
+            guard let record = try await self.service.record(of: id), record.lineage?.next == nil,
+                record.open == nil ? record.status != .completed : record.open?.stall != nil
+            else { return .skipped }
+            _ = try await self.service.retries.retry(id, acceptsChanges: command.acceptsChanges)
+        case .delete:
+            // A child has gone with its parent.
+            do { try await self.service.delete(id) } catch let error as MeshError
+                where [.notFound, .conflict].contains(error.code)
+            {
+                // The first run of a lineage stays while that is open.
+                if error.code == .conflict { return .skipped }
+            }
+        }
+        return .changed
+    }
+}

@@ -1,0 +1,40 @@
+internal import MeshAPI
+internal import MeshEngine
+internal import MeshRuns
+
+// The Python SDK records a result as JSON text, or as `{"typed": TEXT}` with the names of its types.
+extension RunHistory.Step {
+    /// The result as its function has returned it.
+    var shownResult: JSONValue? {
+        guard let result = self.end?.result?.value else { return nil }
+        guard self.isPython, let text = result.string ?? result["typed"]?.string,
+            let parsed = try? JSON.decode(JSONValue.self, from: text.utf8),
+            parsed.depth <= 4 * AgentLimits.valueDepthMax
+        else { return result }
+        let value = result.string == nil ? Self.withoutTypes(parsed) : parsed
+        // A tool of the OpenAI Agents SDK also records what it has changed in the agent's context.
+        guard self.start.kind == .tool, value.object?.keys == ["output", "is_error", "context"] else { return value }
+        return value["output"].map(Self.withoutTypes)
+    }
+
+    /// Whether a worker has executed it. Some steps of the node itself also name a node.
+    var isPython: Bool {
+        let start = self.start
+        guard start.node != nil, start.name != nil || [.now, .random, .uuid, .graph].contains(start.kind) else {
+            return false
+        }
+        if start.kind == .tool { return start.digest == nil && start.arguments == nil }
+        return ![.agent, .memory, .signal, .guardrail, .rateLimit, .remoteAgent].contains(start.kind)
+    }
+
+    private static func withoutTypes(_ value: JSONValue) -> JSONValue {
+        if let elements = value.array { return .array(elements.map(self.withoutTypes)) }
+        guard let members = value.object else { return value }
+        guard let form = members["$"]?.string, members["class"] != nil, let inner = members["value"] else {
+            return .object(members.mapValues(self.withoutTypes))
+        }
+        // These two have the fields, or the argument of the type's constructor, first.
+        let isFirst = form == "model" || form == "call" && inner.array?.count == 1
+        return self.withoutTypes(isFirst ? inner.array?.first ?? inner : inner)
+    }
+}

@@ -1,0 +1,50 @@
+internal import MeshAPI
+internal import MeshEngine
+internal import MeshRuns
+internal import MeshStore
+
+/// How much of a run's steps a caller reads.
+///
+/// The right to call an agent is not the right to read its definition, to query its documents, or to see the values
+/// within its code, which may be credentials or other people's data.
+package enum StepAudience: Sendable {
+    case operators
+    /// Gets no system prompts, no passages of `knowledge`, and no values of the steps that a worker has executed.
+    case callers
+    /// Like `callers`, and gets no requests at all.
+    case otherTeam
+
+    private static let hidden = JSONValue.string("[not shown]")
+
+    init(_ service: AgentService, reading run: RunRecord) {
+        let caller = service.caller
+        // Only a draft is the caller's own without a definition. A deleted agent may have been anyone's.
+        let isOwnDraft = run.isDraft && service.actors.mesh.definition(named: AgentCatalog.key(of: run.agent)) == nil
+        if let namespace = caller.namespace, service.permissions.namespace(of: run.agent) != namespace, !isOwnDraft {
+            self = .otherTeam
+        } else {
+            self = caller.role == .invoker || !caller.mayUse(run.agent) ? .callers : .operators
+        }
+    }
+
+    func note(hiding subject: String) -> String {
+        self == .otherTeam
+            ? "\(subject) not shown, because the agent does not belong to your namespace."
+            : "\(subject) shown only to admins, observers and the agent's workers."
+    }
+
+    /// Anthropic has it in `system`. The Responses API has its messages in `input`, and takes `instructions` too.
+    static func withoutSystemPrompt(_ request: JSONValue) -> JSONValue {
+        guard var body = request.object else { return request }
+        for name in ["system", "instructions"] where body[name] != nil { body[name] = self.hidden }
+        for name in ["messages", "input"] {
+            guard let messages = body[name]?.array else { continue }
+            body[name] = .array(
+                messages.map { message -> JSONValue in
+                    guard let role = message["role"], role == "system" || role == "developer" else { return message }
+                    return ["role": role, "content": self.hidden]
+                })
+        }
+        return .object(body)
+    }
+}

@@ -1,0 +1,45 @@
+internal import MeshAPI
+internal import MeshCore
+package import MeshEngine
+package import MeshRuns
+internal import MeshWorkers
+
+/// One version of an agent that workers execute, as the API shows it.
+package struct VersionView: Codable, Sendable {
+    package var agent: String
+    /// Nil for workers and runs that have none.
+    @Nullable package var version: String?
+    /// It was given, and not derived from the source. Known only for a version that is attached or was seen lately.
+    package var given = false
+    package var workers = 0
+    package var open = 0
+    package var stalled = 0
+    /// It gets new runs.
+    package var current = false
+    package var pinned = false
+}
+
+/// Shows which versions of an agent have workers and open runs.
+package struct Versions: CallerService {
+    package let service: AgentService
+
+    /// Those that have a worker or an open run, or are pinned.
+    package func versions(of agent: String? = nil) async throws -> [VersionView] {
+        let counts = Dictionary(grouping: try await self.engine.gather(OpenRuns()), by: \.agent)
+        return self.service.agents().map(\.name).filter { $0 == agent ?? $0 }.flatMap { agent -> [VersionView] in
+            guard let deployment = self.engine.deployment(of: agent) else { return [] }
+            let (attached, counts) = (self.engine.workers?.versions(of: agent) ?? [], counts[agent] ?? [])
+            let current = deployment.current(among: attached)
+            let names = Set(attached.map(\.name) + counts.map(\.version) + [deployment.pinned].filter { $0 != nil })
+            return names.sorted { $0 ?? "" < $1 ?? "" }.map { name in
+                let (workers, count) = (attached.filter { $0.name == name }, counts.first { $0.version == name })
+                return VersionView(
+                    agent: agent, version: name,
+                    given: workers.contains { $0.version != nil } || name.map(deployment.seen.contains) == true,
+                    workers: workers.count, open: count?.open ?? 0, stalled: count?.stalled ?? 0,
+                    current: workers.contains { $0.version == current ?? $0.version || $0.version == nil },
+                    pinned: name != nil && name == deployment.pinned)
+            }
+        }
+    }
+}

@@ -1,0 +1,112 @@
+package import MeshAPI
+internal import MeshCore
+package import MeshEngine
+internal import MeshRuns
+internal import MeshStore
+internal import MeshSupport
+
+/// Sets, reads and cancels schedules, which are the built-in actors at `/meshnode/schedule/NAME`.
+package struct ScheduleService: Sendable {
+    private static let prefix = "/meshnode/schedule/"
+    /// How long a node of a new mesh may take to learn the mesh's version.
+    private static let versionTimeout = Duration.seconds(2)
+    private static let readsAtOnce = 16
+
+    package let engine: Engine
+    private let administration: any ActorAdministration
+
+    package init(_ engine: Engine, administration: any ActorAdministration) {
+        (self.engine, self.administration) = (engine, administration)
+    }
+
+    /// Creates or replaces a schedule, and returns its view.
+    package func set(_ name: String, to plan: JSONObject, idempotencyKey: String? = nil) async throws -> JSONValue {
+        let (name, plan) = (try Self.segment(name), JSONValue.object(plan.filter { $0.value != .null }))
+        if ["agent", "timezone", "catch_up_ms"].contains(where: { plan[$0] != nil }) { try await self.checkUpgraded() }
+        if let run = try ScheduledRun(plan: plan) {
+            try self.engine.service(for: .admin).scheduledRuns.check(run, of: name)
+        }
+        return try await self.change(name, ["set": plan], key: idempotencyKey)
+    }
+
+    /// Makes a schedule follow a version of its definition. Without a plan, the definition was deleted.
+    package func define(_ name: String, version: UInt64, plan: JSONValue?) async throws {
+        _ = try await self.change(
+            name, ["define": ["version": .integer(Int(clamping: version)), "plan": plan ?? .null]])
+    }
+
+    package func cancel(_ name: String) async throws {
+        _ = try await self.view(of: name)
+        _ = try await self.change(Self.segment(name), ["cancel": true])
+    }
+
+    package func view(of name: String) async throws -> JSONValue {
+        guard let view = try await self.read(Self.segment(name)) else {
+            throw MeshError(
+                .notFound, "no schedule is called '\(printable(name))'",
+                hint: "'meshnode schedule list' and GET /v1/schedules list them")
+        }
+        return view
+    }
+
+    /// Sorted by name.
+    package func views() async throws -> [JSONValue] {
+        var (names, after): ([String], String?) = ([], nil)
+        repeat {
+            let page = try await self.administration.storedActors(prefix: Self.prefix, after: after)
+            names += page.actors.map { String($0.path.dropFirst(Self.prefix.count)) }
+            after = page.next
+        } while after != nil
+        var views: [JSONValue] = []
+        try await withThrowingTaskGroup(of: JSONValue?.self) { group in
+            for (index, name) in names.enumerated() {
+                if index >= Self.readsAtOnce, let view = try await group.next() ?? nil { views.append(view) }
+                group.addTask { try await self.read(name) }
+            }
+            for try await case let view? in group { views.append(view) }
+        }
+        return views.sorted { $0["name"]?.text ?? "" < $1["name"]?.text ?? "" }
+    }
+
+    /// Throws unless every member knows schedules with agents, time zones, catch-up windows and definitions.
+    package func checkUpgraded() async throws {
+        try await self.engine.checkAvailable()
+        try await self.engine.mesh.awaitSupport(of: .runSchedules, within: Self.versionTimeout)
+    }
+
+    private func read(_ name: String) async throws -> JSONValue? {
+        let reply = try await self.engine.actors.send(Array(#"{"read":true}"#.utf8), to: ActorPath(Self.prefix + name))
+        let view = try Self.view(reply, named: name)
+        return view["schedule"] == .null ? nil : view
+    }
+
+    private func change(_ name: String, _ command: JSONValue, key: String? = nil) async throws -> JSONValue {
+        let (path, key) = (try ActorPath(Self.prefix + name), key ?? randomID())
+        var backoff = PollBackoff(for: Self.versionTimeout)
+        var refusals = 0
+        while true {
+            let message = OutgoingMessage(path: path, body: JSON.encode(command), idempotencyKey: "\(key)-\(refusals)")
+            do { return try Self.view(await self.engine.mesh.call(message).body, named: name) } catch var error
+                as MeshError
+                where error.accepted == .yes && error.code != .deadlineExceeded
+            {
+                // The actor has refused it and changed nothing. Its node may learn the mesh's version after this one.
+                error.accepted = .no
+                guard error.code == .unavailable, try await backoff.wait() else { throw error }
+                refusals += 1
+            }
+        }
+    }
+
+    private static func view(_ reply: [UInt8], named name: String) throws -> JSONValue {
+        let members = try JSON.decode(JSONValue.self, from: reply).object ?? [:]
+        return .object((["name": .string(percentDecoded(name) ?? name)] as JSONObject).merging(members) { $1 })
+    }
+
+    private static func segment(_ name: String) throws(MeshError) -> String {
+        do { return try SystemPath.segment(ofSession: name) } catch {
+            throw MeshError(
+                .invalidArgument, "a schedule's name has 1 to \(ActorPath.segmentBytesMax) bytes", hint: error.hint)
+        }
+    }
+}

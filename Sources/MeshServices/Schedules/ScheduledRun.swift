@@ -1,0 +1,52 @@
+package import MeshAPI
+package import MeshCore
+package import MeshDocuments
+internal import MeshEngine
+internal import MeshRuns
+
+/// The run that a schedule starts at each due time.
+package struct ScheduledRun: Decodable, Sendable {
+    /// The members of a schedule's plan that describe the run, besides `agent`.
+    package static let fields = ["input", "context", "session", "labels", "priority", "user", "budget"]
+    private static let (nameLabel, dueLabel) = ("schedule", "scheduled_for")
+
+    private var start: RunStart
+
+    package var agent: String { self.start.agent }
+
+    package init(_ fields: FieldReader) throws {
+        self.start = RunStart(
+            agent: try fields.agentName("agent"), input: try fields.optional("input") ?? .null,
+            variables: try fields.optional("context") ?? [:], session: try fields.optional("session"))
+        self.start.labels = try fields.optional("labels") ?? [:]
+        self.start.priority = try fields.integer("priority", in: -1_000...1_000) ?? 0
+        self.start.user = try fields.optional("user")
+        self.start.budget = try fields.optional("budget")
+        if let label = [Self.nameLabel, Self.dueLabel].first(where: self.start.labels.keys.contains) {
+            throw fields.error("labels", "has '\(label)', which the schedule sets itself", hint: "remove it")
+        }
+        guard self.start.budget?.tokens ?? 0 >= 0, self.start.budget?.cost ?? 0 >= 0 else {
+            throw fields.error("budget", "must not be negative")
+        }
+    }
+
+    package init(from decoder: any Decoder) throws { try self.init(FieldReader(decoder)) }
+
+    /// Nil if the plan sends to an actor.
+    package init?(plan: JSONValue) throws(MeshError) {
+        guard let members = plan.object, members["agent"] != nil else { return nil }
+        let document = Document(.object(members.filter { $0.key == "agent" || Self.fields.contains($0.key) }))
+        do { self = try document.decode(ScheduledRun.self) } catch {
+            throw MeshError(.invalidArgument, error.description, hint: error.hint)
+        }
+    }
+
+    /// Plans of one name differ in `created`. The same arguments always give the same run.
+    func start(of schedule: String, created: UInt64, due: UInt64) -> RunStart {
+        var start = self.start
+        start.id = digest("schedule", schedule, String(created), String(due))
+        start.labels[Self.nameLabel] = schedule
+        start.labels[Self.dueLabel] = wallTime(due)
+        return start
+    }
+}

@@ -1,0 +1,34 @@
+internal import MeshAPI
+internal import MeshCore
+package import MeshEngine
+internal import MeshRuns
+
+extension RunSearch {
+    /// Up to `limit` of the runs whose status changed at `since` or later.
+    package func changes(of filter: RunFilter, since: UInt64, before: RunChange?, limit: Int) async throws
+        -> RunChangeList
+    {
+        let query = RunChanges(filter: self.narrowed(filter), since: since, before: before, count: limit)
+        var (list, cursor) = (try await self.engine.gather(query), try await self.oldIndexCursor())
+        while let slot = cursor.flatMap({ Int($0) }) {
+            let page = try await self.oldRuns(query.filter, before: slot, limit: Self.candidatesMax)
+            for view in page.runs {
+                guard let run = try await self.service.find(view.id, detail: .none) else { continue }
+                query.add(RunChange(at: run.changed, run: run.id), isSequel: run.record.isSequel, to: &list)
+            }
+            cursor = page.next
+        }
+        return query.merge([list])
+    }
+
+    /// The run with which this one's continuations began.
+    package func first(ofChainOf run: RunHistory) async throws -> RunView {
+        guard run.record.lineage?.continuedFrom != nil else { return run.view }
+        var (first, next) = (run.view, run.record.lineage?.origin)
+        for _ in 0..<Lineage.hopsMax {
+            guard let id = next, let view = try await self.service.find(id, detail: .none)?.view else { break }
+            (first, next) = (view, view.retriedAs)
+        }
+        return first
+    }
+}

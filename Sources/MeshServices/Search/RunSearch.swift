@@ -1,0 +1,119 @@
+internal import MeshAPI
+internal import MeshCore
+package import MeshEngine
+package import MeshRuns
+
+package struct RunList: Codable, Sendable {
+    package var runs: [RunView]
+    /// The value of `after` for the next page; nil after the last one. A page may be short and still have a next one.
+    @Nullable package var next: String?
+
+    /// Whether the text has the form of a `next`.
+    package static func isCursor(_ text: String) -> Bool { Int(text) ?? -1 >= 0 || RunIndex.isPosition(text) }
+}
+
+/// Lists and finds runs.
+package struct RunSearch: CallerService {
+    package let service: AgentService
+
+    /// One listing reads no more runs than this, and asks the nodes no more often than this.
+    static let candidatesMax = RunIndex.candidatesMax
+    private static let roundsMax = 64
+
+    /// Lets the index leave out most runs that the caller may not see.
+    func narrowed(_ filter: RunFilter) -> RunFilter {
+        var filter = filter
+        if !self.caller.seesOthers { filter.owner = filter.owner ?? self.caller.id }
+        filter.namespace = self.caller.namespace
+        return filter
+    }
+
+    /// Newest first.
+    package func runs(_ filter: RunFilter, after cursor: String?, limit: Int) async throws -> RunList {
+        let filter = self.narrowed(filter)
+        if let slot = cursor.flatMap({ Int($0) }), slot >= 0 {
+            return try await self.oldRuns(filter, before: slot, limit: limit)
+        }
+        guard cursor.map(RunList.isCursor) ?? true else {
+            throw MeshError(.invalidArgument, "'after' is not a cursor", hint: "pass the 'next' of the previous page")
+        }
+        var (runs, budget, position) = ([RunView](), Self.candidatesMax, cursor)
+        for _ in 0..<Self.roundsMax {
+            let page = try await self.engine.gather(
+                RunIndex(filter: filter, after: position, count: filter.words == nil ? limit : Self.candidatesMax))
+            var matches = page.matches[...]
+            while !matches.isEmpty {
+                let batch = matches.prefix(min(64, limit - runs.count))
+                matches.removeFirst(batch.count)
+                budget -= batch.count
+                runs += try await self.views(of: batch.map(\.run), matching: filter)
+                guard runs.count >= limit || budget <= 0 else { continue }
+                let isLast = matches.isEmpty && page.horizon == nil
+                return RunList(runs: runs, next: isLast ? try await self.oldIndexCursor() : batch.last?.position)
+            }
+            guard page.horizon != nil else {
+                let old = try await self.oldRuns(filter, before: nil, limit: limit - runs.count)
+                return RunList(runs: runs + old.runs, next: old.next)
+            }
+            position = page.horizon
+        }
+        return RunList(runs: runs, next: position)
+    }
+
+    /// All that match, newest first, and those that have not begun before the others.
+    func ids(matching filter: RunFilter) async throws -> [String] {
+        let filter = self.narrowed(filter)
+        var (matches, position) = ([RunIndex.Match](), String?.none)
+        repeat {
+            let page = try await self.engine.gather(
+                RunIndex(filter: filter, after: position, count: Self.candidatesMax))
+            (matches, position) = (matches + page.matches, page.horizon)
+        } while position != nil
+        var ids = (matches.filter { $0.isPending == true } + matches.filter { $0.isPending != true }).map(\.run)
+        // The index knows neither the words nor what the caller may see.
+        if filter.words != nil || self.caller.agents != nil || !self.caller.isMeshAdmin {
+            let candidates = exchange(&ids, with: [])
+            for first in stride(from: 0, to: candidates.count, by: 64) {
+                ids += try await self.views(of: Array(candidates[first...].prefix(64)), matching: filter).map(\.id)
+            }
+        }
+        var cursor = try await self.oldIndexCursor()
+        while let before = cursor.flatMap({ Int($0) }) {
+            let page = try await self.oldRuns(filter, before: before, limit: Self.candidatesMax)
+            (ids, cursor) = (ids + page.runs.map(\.id), page.next)
+        }
+        return ids
+    }
+
+    /// In order, without the runs that were deleted meanwhile or do not match.
+    func views(of ids: [String], matching filter: RunFilter) async throws -> [RunView] {
+        try await withThrowingTaskGroup(of: RunView?.self) { group in
+            for id in ids {
+                group.addTask {
+                    guard let run = try await self.service.find(id, detail: filter.words == nil ? .none : .shown),
+                        filter.matches(run)
+                    else { return nil }
+                    return filter.words == nil ? run.view : try await self.service.find(id, detail: .none)?.view
+                }
+            }
+            var views: [String: RunView] = [:]
+            for try await case let view? in group { views[view.id] = view }
+            return ids.compactMap { views[$0] }
+        }
+    }
+
+    /// The id of the one run that begins with these 8 to 31 digits. Any other text is returned as it is.
+    package func runID(for text: String) async throws -> String {
+        guard 8..<32 ~= text.utf8.count, text.allSatisfy({ $0.isASCII && $0.isHexDigit }) else { return text }
+        var ids: [String] = []
+        for id in try await self.engine.gather(RunIDs(start: text)) + self.oldIDs(withPrefix: text) {
+            if try await self.service.record(of: id) != nil { ids.append(id) }
+        }
+        guard ids.count < 2 else {
+            throw MeshError(
+                .invalidArgument, "several runs begin with '\(text)'",
+                hint: "give more digits: \(ids.prefix(4).joined(separator: ", "))")
+        }
+        return ids.first ?? text
+    }
+}

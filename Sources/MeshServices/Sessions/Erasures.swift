@@ -1,0 +1,165 @@
+internal import MeshAPI
+package import MeshCore
+package import MeshEngine
+internal import MeshRuns
+internal import MeshStore
+
+/// What one call has erased of an end user.
+package struct Erasure: Codable, Sendable {
+    package var user: String
+    package var runs = 0
+    package var sessions = 0
+    /// The agents whose semantic or episodic memory had something of the user.
+    package var memories: [String] = []
+    /// Owners whose runs name a user of the same name. Nothing of theirs was erased.
+    package var otherOwners: [String] = []
+    package var warnings: [String] = []
+
+    private enum CodingKeys: String, CodingKey {
+        case user, runs, sessions, memories, warnings
+        case otherOwners = "other_owners"
+    }
+}
+
+/// Erases what the layer above the engine keeps of one end user.
+package protocol UserMemory: Sendable {
+    /// The sessions that are the user's by their names, also if no run has named the user yet.
+    func presumedSessions(of user: EndUser) -> [(agent: String, name: String)]
+    /// `sessions` may have memories from before they had a user. Returns a warning if some memory is out of reach.
+    func erase(_ user: EndUser, at agent: String, sessions: [String]) async throws -> String?
+    func removeCachedValue(at path: ActorPath) async throws
+}
+
+// What leads to a piece of data is removed after it, so a repeated call finds all that an interrupted one has left.
+
+/// Erases an end user's data.
+package struct Erasures: CallerService {
+    package let service: AgentService
+
+    /// For canceled runs to end.
+    private static let erasureWaitMax = Duration.seconds(20)
+    /// A user whose messages keep coming always has new runs.
+    private static let erasureRoundsMax = 100
+
+    /// Erases as much as it can, and then throws the first failure.
+    package func erase(user name: String, from memory: some UserMemory) async throws -> Erasure {
+        try self.caller.checkMayChange()
+        try self.engine.mesh.require(.erasures)
+        let user = EndUser(name, owner: self.caller.id)
+        var (erasure, failure) = (Erasure(user: name), (any Error)?.none)
+        var sessions = try await self.traces(of: user).compactMap(SessionPath.init)
+        for (agent, name) in memory.presumedSessions(of: user) where self.service.permissions.mayUse(agent) {
+            guard let path = try? self.service.path(ofSession: name, agent: agent),
+                try await self.service.sessionQueue.gate(at: path).user == nil
+            else { continue }
+            sessions += [SessionPath(path)].compactMap(\.self)
+        }
+        do { try await self.deleteRuns(of: user, in: sessions, &erasure) } catch { failure = error }
+        // The runs may have stored more before they ended.
+        let traces = try await self.traces(of: user)
+        let known = Set(sessions.map(\.path))
+        sessions += traces.filter { !known.contains($0) }.compactMap(SessionPath.init)
+        let remembering = Set(traces.filter { $0.kind == .memory }.map { String($0.segments[3]) })
+        for agent in remembering.union(sessions.map(\.agent)).sorted() {
+            let own = sessions.filter { $0.agent == agent }
+            do {
+                erasure.warnings += [try await memory.erase(user, at: agent, sessions: own.map(\.name))]
+                    .compactMap(\.self)
+                if remembering.contains(agent) { erasure.memories.append(agent) }
+                try await forEach(own.map(\.path), atOnce: 16) {
+                    try await self.service.sessions.clearSession(at: $0)
+                } then: {
+                    if $0 { erasure.sessions += 1 }
+                }
+            } catch { failure = failure ?? error }
+        }
+        try await forEach(traces.filter { $0.kind == .tool || $0.kind == .files }, atOnce: 16) { path in
+            guard path.kind == .files else { return try await memory.removeCachedValue(at: path) }
+            _ = try await self.actors.call(path, GateActor.Command.clear, as: Ignored.self)
+        } then: {
+        }
+        if failure == nil, erasure.runs == 0, traces.isEmpty { try self.checkOwnerExists() }
+        do { try await self.service.auditLog.audit(erasure, isComplete: failure == nil) } catch {
+            failure = failure ?? error
+        }
+        if let failure { throw failure }
+        return erasure
+    }
+
+    /// An erasure under a misspelled owner must not look done. The subjects of JWTs are unknown.
+    private func checkOwnerExists() throws(MeshError) {
+        guard let name = self.caller.name, !name.contains(":"),
+            self.actors.mesh.definition(named: "apikey/" + name) == nil
+        else { return }
+        throw MeshError(
+            .notFound, "there is no API key '\(name.prefix(64))', so nothing was erased",
+            hint: "name the 'owner' that the user's runs show")
+    }
+
+    /// A caller's own data is within its reach even if the agent no longer is.
+    private func traces(of user: EndUser) async throws -> [ActorPath] {
+        try await UserTraces(user: user.key).all(in: self.engine).filter { path in
+            guard self.caller.seesOthers, path.kind != .tool else { return true }
+            return self.caller.mayUse(String(path.segments[path.kind == .memory ? 3 : 2]))
+        }
+    }
+
+    /// Until none is left, since a run may start others while it is being canceled.
+    private func deleteRuns(of user: EndUser, in sessions: [SessionPath], _ erasure: inout Erasure) async throws {
+        var named = RunFilter()
+        named.user = user.name
+        let filters = [named] + sessions.map { RunFilter(agent: $0.agent, session: $0.name) }
+        var (found, others, open) = (Set<String>(), Set<String>(), [String]())
+        var backoff = PollBackoff(for: Self.erasureWaitMax)
+        defer { (erasure.runs, erasure.otherOwners) = (found.count, others.sorted()) }
+        for _ in 0..<Self.erasureRoundsMax {
+            var (ids, runs) = (Set<String>(), [(id: String, record: RunRecord)]())
+            try await forEach(
+                filters, atOnce: 4, { try await self.service.search.ids(matching: $0) }, then: { ids.formUnion($0) })
+            try await forEach(Array(ids), atOnce: 64) {
+                ($0, try await self.service.record(of: $0))
+            } then: { id, record in
+                guard let record, record.tags?.user ?? user.name == user.name else { return }
+                if record.owner == self.caller.id {
+                    runs.append((id, record))
+                } else if record.tags?.user != nil {
+                    others.insert(record.owner ?? "")
+                }
+            }
+            guard !runs.isEmpty else { return }
+            found.formUnion(runs.map(\.id))
+            open = []
+            // Newest first, so that no run of a session begins when an earlier one ends.
+            try await forEach(runs.sorted { $0.record.created > $1.record.created }, atOnce: 32) {
+                try await self.cancelOrDelete($0.id, $0.record) ? nil : $0.id
+            } then: { id in
+                if let id { open.append(id) }
+            }
+            if !open.isEmpty, try await !backoff.wait() { break }
+        }
+        throw MeshError(
+            .conflict,
+            open.first.map { "run \($0) of this user was canceled, and has not ended yet" }
+                ?? "new runs of this user keep starting",
+            hint: "the erasure is incomplete; repeat it", retryAfter: .seconds(5))
+    }
+
+    /// Returns whether the run is gone.
+    private func cancelOrDelete(_ id: String, _ record: RunRecord) async throws -> Bool {
+        if let open = record.open {
+            let command: RunActor.Command = open.undoing != nil && open.stall != nil ? .skipUndo : .cancel
+            _ = try await self.actors.call(SystemPath.run(id), command, as: Ignored.self)
+            return false
+        }
+        do { try await self.service.delete(id) } catch let error as MeshError
+            where [.notFound, .conflict].contains(error.code)
+        {
+            return error.code == .notFound
+        }
+        return true
+    }
+}
+
+extension ActorPath {
+    fileprivate var kind: SystemPath? { self.segments.dropFirst().first.flatMap { SystemPath(rawValue: String($0)) } }
+}

@@ -1,0 +1,250 @@
+internal import MeshAPI
+internal import MeshCore
+package import MeshEngine
+internal import MeshRuns
+package import MeshStore
+
+/// Says whose files below `/state` are meant.
+package struct FileScope: Sendable {
+    package var agent: String
+    package var session: String?
+    /// An open run of the agent. It stands for its session, its end user or its route.
+    package var run: String?
+    /// Whether the shared files are included. By default they are for an Asya actor.
+    package var isShared: Bool?
+
+    package init(agent: String, session: String?, run: String?, isShared: Bool?) {
+        (self.agent, self.session, self.run, self.isShared) = (agent, session, run, isShared)
+    }
+}
+
+package struct FileView: Codable, Sendable {
+    /// Below `/state`. That of a directory ends with `/`.
+    package var path: String
+    package var size: Int
+    /// RFC 3339.
+    package var modified: String
+    /// What a conditional write must name. Only if the shared files are included.
+    package var revision: Int?
+}
+
+package struct FileList: Codable, Sendable {
+    package var files: [FileView]
+    /// The value of `from` for the next page.
+    package var next: String?
+}
+
+/// The files below `/state` of one scope.
+///
+/// An agent's own files are in a `FileTable`, and change when a run completes. Shared files are in a `Volume`, and change
+/// at once. Where both have a path, the newer file counts, so an actor finds what it stored before it shared its files.
+package struct FileService: Sendable {
+    /// One for each node, since it remembers where keys are.
+    package struct Storage: Sendable {
+        let store: Store
+
+        package init(_ engine: Engine) { self.store = Store(mesh: engine.mesh) }
+    }
+
+    package struct Content: Sendable {
+        package let revision: Int?
+        let bytes: StoredBytes
+    }
+
+    private let service: AgentService
+    private let store: Store
+    private let scope: FileScope
+    /// The `GateActor` with the agent's own files, and the one that names the volume.
+    private let own: ActorPath
+    private let shared: ActorPath?
+
+    package init(_ scope: FileScope, for service: AgentService, in storage: Storage) async throws {
+        (self.service, self.store, self.scope) = (service, storage.store, scope)
+        if scope.isShared == true { try service.engine.mesh.require(.sharedFiles) }
+        (self.own, self.shared) = try await service.sessions.owners(of: scope)
+    }
+
+    // MARK: Reading
+
+    /// In the order of the paths' bytes.
+    package func list(prefix: String, from first: String, limit: Int) async throws -> FileList {
+        func precedes(_ left: String, _ right: String) -> Bool { left.utf8.lexicographicallyPrecedes(right.utf8) }
+        let (table, volume) = try await self.load()
+        let page = try await volume?.page(prefix: prefix, from: first, limit: limit)
+        var own = table.files.filter { path, _ in
+            path.utf8.starts(with: prefix.utf8) && !precedes(path, first)
+                && page?.next.map { precedes(path, $0) } ?? true
+        }
+        var files = (page?.entries ?? []).map { entry in
+            let file = own.removeValue(forKey: entry.key).flatMap { $0.isNewer(than: entry) ? $0 : nil }
+            return FileView(
+                path: entry.key, size: file?.size ?? entry.value?.size ?? 0,
+                modified: wallTime(file?.modified ?? entry.modified ?? 0), revision: entry.revision)
+        }
+        let revision = self.shared == nil ? nil : 0
+        files += own.map { FileView(path: $0, size: $1.size, modified: wallTime($1.modified), revision: revision) }
+        files.sort { precedes($0.path, $1.path) }
+        return FileList(files: Array(files.prefix(limit)), next: files.dropFirst(limit).first?.path ?? page?.next)
+    }
+
+    package func read(_ path: String) async throws -> Content {
+        let (table, volume) = try await self.load()
+        let entry = try await volume?.find(path)
+        var bytes = entry?.value
+        if table.files[path]?.isNewer(than: entry) == true {
+            bytes = try await self.call(self.own, .readFile(path), as: StoredBytes?.self)
+        }
+        guard let bytes else { throw MeshError(.notFound, "there is no file /state/\(path)") }
+        return Content(revision: self.shared == nil ? nil : entry?.revision ?? 0, bytes: bytes)
+    }
+
+    /// Counted from 0. Nil after the last.
+    package func piece(_ index: Int, of content: Content) async throws -> [UInt8]? {
+        try await self.service.actors.piece(index, of: content.bytes)
+    }
+
+    // MARK: Writing
+
+    /// Stores a shared file, and returns its revision.
+    package func put(
+        _ path: String, _ options: Store.WriteOptions, size: Int?, from next: () async throws -> [UInt8]?
+    ) async throws -> Int {
+        let shared = try self.sharedOwner(toChange: path)
+        var id = try await self.call(shared, .listFiles, as: FileTable.self).volume
+        if id == nil { id = try await self.call(shared, .openVolume(randomID()), as: String.self) }
+        return try await Volume(id ?? "", in: self.store)
+            .put(path, by: self.scope.agent, options, size: size, from: next)
+    }
+
+    /// Deleting a file that does not exist is no error.
+    package func delete(_ path: String, _ options: Store.WriteOptions) async throws {
+        _ = try self.sharedOwner(toChange: path)
+        let (table, volume) = try await self.load()
+        if let expected = options.revision, volume == nil || table.files[path] != nil,
+            case let revision = try await volume?.find(path)?.revision ?? 0, revision != expected
+        {
+            throw MeshError(
+                .conflict, "the file '\(path)' has the revision \(revision)", hint: "read it again, and then retry")
+        }
+        // The agent's own file goes first, or it would show for a moment.
+        if table.files[path] != nil {
+            _ = try await self.call(self.own, .writeFiles([FileChange(path: path, content: nil)]), as: Ignored.self)
+        }
+        try await volume?.delete(path, options)
+    }
+
+    /// Deletes the agent's own files, and the shared ones that it has written last. If the scope asks for the shared
+    /// files, it deletes them all.
+    package func clear() async throws {
+        try self.service.caller.checkMayChange()
+        let volume = try await self.load().volume
+        _ = try await self.call(self.own, .clear, as: Ignored.self)
+        guard let volume, let shared = self.shared else { return }
+        if self.scope.isShared == true {
+            _ = try await self.call(shared, .clear, as: Ignored.self)
+            return
+        }
+        var next: String? = ""
+        while let first = next {
+            let page = try await volume.page(prefix: "", from: first, limit: 1_000)
+            for entry in page.entries where entry.writer == self.scope.agent {
+                try await volume.delete(entry.key, Store.WriteOptions())
+            }
+            next = page.next
+        }
+    }
+
+    private func sharedOwner(toChange path: String) throws -> ActorPath {
+        guard let shared = self.shared else {
+            throw MeshError(
+                .invalidArgument, "only the runs of '\(self.scope.agent)' change its own files",
+                hint: "add shared=true for the shared files")
+        }
+        try self.service.engine.mesh.require(.sharedFiles)
+        let names = path.dropLast(path.hasSuffix("/") ? 1 : 0).split(separator: "/", omittingEmptySubsequences: false)
+        guard path.utf8.count <= FileTable.pathBytesMax, path.utf8.allSatisfy({ $0 >= 0x20 && $0 != 0x7F }),
+            !names.contains(where: { $0.isEmpty || $0 == "." || $0 == ".." })
+        else {
+            throw MeshError(
+                .invalidArgument, "'\(path.prefix(64))' is not a path below /state",
+                hint: "it has 1 to \(FileTable.pathBytesMax) bytes, no control characters, and no empty names, . or ..")
+        }
+        return shared
+    }
+
+    private func load() async throws -> (own: FileTable, volume: Volume?) {
+        let own = try await self.call(self.own, .listFiles, as: FileTable.self)
+        guard let shared = self.shared else { return (own, nil) }
+        let id = shared == self.own ? own.volume : try await self.call(shared, .listFiles, as: FileTable.self).volume
+        return (own, id.map { Volume($0, in: self.store) })
+    }
+
+    private func call<Answer: Decodable>(_ gate: ActorPath, _ command: GateActor.Command, as type: Answer.Type)
+        async throws -> Answer
+    {
+        try await self.service.actors.call(gate, command, as: type).answer
+    }
+}
+
+extension FileTable.File {
+    fileprivate func isNewer(than entry: StoreEntry?) -> Bool { entry.map { self.modified > $0.modified ?? 0 } ?? true }
+}
+
+extension Sessions {
+    /// The `GateActor`s of a scope.
+    fileprivate func owners(of scope: FileScope) async throws -> (own: ActorPath, shared: ActorPath?) {
+        let session = try self.service.path(ofSession: scope.session ?? "-", agent: scope.agent)
+        // Files outlive their agent's definition.
+        let contract = self.contract(named: scope.agent)
+        let isShared = scope.isShared ?? contract?.isAsyaActor ?? false
+        let common = SystemPath.files(scope.agent)
+        var (own, shared) = (scope.session == nil ? common : session, scope.session == nil ? nil : session)
+        if let id = scope.run {
+            let run = try await self.openRun(id, of: scope.agent)
+            let first = isShared ? try await self.firstOfRoute(run, in: contract?.namespace) : run
+            own = run.filesOwner ?? common
+            shared = first.filesOwner == SystemPath.files(first.agent) ? nil : first.filesOwner
+        } else if scope.session != nil {
+            _ = try await self.settledSession(at: session)
+        }
+        guard own != common || self.caller.role != .invoker else {
+            throw AccessError(
+                .forbidden, "the files of runs without a session are shared by all callers", hint: "name a session")
+        }
+        guard isShared else { return (own, nil) }
+        if let shared { return (own, shared) }
+        // Without a definition the namespace is unknown.
+        let namespace = try self.service.definition(of: scope.agent).agent.contract.namespace
+        return (own, SystemPath.files("-", "namespace", digest(namespace ?? "")))
+    }
+
+    private func contract(named agent: String) -> AgentContract? {
+        try? self.service.catalog.find(agent, in: self.actors.mesh).agent.contract
+    }
+
+    private func openRun(_ id: String, of agent: String) async throws -> RunRecord {
+        guard SystemPath.isSegment(id), let run = try await self.actors.record(of: id), run.agent == agent,
+            run.owner == self.caller.id, run.open != nil
+        else {
+            // Not `notFound`, which a worker would take for a missing file.
+            throw MeshError(.invalidArgument, "'\(id.prefix(64))' is no open run of '\(agent)' with this owner")
+        }
+        return run
+    }
+
+    /// Asya actors call the further actors of a route as their children.
+    private func firstOfRoute(_ run: RunRecord, in namespace: String?) async throws -> RunRecord {
+        var first = run
+        while first.session == nil, let parent = first.parent, let contract = self.contract(named: parent.agent),
+            contract.isAsyaActor, contract.namespace == namespace
+        {
+            first = try await self.openRun(parent.run, of: parent.agent)
+        }
+        return first
+    }
+}
+
+extension AgentContract {
+    /// Its input is an Asya payload, and its files are shared.
+    package var isAsyaActor: Bool { self.tags.contains("x-asya") }
+}

@@ -1,0 +1,51 @@
+internal import MeshAPI
+internal import MeshCore
+internal import MeshEngine
+internal import MeshRuns
+
+/// How runs reach the service of their node that encrypts stored credentials.
+package enum Encryption {
+    /// The first byte of a request. An empty answer is a failure.
+    package enum Request: UInt8 { case encrypt, open, keys }
+
+    package static let service = "sealing"
+}
+
+extension RunWebhook {
+    /// A URL can be a credential too.
+    private struct Target: Codable {
+        var url: String
+        /// Sorted, so that equal webhooks have equal bytes.
+        var headers: JSONValue
+
+        private enum CodingKeys: String, CodingKey { case url, headers }
+    }
+
+    /// As a run stores it. During an upgrade that is clear text, since a member of protocol 7 could not deliver it.
+    func encrypted(in mesh: any PartitionedMesh) async throws -> RunWebhook {
+        guard mesh.supports(.encryptedWebhooks) else { return self }
+        let target = Target(url: self.url, headers: .object(self.headers.mapValues(JSONValue.string)))
+        var stored = RunWebhook(id: self.id, url: "", headers: [:], format: self.format)
+        stored.encrypted = Base64.encode(try await Self.ask(.encrypt, JSON.encode(target), in: mesh))
+        return stored
+    }
+
+    func opened(in mesh: any PartitionedMesh) async throws -> RunWebhook {
+        guard let encrypted = self.encrypted else { return self }
+        let bytes = try await Self.ask(.open, Base64.decode(encrypted) ?? [], in: mesh)
+        guard let target = try? JSON.decode(Target.self, from: bytes) else {
+            throw MeshError(
+                .unavailable, "no reachable member has the key of the push configuration '\(self.id)'",
+                hint: "if the mesh was restored from a backup, delete the configuration or set it again")
+        }
+        let headers = (target.headers.object?.dictionary ?? [:]).mapValues(\.text)
+        return RunWebhook(id: self.id, url: target.url, headers: headers, format: self.format)
+    }
+
+    private static func ask(_ request: Encryption.Request, _ value: [UInt8], in mesh: any PartitionedMesh) async throws
+        -> [UInt8]
+    {
+        try await mesh.request(
+            [request.rawValue] + value, of: Encryption.service, on: mesh.localNode, timeout: .seconds(10))
+    }
+}
