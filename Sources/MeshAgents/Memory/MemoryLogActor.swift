@@ -9,7 +9,8 @@ internal import MeshStore
 struct MemoryLogActor: CommandActor {
     enum Command: Codable, Sendable {
         /// The entry follows. `generation` is used if the log is empty.
-        case append(generation: String)
+        /// An entry that marks others as removed is taken also while the disk is low.
+        case append(generation: String, isRemoval: Bool? = nil)
         /// Answers the `Record` and the entries from an index.
         case read(from: Int?)
         /// Replaces entries by `erased`.
@@ -54,7 +55,7 @@ struct MemoryLogActor: CommandActor {
 
     func demand(of command: Command) -> MessageDemand {
         switch command {
-        case .erase, .forget, .empty, .clear: .nothing
+        case .erase, .forget, .empty, .clear, .append(_, true): .nothing
         case .append: .newWork
         default: .progress
         }
@@ -65,7 +66,7 @@ struct MemoryLogActor: CommandActor {
         turn.reply(true)
         switch command {
         case .read(let index): turn.reply(record, entries: SegmentedLog.page(from: index, in: turn.state))
-        case .append(let generation):
+        case .append(let generation, _):
             guard let entry = turn.entries.first else { return }
             if record.log.count == 0 { record.generation = generation }
             let segments = record.log.segmentCount
@@ -116,8 +117,8 @@ struct MemoryLog: Sendable {
     let actors: ActorClient
     let path: ActorPath
 
-    func append(_ entry: some Encodable) async throws {
-        try await self.send(.append(generation: randomID()), entries: [JSON.encode(entry)])
+    func append(_ entry: some Encodable, isRemoval: Bool? = nil) async throws {
+        try await self.send(.append(generation: randomID(), isRemoval: isRemoval), entries: [JSON.encode(entry)])
     }
 
     func record() async throws -> MemoryLogActor.Record {

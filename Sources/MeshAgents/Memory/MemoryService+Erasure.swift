@@ -16,7 +16,8 @@ extension MemoryService {
             result = .success(try await service.erasures.erase(user: user, from: self.owned(by: service.caller.id)))
         } catch let error as AccessError { throw error } catch { result = .failure(error) }
         // Also after a failure, for what it has removed.
-        let command = ToolStateActor.Command.write(.string(randomID()), milliseconds: Self.erasureMemory)
+        let command = ToolStateActor.Command.write(
+            .string(randomID()), milliseconds: Self.erasureMemory, isErasure: true)
         do { _ = try await self.actors.call(Self.erasurePath, command, as: Ignored.self) } catch {
             if case .success = result { result = .failure(error) }
         }

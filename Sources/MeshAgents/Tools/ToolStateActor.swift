@@ -12,7 +12,7 @@ struct ToolStateActor: CommandActor {
         case admit(call: String, limit: RateLimit)
         case read
         /// `user` is the key of the end user that the value belongs to.
-        case write(JSONValue, milliseconds: UInt64, user: String? = nil)
+        case write(JSONValue, milliseconds: UInt64, user: String? = nil, isErasure: Bool? = nil)
         case remove
         case expire
     }
@@ -21,7 +21,12 @@ struct ToolStateActor: CommandActor {
 
     func isRead(_ command: Command) -> Bool { if case .read = command { true } else { false } }
 
-    func demand(of command: Command) -> MessageDemand { if case .remove = command { .nothing } else { .progress } }
+    func demand(of command: Command) -> MessageDemand {
+        switch command {
+        case .remove, .write(_, _, _, true): .nothing
+        default: .progress
+        }
+    }
 
     func handle(_ command: Command, in turn: inout ActorTurn) throws(MeshError) {
         turn.reply(true)
@@ -35,7 +40,7 @@ struct ToolStateActor: CommandActor {
             self.keep(calls, for: limit.milliseconds, in: &turn)
             turn.reply(0)
         case .read: turn.reply(try turn.load(Self.valueKey, as: JSONValue.self))
-        case .write(let value, let milliseconds, let user):
+        case .write(let value, let milliseconds, let user, _):
             self.keep(value, for: milliseconds, in: &turn)
             guard let user else { return }
             turn.store(user, as: Self.userKey)

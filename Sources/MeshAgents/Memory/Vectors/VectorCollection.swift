@@ -70,7 +70,7 @@ struct VectorCollection: Sendable {
     func remove(source: String?) async throws {
         if self.external == nil {
             guard let source else { return try await self.log.send(.clear) }
-            try await self.log.append(VectorBatch(source: source))
+            try await self.log.append(VectorBatch(source: source), isRemoval: true)
         }
         try await self.removeReplaced(source: source, keeping: nil)
     }
@@ -79,7 +79,7 @@ struct VectorCollection: Sendable {
     static func remove(_ filters: [PassageFilter], fromLog log: MemoryLog, in service: MemoryService) async throws {
         for head in try await service.indexes.current(of: log).heads where filters.contains(where: { $0.matches(head) })
         {
-            try await log.append(VectorBatch(source: head.source))
+            try await log.append(VectorBatch(source: head.source), isRemoval: true)
         }
         try await service.indexes.collectGarbage(in: log)
     }
