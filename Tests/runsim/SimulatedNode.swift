@@ -20,6 +20,8 @@ final class SimulatedNode: PartitionedMesh, @unchecked Sendable {
     let skew = Int64(Scheduler.shared.draw(-200...200))
     let usesPartitionKeys = true
     var isDraining = false
+    /// Its services fail at once, as after a reset connection, while its attempts go on.
+    var refusesRequests = false
     var thaw: Int64 = 0
     /// Nil once the node has crashed.
     private(set) var engine: Engine?
@@ -93,6 +95,7 @@ final class SimulatedNode: PartitionedMesh, @unchecked Sendable {
 
     func request(_ body: [UInt8], of service: String, on node: NodeID, timeout: Duration) async throws -> [UInt8] {
         let peer = self.world.nodes[Int(node.low)]
+        guard peer === self || !peer.refusesRequests else { throw MeshError(.unavailable, "the connection broke") }
         return try await self.ask(peer, within: timeout) { answer in
             peer.spawn { _ in answer(.success(await peer.services[service]?.answer(body) ?? [])) }
         }
@@ -105,6 +108,7 @@ final class SimulatedNode: PartitionedMesh, @unchecked Sendable {
     ) async throws -> [UInt8] {
         guard self.engine != nil, !Task.isCancelled else { throw CancellationError() }
         guard peer.engine != nil else { throw MeshError(.unavailable, "the connection was refused") }
+        self.world.ambush(self.scheduler.pick([self, peer]))
         let answer = Answer<[UInt8]>()
         self.scheduler.after(Int(timeout.nanoseconds / 1_000_000), on: self) {
             answer.give(.failure(MeshError(.deadlineExceeded, "no answer came", accepted: .unknown)))

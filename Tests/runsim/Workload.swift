@@ -13,6 +13,7 @@ final class Workload: @unchecked Sendable {
         case receive
         case child(agent: String, program: Int)
         case parallel([[Operation]])
+case race([Operation])
     }
 
     struct Program {
@@ -65,7 +66,10 @@ final class Workload: @unchecked Sendable {
             let step = run.start("step")
             var value = JSONValue.null
             switch operation {
-            case .step(let mode, let milliseconds):
+            case .race(let branches): seen += try await run.race(branches) { try await self.perform([$0], in: $1, attempt) }
+case .step(let mode, let milliseconds):
+// Code between steps takes time too, in which the lease runs down.
+if self.scheduler.chance(30) { try await Task.sleep(for: .milliseconds(self.scheduler.draw(0...2_000))) }
                 let end = try await attempt.execute(StepStart(step), mode: mode) { _ in
                     let execution = self.world.checks.executing(step.key, isOnce: mode == .once, in: attempt)
                     try await Task.sleep(for: .milliseconds(milliseconds))
@@ -74,7 +78,11 @@ final class Workload: @unchecked Sendable {
                 if let error = end.error, !error.has(.outcomeUnknown) { throw error }
                 value = end.result?.value ?? .null
             case .sleep(let milliseconds):
-                self.world.checks.runs[run.id, default: .init()].sleeps[step.key] = UInt64(milliseconds)
+                self.world.checks.runs[run.id, case 5 where level == 0:
+let child = self.generate(depth: 2, isLimited: isLimited, mustComplete: false)
+let step = Operation.step(.once, milliseconds: self.scheduler.draw(0...2_500))
+return .race([.sleep(milliseconds: self.scheduler.draw(0...3_000)), .child(agent: "plain", program: child), step])
+default: .init()].sleeps[step.key] = UInt64(milliseconds)
                 try await run.sleep(for: .milliseconds(milliseconds), key: step.key)
             case .receive:
                 value = try await attempt.receive("s", timeout: nil, as: run.start("signal", name: "s", key: step.key))
@@ -92,7 +100,7 @@ final class Workload: @unchecked Sendable {
         var signals = 0
         func operations(_ level: Int) -> [Operation] {
             (0..<self.scheduler.draw(1...(level == 0 ? 4 : 2))).map { _ in
-                switch self.scheduler.draw(0...9) {
+                switch self.scheduler.draw(0...10) {
                 case 0: return .sleep(milliseconds: self.scheduler.pick([300, 1_500, 2_200, 3_000, 13_000]))
                 case 1 where depth == 0, 2 where depth == 0:
                     signals += 1
@@ -104,7 +112,11 @@ final class Workload: @unchecked Sendable {
                         program: self.generate(
                             depth: level + 1, isLimited: isLimited || isLimiting, mustComplete: mustComplete))
                 case 4 where level == 0: return .parallel([operations(1), operations(1)])
-                default:
+                case 5 where level == 0:
+let child = self.generate(depth: 2, isLimited: isLimited, mustComplete: false)
+let step = Operation.step(.once, milliseconds: self.scheduler.draw(0...2_500))
+return .race([.sleep(milliseconds: self.scheduler.draw(0...3_000)), .child(agent: "plain", program: child), step])
+default:
                     return .step(
                         self.scheduler.pick([.plain, .once, .lazy]),
                         milliseconds: self.scheduler.draw(0...self.scheduler.pick([60, 2_500])))
@@ -132,7 +144,11 @@ final class Workload: @unchecked Sendable {
             self.request {
                 try await $0.start(start)
             } then: { id in
-                self.world.checks.runs[id, default: .init()].program = index
+                self.world.checks.runs[id, case 5 where level == 0:
+let child = self.generate(depth: 2, isLimited: isLimited, mustComplete: false)
+let step = Operation.step(.once, milliseconds: self.scheduler.draw(0...2_500))
+return .race([.sleep(milliseconds: self.scheduler.draw(0...3_000)), .child(agent: "plain", program: child), step])
+default: .init()].program = index
                 self.signal(id, 0..<self.programs[index].signals)
                 if isCanceled { self.request { try await $0.cancel(id) } }
             }

@@ -7,10 +7,10 @@ import Synchronization
 /// The nodes of one seed, the network between them, and the faults that befall both.
 final class World: @unchecked Sendable {
     private enum Fault: CaseIterable {
-        case freeze, crash, election, brokenLink, falseSuspicion, drain, slowDisk, clockJump
+        case freeze, crash, election, brokenLink, refusal, falseSuspicion, drain, slowDisk, clockJump
     }
 
-    /// In milliseconds: no fault begins after the first, and all runs must have ended by the second.
+    /// In milliseconds: the network is reliable after the first, and all runs must have ended by the second.
     private static let (faultsEnd, deadline) = (12_000, 400_000)
 
     let flaw: Flaw?
@@ -26,6 +26,8 @@ final class World: @unchecked Sendable {
     private var percent = (lost: 0, doubled: 0, late: 0)
     private var slowDisks = 0
     private var lives = 0
+    private var kinds: [Fault] = []
+    private var ambushes = 0
     private let narrates: Bool
     private let scheduler = Scheduler.shared
 
@@ -41,10 +43,11 @@ final class World: @unchecked Sendable {
         self.nodes = (0..<3).map(self.start)
         for partition in self.partitions.all { self.partitions.elect(scheduler.pick(self.nodes), in: partition) }
         // Half of the kinds are left out of each seed, since some faults hide the effects of others.
-        let kinds = Fault.allCases.filter { _ in scheduler.chance(50) } + [.freeze]
-        for _ in 0..<scheduler.draw(1...8) {
+        self.kinds = Fault.allCases.filter { _ in scheduler.chance(50) } + [.freeze]
+        self.ambushes = scheduler.draw(0...6)
+        for _ in 0..<scheduler.draw(1...6) {
             scheduler.after(scheduler.draw(0...scheduler.pick([3_000, Self.faultsEnd]))) {
-                self.inflict(scheduler.pick(kinds))
+                self.inflict(on: scheduler.pick(self.nodes))
             }
         }
         scheduler.after(Self.faultsEnd) { self.percent = (0, 0, 0) }
@@ -97,9 +100,18 @@ final class World: @unchecked Sendable {
         return SimulatedNode(index, life: self.lives, in: self)
     }
 
-    private func inflict(_ fault: Fault) {
+    /// Faults at random times seldom hit a request in flight, so some hit the node that has just sent or received one.
+    func ambush(_ node: SimulatedNode) {
+        guard self.ambushes > 0, self.scheduler.chance(5) else { return }
+        self.ambushes -= 1
+        self.scheduler.after(self.scheduler.draw(0...10)) { self.inflict(on: node) }
+    }
+
+    private func inflict(on node: SimulatedNode) {
         let scheduler = self.scheduler
-        let (node, length) = (scheduler.pick(self.nodes), scheduler.draw(100...scheduler.pick([2_000, 6_000, 14_000])))
+        let (fault, length) = (
+            scheduler.pick(self.kinds), scheduler.draw(100...scheduler.pick([2_000, 6_000, 14_000]))
+        )
         guard node.engine != nil else { return }
         self.note("! \(fault) n\(node.index) for \(length) ms")
         switch fault {
@@ -117,6 +129,10 @@ final class World: @unchecked Sendable {
             self.brokenLinks += directions
             scheduler.after(length) { self.brokenLinks.removeAll(where: directions.contains) }
             if scheduler.chance(50) { self.suspect(node, for: length) }
+        case .refusal:
+            node.refusesRequests = true
+            scheduler.after(length) { node.refusesRequests = false }
+            self.suspect(node, for: length)
         case .falseSuspicion: self.suspect(node, for: length)
         case .drain:
             node.isDraining = true
