@@ -13,7 +13,7 @@ final class Workload: @unchecked Sendable {
         case receive
         case child(agent: String, program: Int)
         case parallel([[Operation]])
-case race([Operation])
+        case race([Operation])
     }
 
     struct Program {
@@ -66,10 +66,13 @@ case race([Operation])
             let step = run.start("step")
             var value = JSONValue.null
             switch operation {
-            case .race(let branches): seen += try await run.race(branches) { try await self.perform([$0], in: $1, attempt) }
-case .step(let mode, let milliseconds):
-// Code between steps takes time too, in which the lease runs down.
-if self.scheduler.chance(30) { try await Task.sleep(for: .milliseconds(self.scheduler.draw(0...2_000))) }
+            case .race(let branches):
+                seen += try await run.race(branches) { try await self.perform([$0], in: $1, attempt) }
+            case .step(let mode, let milliseconds):
+                // Code between steps takes time too, in which the lease runs down.
+                if self.scheduler.chance(30) {
+                    try await Task.sleep(for: .milliseconds(self.scheduler.draw(0...2_000)))
+                }
                 let end = try await attempt.execute(StepStart(step), mode: mode) { _ in
                     let execution = self.world.checks.executing(step.key, isOnce: mode == .once, in: attempt)
                     try await Task.sleep(for: .milliseconds(milliseconds))
@@ -78,11 +81,7 @@ if self.scheduler.chance(30) { try await Task.sleep(for: .milliseconds(self.sche
                 if let error = end.error, !error.has(.outcomeUnknown) { throw error }
                 value = end.result?.value ?? .null
             case .sleep(let milliseconds):
-                self.world.checks.runs[run.id, case 5 where level == 0:
-let child = self.generate(depth: 2, isLimited: isLimited, mustComplete: false)
-let step = Operation.step(.once, milliseconds: self.scheduler.draw(0...2_500))
-return .race([.sleep(milliseconds: self.scheduler.draw(0...3_000)), .child(agent: "plain", program: child), step])
-default: .init()].sleeps[step.key] = UInt64(milliseconds)
+                self.world.checks.runs[run.id, default: .init()].sleeps[step.key] = UInt64(milliseconds)
                 try await run.sleep(for: .milliseconds(milliseconds), key: step.key)
             case .receive:
                 value = try await attempt.receive("s", timeout: nil, as: run.start("signal", name: "s", key: step.key))
@@ -113,10 +112,13 @@ default: .init()].sleeps[step.key] = UInt64(milliseconds)
                             depth: level + 1, isLimited: isLimited || isLimiting, mustComplete: mustComplete))
                 case 4 where level == 0: return .parallel([operations(1), operations(1)])
                 case 5 where level == 0:
-let child = self.generate(depth: 2, isLimited: isLimited, mustComplete: false)
-let step = Operation.step(.once, milliseconds: self.scheduler.draw(0...2_500))
-return .race([.sleep(milliseconds: self.scheduler.draw(0...3_000)), .child(agent: "plain", program: child), step])
-default:
+                    let child = self.generate(depth: 2, isLimited: isLimited, mustComplete: false)
+                    let step = Operation.step(.once, milliseconds: self.scheduler.draw(0...2_500))
+                    return .race([
+                        .sleep(milliseconds: self.scheduler.draw(0...3_000)), .child(agent: "plain", program: child),
+                        step,
+                    ])
+                default:
                     return .step(
                         self.scheduler.pick([.plain, .once, .lazy]),
                         milliseconds: self.scheduler.draw(0...self.scheduler.pick([60, 2_500])))
@@ -144,11 +146,7 @@ default:
             self.request {
                 try await $0.start(start)
             } then: { id in
-                self.world.checks.runs[id, case 5 where level == 0:
-let child = self.generate(depth: 2, isLimited: isLimited, mustComplete: false)
-let step = Operation.step(.once, milliseconds: self.scheduler.draw(0...2_500))
-return .race([.sleep(milliseconds: self.scheduler.draw(0...3_000)), .child(agent: "plain", program: child), step])
-default: .init()].program = index
+                self.world.checks.runs[id, default: .init()].program = index
                 self.signal(id, 0..<self.programs[index].signals)
                 if isCanceled { self.request { try await $0.cancel(id) } }
             }
