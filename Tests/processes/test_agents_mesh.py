@@ -16,6 +16,22 @@ def starts(key):
     return lambda event: event.name == "step" and event.data["key"] == key
 
 
+class GrowingMesh(AgentCase):
+    def test_new_nodes_and_leaders_interrupt_nothing(self):
+        gate = self.gate()
+        model = self.model(*[["Wait. ", gate, "Done."]] * 12)
+        agent = self.agent(model)
+        runs = [self.start(agent) for _ in range(12)]
+        for name in ("second", "third"):
+            self.mesh.join(name)
+        self.mesh.wait_replicas()
+        gate.set()
+
+        views = [self.wait_run(run) for run in runs]
+        self.assertEqual({(view["output"], view["attempts"]) for view in views}, {("Wait. Done.", 1)})
+        self.assertEqual(len(model.requests), 12)
+
+
 class ThreeNodes(AgentCase):
     node_names = ("alpha", "beta", "gamma")
 
@@ -94,6 +110,20 @@ class ThreeNodes(AgentCase):
         self.assertEqual((len(model.requests), len(hook.requests), model.requests[0].hung_up), (2, 1, None))
         self.assertEqual(view["steps"][0]["node"], host.name)
         other.wait_until(f"{host.name} is drained", lambda: self.get(drain, node=other)["state"] == "drained")
+
+    def test_a_stop_lets_the_current_step_finish(self):
+        gate = self.gate()
+        hook, model = self.webhook(["shipped"]), self.model(["Let me look. ", gate, LOOKUP], echo)
+        run = self.start(self.agent(model, tools=[webhook_tool(hook)]))
+        host, other = self.host_and_other(run, "model#0")
+        host.process.terminate()
+        host.wait_until("it is leaving", lambda: host.request("GET", "/readyz").status == 503)
+        gate.set()
+        host.wait_exit()
+
+        list(self.events(run, node=other))
+        self.assertEqual(self.get(f"/v1/runs/{run}", node=other)["output"], "re: shipped")
+        self.assertEqual((len(model.requests), len(hook.requests), model.requests[0].hung_up), (2, 1, None))
 
     def test_kill_in_mid_answer_resets_the_text_and_does_not_repeat_the_tool(self):
         hook = self.webhook(["shipped"])
