@@ -144,6 +144,12 @@ public struct AgentService: Sendable {
             return (id, admission == .started)
         } catch is BacklogIsFull {
             throw MeshError.backlogIsFull(start.agent, self.settings)
+        } catch let error as MeshError
+            where error.code == .overloaded && error.accepted == .no && mayRepeat && !isStored
+        {
+            // A leader that is low on disk refuses every start, also of a run that it has.
+            guard try await self.record(of: id)?.isRepeated(by: request) == true else { throw error }
+            return (id, false)
         } catch var error as MeshError where error.code != .conflict && (isStored || error.accepted != .no) {
             error.message += "; the run may have started, as \(id)"
             error.accepted = .unknown

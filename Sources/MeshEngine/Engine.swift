@@ -1,6 +1,5 @@
 public import Logging
 public import MeshAPI
-internal import MeshCore
 package import MeshStore
 public import MeshWorkers
 internal import Synchronization

@@ -1,4 +1,3 @@
-internal import MeshCore
 internal import NIOCore
 internal import NIOPosix
 

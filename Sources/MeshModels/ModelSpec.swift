@@ -107,7 +107,7 @@ struct ModelCandidate: Sendable, Decodable {
             let base: Endpoint =
                 try fields.optional("endpoint") ?? provider.defaultEndpoint.map { try Endpoint($0) }
                 ?? fields.required("endpoint")
-            if base.directory.hasSuffix("/responses"), let chat = provider as? OpenAIProvider {
+            if base.directory.hasSuffix("/responses"), case .chatCompletions(let chat) = provider.api {
                 provider = ResponsesProvider(server: chat)
             }
             self.endpoint = base.replacingPath(provider.chatPath(below: base.directory))
@@ -123,7 +123,7 @@ struct ModelCandidate: Sendable, Decodable {
         self.breaker = try ModelHealth.Breaker(fields.section("circuit_breaker"))
 
         var parameters: [String: JSONValue] = try fields.optional("parameters") ?? [:]
-        let reserved = Self.reservedParameters + (provider is ResponsesProvider ? ["input"] : [])
+        let reserved = Self.reservedParameters + (provider.api == .responses ? ["input"] : [])
         for key in reserved + ["api_key"] where parameters[key] != nil {
             throw decoder.error("cannot be set as a parameter", at: ["parameters", key], hint: "remove it")
         }

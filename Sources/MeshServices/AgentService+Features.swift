@@ -1,5 +1,4 @@
 package import MeshEngine
-internal import MeshRuns
 
 extension AgentService {
     package var sessions: Sessions { Sessions(service: self) }

@@ -1,4 +1,5 @@
 internal import MeshAPI
+internal import MeshAstromesh
 internal import MeshDocuments
 public import MeshEngine
 public import MeshRuns

@@ -1,4 +1,3 @@
-internal import MeshAPI
 internal import MeshDocuments
 internal import MeshModels
 internal import MeshRuns
@@ -64,7 +63,7 @@ extension AgentSpec: Decodable {
         self.holdsSlot = try spec.optional("hold_slot") ?? false
         self.mcp = try spec.optional("mcp")
         self.recordsSteps = try spec.optional("record_steps")
-        // `AgentReader` reads these into the placement, which is stored beside the spec.
+        // `AgentDefinitions` reads these into the placement, which is stored beside the spec.
         for key in ["requires", "prefers"] { _ = try spec.has(key) }
     }
 

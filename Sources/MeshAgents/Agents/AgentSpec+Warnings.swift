@@ -1,4 +1,3 @@
-internal import MeshAPI
 internal import MeshAstromesh
 internal import MeshCore
 internal import MeshEngine

@@ -38,7 +38,7 @@ public struct AgentSpec: Sendable {
     var mcp: Bool?
     var recordsSteps: Bool?
 
-    /// Reads what `AgentReader` has compiled. Runs store these bytes, so every later version must accept them.
+    /// Reads what `AgentDefinitions` has compiled. Runs store these bytes, so every later version must accept them.
     public init(compiled: [UInt8]) throws(AgentError) {
         let spec: Tolerated<AgentSpec>
         do { spec = try Document(JSON.decode(JSONValue.self, from: compiled)).decode(Tolerated<AgentSpec>.self) } catch

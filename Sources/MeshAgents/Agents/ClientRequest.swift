@@ -1,6 +1,5 @@
 package import MeshAPI
 internal import MeshDocuments
-internal import MeshModels
 internal import MeshRuns
 
 /// What a caller asks of one run of a `kind: Agent`: tools that the caller executes, and a format for the answer.

@@ -1,7 +1,6 @@
 internal import MeshAPI
 internal import MeshDocuments
 internal import MeshEngine
-internal import MeshModels
 internal import MeshRuns
 
 /// The messages that precede a run's input: the system prompt with what was recalled, and the recent conversation.

@@ -1,5 +1,4 @@
 internal import MeshAPI
-internal import MeshModels
 internal import MeshRuns
 
 // OpenAI and Groq refuse a request with more than 128 tools, which several MCP servers can have together.

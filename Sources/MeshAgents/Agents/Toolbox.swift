@@ -1,8 +1,6 @@
 internal import MeshAPI
-internal import MeshCore
 internal import MeshDocuments
 internal import MeshEngine
-internal import MeshModels
 internal import MeshRuns
 
 /// An agent's tools. Each call is a step, and whatever goes wrong with it goes back to the model as the result.

@@ -31,8 +31,9 @@ struct CSVReader {
 
     /// Without the empty ones. A quote opens a cell only at its start, so that `5" disk` is plain text.
     ///
+    /// - Parameter cellsOf: how many rows keep their cells.
     /// - Returns: also the line of a quote that is never closed.
-    func rows(delimiter: UInt8?, countMax: Int = .max, bytesMax: Int = .max) -> (
+    func rows(delimiter: UInt8?, countMax: Int = .max, bytesMax: Int = .max, cellsOf: Int = .max) -> (
         rows: [Row], openQuote: Int?
     ) {
         let (bytes, quote) = (self.bytes.prefix(bytesMax), UInt8(ascii: "\""))
@@ -56,9 +57,11 @@ struct CSVReader {
                 (cell, closed) = ([], nil)
                 guard byte == 0x0A else { continue }
                 row.written = bytes[row.written.startIndex..<index - 1]
-                if row.cells.contains(where: { !$0.isEmpty }) { rows.append(row) }
+                let isFilled = row.cells.contains { !$0.isEmpty }
+                if rows.count >= cellsOf { row.cells = [] }
+                if isFilled { rows.append(row) }
                 row = Row(line: line, written: bytes.dropFirst(index))
-            } else if byte == quote, closed == nil, cell.allSatisfy({ $0 == 0x20 }) {
+            } else if byte == quote, closed == nil, cell.reversed().allSatisfy({ $0 == 0x20 }) {
                 opened = line
             } else {
                 // Text after the closing quote shows that a person has typed the quotes as part of the cell.

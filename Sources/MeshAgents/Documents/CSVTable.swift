@@ -14,7 +14,7 @@ struct CSVTable {
             (delimiter: $0, shape: Self.shape(of: reader.rows(delimiter: $0, bytesMax: Self.sampleBytes).rows))
         }
         guard let (delimiter, (_, columns)) = shapes.max(by: { $0.shape < $1.shape }) else { return }
-        let rows = reader.rows(delimiter: delimiter).rows
+        let rows = reader.rows(delimiter: delimiter, cellsOf: CSVReader.preambleRowsMax).rows
         let texts = rows.map { String(decoding: $0.written, as: UTF8.self) }
         // The header of a column of row names is often empty.
         let first = rows.prefix(CSVReader.preambleRowsMax).firstIndex { row in

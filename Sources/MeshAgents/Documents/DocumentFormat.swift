@@ -1,5 +1,4 @@
 internal import MeshAPI
-internal import MeshDocuments
 internal import MeshServices
 internal import MeshWorkers
 

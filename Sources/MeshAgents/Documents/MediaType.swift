@@ -1,5 +1,4 @@
 internal import FoundationEssentials
-internal import MeshAPI
 public import MeshCore
 public import MeshRuns
 

@@ -1,6 +1,5 @@
 internal import MeshAPI
 internal import MeshCore
-internal import MeshDocuments
 
 /// Decodes text as editors and spreadsheets save it: UTF-8, UTF-16, UTF-32 or Windows-1252.
 enum PlainText {

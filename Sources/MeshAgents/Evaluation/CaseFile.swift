@@ -1,7 +1,5 @@
 package import MeshAPI
-internal import MeshCore
 internal import MeshDocuments
-internal import MeshModels
 internal import MeshRuns
 internal import MeshServices
 

@@ -1,7 +1,6 @@
 package import MeshAPI
 internal import MeshCore
 package import MeshEngine
-internal import MeshModels
 package import MeshRuns
 internal import MeshServices
 

@@ -3,7 +3,6 @@ internal import MeshAstromesh
 public import MeshCore
 public import MeshDocuments
 public import MeshEngine
-internal import MeshModels
 public import MeshRuns
 
 /// A definition of `kind: Flow`, or Astromesh's `kind: Workflow`.

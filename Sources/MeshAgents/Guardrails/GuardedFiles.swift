@@ -1,5 +1,4 @@
 internal import MeshAPI
-internal import MeshModels
 internal import MeshRuns
 internal import MeshWorkers
 

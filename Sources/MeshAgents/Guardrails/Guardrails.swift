@@ -1,6 +1,5 @@
 internal import MeshAPI
 internal import MeshDocuments
-internal import MeshModels
 internal import MeshRuns
 internal import Synchronization
 

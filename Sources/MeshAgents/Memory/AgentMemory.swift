@@ -1,7 +1,6 @@
 internal import MeshAPI
 internal import MeshCore
 internal import MeshEngine
-internal import MeshModels
 internal import MeshRuns
 internal import Synchronization
 

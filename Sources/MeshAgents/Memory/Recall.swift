@@ -1,5 +1,3 @@
-internal import MeshAPI
-internal import MeshModels
 internal import MeshRuns
 
 /// What a run has recalled before its pattern starts. `Prompt` shows it to the model.

@@ -1,4 +1,3 @@
-internal import MeshModels
 internal import MeshRuns
 
 // How a conversation is made to fit a model's context. The system prompt and the run's input always stay.

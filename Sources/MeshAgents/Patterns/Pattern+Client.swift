@@ -1,7 +1,6 @@
 internal import MeshAPI
 internal import MeshDocuments
 internal import MeshEngine
-internal import MeshModels
 internal import MeshRuns
 
 // The tools and the format of a `ClientRequest`.

@@ -1,7 +1,5 @@
 internal import MeshAPI
-internal import MeshDocuments
 internal import MeshEngine
-internal import MeshModels
 internal import MeshRuns
 
 // The model step that all patterns share.

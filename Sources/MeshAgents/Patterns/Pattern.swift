@@ -1,7 +1,6 @@
 internal import MeshAPI
 internal import MeshDocuments
 internal import MeshEngine
-internal import MeshModels
 internal import MeshRuns
 
 /// How an agent gets from its input to an answer. Each pattern is a function in a file of its own.

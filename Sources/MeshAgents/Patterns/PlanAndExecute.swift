@@ -1,6 +1,5 @@
 internal import MeshAPI
 internal import MeshEngine
-internal import MeshModels
 internal import MeshRuns
 
 extension Pattern {

@@ -1,5 +1,4 @@
 internal import MeshAPI
-internal import MeshDocuments
 internal import MeshEngine
 internal import MeshModels
 internal import MeshRuns

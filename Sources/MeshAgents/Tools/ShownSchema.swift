@@ -1,5 +1,4 @@
 internal import MeshAPI
-internal import MeshCore
 internal import MeshRuns
 
 /// A tool's parameters in the part of JSON Schema that all providers accept. A provider that refuses one tool refuses

@@ -1,7 +1,5 @@
 internal import FoundationEssentials
 internal import MeshAPI
-internal import MeshCore
-internal import MeshModels
 internal import MeshRuns
 
 /// A text in which `${NAME}` and `${NAME:-DEFAULT}` were replaced by variables of the daemon, and `$${` by `${`.

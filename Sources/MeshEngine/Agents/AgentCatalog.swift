@@ -1,6 +1,5 @@
 package import MeshAPI
 package import MeshCore
-internal import MeshDocuments
 internal import Synchronization
 
 /// The copy of a definition that a run keeps. A stored format, like `JournalEntry`.

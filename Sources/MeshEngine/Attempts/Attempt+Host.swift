@@ -1,5 +1,4 @@
 package import MeshAPI
-internal import MeshCore
 internal import MeshDocuments
 package import MeshRuns
 internal import MeshStore

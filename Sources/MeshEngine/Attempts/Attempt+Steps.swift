@@ -190,7 +190,7 @@ extension Attempt {
 
     private func stopIfDryRun(at start: StepStart) async throws {
         guard self.isDryRun else { return }
-        self.change { $0.stoppedKeys.append(start.key) }
+        self.change { ($0.changed, _) = (.now, $0.stoppedKeys.append(start.key)) }
         try await self.suspend()
     }
 

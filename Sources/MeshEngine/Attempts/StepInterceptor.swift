@@ -1,4 +1,3 @@
-internal import MeshAPI
 package import MeshRuns
 
 /// Decides for the steps of one attempt whether they execute. A run that is part of an evaluation has one.

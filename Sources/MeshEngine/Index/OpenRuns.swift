@@ -1,17 +1,18 @@
 package import MeshAPI
 package import MeshCore
-internal import MeshWorkers
 
 /// Counts the open runs of each agent and version.
 package struct OpenRuns: PartitionQuery {
     package struct Count: Codable, Sendable {
         package var agent: String
-        var version: String?
-        var open = 0
-        var stalled = 0
+        package var version: String?
+        package var open = 0
+        package var stalled = 0
     }
 
     package static let serviceName = "open-runs"
+
+    package init() {}
 
     package func read(_ partition: Partition, of mesh: any PartitionedMesh) async throws -> [Count] {
         var counts: [Count] = []

@@ -1,4 +1,3 @@
-internal import MeshAPI
 internal import MeshRuns
 internal import MeshWorkers
 

@@ -76,18 +76,6 @@ extension StepStart {
         self.init(key: key, kind: .model, digest: frame.digest.map { String($0.prefix(64)) })
     }
 
-    /// Nil for a request that is not checked against the journal.
-    init?(_ request: WorkerFrame.Request, key: String) {
-        switch request {
-        case .call(let call):
-            self.init(StepIdentity(key: key, kind: .agent, name: call.agent, input: call.input ?? .null))
-        case .chat(let chat): self.init(chat, key: key)
-        case .sleep: self.init(key: key, kind: .sleep)
-        case .ask(let ask): self.init(StepIdentity(key: key, kind: .question, name: nil, input: ask.schema ?? [:]))
-        case .receive(let receive): self.init(key: key, kind: .signal, name: receive.name)
-        default: return nil
-        }
-    }
 }
 
 extension ReplayCheck {

@@ -1,4 +1,3 @@
-internal import MeshAPI
 internal import MeshCore
 public import MeshRuns
 package import MeshStore

@@ -76,10 +76,10 @@ package struct StepStart: Codable, Sendable {
 
     package init(
         key: String, kind: StepKind, name: String? = nil, digest: String? = nil, arguments: JSONValue? = nil,
-        node: String? = nil, values: Bool? = nil
+        node: String? = nil, values: Bool? = nil, of: String? = nil, undo: Bool? = nil
     ) {
         (self.key, self.kind, self.name, self.digest) = (key, kind, name, digest)
-        (self.arguments, self.node, self.values) = (arguments, node, values)
+        (self.arguments, self.node, self.values, self.of, self.undo) = (arguments, node, values, of, undo)
     }
 
     private enum CodingKeys: String, CodingKey {

@@ -1,4 +1,3 @@
-internal import MeshAPI
 internal import MeshCore
 internal import MeshRuns
 

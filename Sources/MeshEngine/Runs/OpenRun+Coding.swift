@@ -1,6 +1,3 @@
-internal import MeshAPI
-internal import MeshWorkers
-
 // The stored format is one flat object. Older releases read it too, and leave out the keys that they do not know.
 extension OpenRun: Codable {
     private enum CodingKeys: String, CodingKey {

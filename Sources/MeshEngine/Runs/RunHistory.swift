@@ -1,5 +1,4 @@
 public import MeshAPI
-internal import MeshCore
 public import MeshRuns
 internal import MeshStore
 internal import MeshWorkers

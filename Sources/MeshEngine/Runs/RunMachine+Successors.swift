@@ -75,7 +75,8 @@ extension RunMachine {
         if let open = self.record.open, open.gates.admitted > 0, let session = open.gates.all.first, session.isSession,
             let path = session.actor
         {
-            // The retry goes before the messages that came after this run.
+            // The retry goes before the messages that came after this run. It lies in this run's partition, so it
+            // gets `takeOver` before the gate can admit it.
             self.turn.tell(path, GateActor.Command.enter(run: retry, capacity: 1, returns: true))
         }
         self.finish(RunEnd(status: .canceled))

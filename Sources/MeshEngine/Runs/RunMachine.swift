@@ -2,7 +2,6 @@ internal import MeshAPI
 internal import MeshCore
 internal import MeshRuns
 internal import MeshStore
-internal import MeshWorkers
 
 /// One turn of a run: the state machine behind `RunActor`.
 ///
@@ -107,12 +106,7 @@ package struct RunMachine {
         self.turn.reply(true)
         switch command {
         case .start(let request):
-            // Older releases have no digest of the digits.
-            let digits = Set([request.digitsDigest, self.record.digitsDigest].compactMap(\.self))
-            let users = Set([request.tags?.user, self.record.tags?.user].compactMap(\.self))
-            guard request.fingerprint == self.record.fingerprint, digits.count < 2, users.count < 2,
-                request.owner == self.record.owner
-            else {
+            guard self.record.isRepeated(by: request) else {
                 throw MeshError(
                     .conflict,
                     "this idempotency key belongs to run \(self.turn.runID), which has a different input, context, session or user",

@@ -1,4 +1,3 @@
-internal import MeshAPI
 package import MeshRuns
 internal import MeshStore
 package import MeshWorkers
@@ -115,4 +114,12 @@ package struct RunRecord: Codable, Sendable {
 
     /// The id of the child that a step of this run starts, unless the attempt chooses one in the run's partition.
     func child(at step: String, of run: String) -> String { digest(run, String(self.created), step) }
+
+    func isRepeated(by request: RunRequest) -> Bool {
+        // Older releases have no digest of the digits.
+        let digits = Set([request.digitsDigest, self.digitsDigest].compactMap(\.self))
+        let users = Set([request.tags?.user, self.tags?.user].compactMap(\.self))
+        return request.fingerprint == self.fingerprint && digits.count < 2 && users.count < 2
+            && request.owner == self.owner
+    }
 }

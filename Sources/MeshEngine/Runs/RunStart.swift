@@ -1,9 +1,6 @@
 internal import Logging
 public import MeshAPI
-internal import MeshCore
-internal import MeshDocuments
 public import MeshRuns
-internal import MeshWorkers
 
 /// A call of an agent.
 public struct RunStart: Sendable {

@@ -1,4 +1,3 @@
-internal import MeshAPI
 package import MeshCore
 
 /// What a caller says about a run besides its input. Children inherit it. A stored format, like `JournalEntry`.

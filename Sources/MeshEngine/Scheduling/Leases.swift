@@ -1,4 +1,3 @@
-internal import MeshAPI
 internal import MeshCore
 internal import Synchronization
 
@@ -8,6 +7,7 @@ final class Leases: Sendable {
         /// Of the leases that this node has granted, by run.
         var ends: [String: ContinuousClock.Instant] = [:]
         var led: [Partition: (term: UInt64, since: ContinuousClock.Instant)] = [:]
+        var followed = ContinuousClock.now
     }
 
     /// The longest lease that an attempt gets when commits are slow.
@@ -28,6 +28,7 @@ final class Leases: Sendable {
             for (partition, term) in leaderships where state.led[partition] == nil {
                 state.led[partition] = (term, now)
             }
+            state.followed = now
             state.ends = state.ends.filter { $1 > now }
         }
     }
@@ -38,7 +39,10 @@ final class Leases: Sendable {
     /// length. `stored` is what the run's record says is left, and tells it of a longer one.
     func remaining(of run: String, in partition: Partition, usual: Duration, stored: Duration) -> Duration {
         let now = ContinuousClock.now
-        let (end, since) = self.state.withLock { ($0.ends[run] ?? now, $0.led[partition]?.since ?? now) }
+        let (end, since) = self.state.withLock { state in
+            // A node that has not looked for a while may have lost and regained the partition.
+            (state.ends[run] ?? now, now - state.followed < usual ? state.led[partition]?.since ?? now : now)
+        }
         // No lease is that long, so a wrong clock has stored it.
         let recorded = stored > Self.lengthMax ? since + Self.lengthMax : now + stored
         return max(end, since + usual, recorded) - now

@@ -1,5 +1,4 @@
 internal import MeshAPI
-internal import MeshCore
 internal import MeshStore
 
 /// Which runs wait for which, through children and gates.

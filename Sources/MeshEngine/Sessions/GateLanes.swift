@@ -1,4 +1,3 @@
-internal import MeshAPI
 internal import MeshStore
 
 /// The further queues of a limit, one for each priority and owner. A stored format, like `JournalEntry`.

@@ -1,4 +1,3 @@
-internal import MeshAPI
 package import MeshCore
 internal import MeshStore
 internal import MeshSupport

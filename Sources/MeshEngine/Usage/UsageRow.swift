@@ -38,6 +38,8 @@ public struct UsageRow: Codable, Hashable, Sendable {
         case tokensIn = "tokens_in"
         case tokensOut = "tokens_out"
     }
+
+    package static let zero = UsageRow()
 }
 
 extension Usage {

@@ -6,13 +6,13 @@ package struct Deployment: Sendable {
     /// Of the contract itself.
     var code: WorkerVersion
     /// The given versions, in the order in which the mesh first saw them.
-    var seen: [String]
-    var pinned: String?
+    package var seen: [String]
+    package var pinned: String?
     /// A run waits for a worker of its version.
     var waits: Bool
 
     /// The given version that gets new runs. Nil if none is attached.
-    func current(among attached: [WorkerVersion]) -> String? {
+    package func current(among attached: [WorkerVersion]) -> String? {
         let given = attached.compactMap(\.version)
         return self.pinned.flatMap { given.contains($0) ? $0 : nil } ?? self.seen.last(where: given.contains)
             ?? given.max()

@@ -1,4 +1,3 @@
-internal import MeshAPI
 internal import MeshCore
 internal import MeshRuns
 package import MeshWorkers
@@ -34,6 +33,9 @@ extension WorkerExecution {
         while true {
             try await Task.sleep(for: Self.settleTime / 2)
             let state = self.attempt.state.withLock { $0 }
+            guard !state.isOver else {
+                throw MeshError(.unavailable, "the mesh or the worker failed during the check", hint: "check again")
+            }
             if let stall = state.stall { return stall }
             let timeout = state.stoppedKeys.isEmpty ? ReplayCheck.timeouts.others : state.replay?.timeout(for: nil)
             if state.held == 0, .now - state.changed >= timeout ?? Self.settleTime {

@@ -1,5 +1,4 @@
 internal import MeshAPI
-internal import MeshCore
 internal import MeshRuns
 internal import MeshStore
 internal import Synchronization
@@ -102,5 +101,14 @@ extension NodeFrame.Run {
     mutating func describe(_ record: RunRecord, isChanged: Bool) {
         (self.session, self.owner, self.parent) = (record.session, record.owner, record.parent?.run)
         (self.labels, self.user, self.changed) = (record.tags?.labels, record.tags?.user, isChanged ? true : nil)
+    }
+}
+
+extension WorkerFrame.Request {
+    var isStep: Bool {
+        switch self {
+        case .call, .chat, .sleep, .ask, .receive: true
+        case .file, .patch, .peek, .history: false
+        }
     }
 }

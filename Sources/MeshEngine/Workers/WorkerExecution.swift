@@ -166,7 +166,6 @@ package final class WorkerExecution: Sendable {
     }
 
     private func handle(_ frame: WorkerFrame) async throws {
-        if self.attempt.isDryRun { self.attempt.noteActivity() }
         switch frame {
         case .output where self.attempt.isDryRun, .cancel where self.attempt.isDryRun: break
         case .drain: self.attempt.change { $0.shouldYield = !self.isEphemeral }
@@ -188,8 +187,12 @@ package final class WorkerExecution: Sendable {
             if self.admits(key) { self.beginStep(step, key: key) }
         case .request(let key, let request):
             try self.checkIsFree(key)
-            guard self.admits(key) || StepStart(request, key: key) == nil else { return }
+            guard self.admits(key) || !request.isStep else { return }
             self.spawn(key, frames: nil) {
+                // In a dry run, the time that the node takes to answer is no silence of the worker.
+                let holds = self.attempt.isDryRun && !request.isStep
+                if holds { self.attempt.change { $0.held += 1 } }
+                defer { if holds { self.attempt.change { ($0.held, $0.changed) = ($0.held - 1, .now) } } }
                 if case .ask = request { try await self.untilBodyHasBegun() }
                 return try await self.answer(request, key: key)
             }
@@ -336,6 +339,7 @@ package final class WorkerExecution: Sendable {
                     frame = NodeFrame.Answer(StepEnd(key: key, error: AgentError(wrapping: error)))
                 }
                 if wasRecorded { frame = frame?.replayed ?? .canceled }
+                if self.attempt.isDryRun { self.attempt.noteActivity() }
                 frames?.finish()
                 self.state.withLock { $0.open[key] = nil }
                 await self.updateSlot()

@@ -3,7 +3,6 @@ internal import HummingbirdCore
 internal import MeshAPI
 internal import MeshCore
 internal import MeshEngine
-internal import MeshStore
 internal import NIOCore
 
 /// Messages to actors. The path reaches `ActorPath` as it was received, with its percent-encoding.

@@ -2,7 +2,6 @@ internal import COpenAPI
 internal import HTTPTypes
 internal import HummingbirdCore
 internal import MeshAPI
-internal import MeshCore
 internal import MeshDocuments
 internal import Synchronization
 

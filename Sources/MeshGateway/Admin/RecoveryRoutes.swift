@@ -1,7 +1,6 @@
 internal import HTTPTypes
 internal import HummingbirdCore
 public import MeshAPI
-internal import MeshCore
 internal import NIOCore
 
 /// Eviction, forced recovery and backups.

@@ -1,6 +1,5 @@
 internal import HTTPTypes
 internal import HummingbirdCore
-internal import MeshAPI
 internal import MeshAgents
 internal import MeshCore
 

@@ -5,7 +5,6 @@ internal import MeshAgents
 internal import MeshCore
 internal import MeshDocuments
 public import MeshEngine
-internal import MeshModels
 internal import MeshRuns
 internal import MeshServices
 

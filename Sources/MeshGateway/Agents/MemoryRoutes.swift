@@ -4,7 +4,6 @@ internal import MeshAPI
 public import MeshAgents
 internal import MeshCore
 public import MeshEngine
-internal import MeshModels
 internal import MeshRuns
 internal import MeshServices
 

@@ -2,7 +2,6 @@ internal import HTTPTypes
 internal import HummingbirdCore
 public import MeshAgents
 public import MeshEngine
-internal import MeshModels
 
 /// Tries the models of an agent from this node. No budget counts the calls, so they are for administrators.
 public struct ModelCheckRoutes: RouteGroup {

@@ -4,7 +4,6 @@ internal import MeshAPI
 internal import MeshAgents
 internal import MeshCore
 internal import MeshEngine
-internal import MeshModels
 internal import MeshRuns
 
 /// A checked `POST /v1/agents/{name}/run`.

@@ -1,7 +1,6 @@
 internal import CDashboard
 internal import HTTPTypes
 internal import HummingbirdCore
-internal import MeshAPI
 internal import MeshAgents
 internal import MeshCore
 public import MeshEngine

@@ -1,4 +1,3 @@
-internal import MeshAPI
 internal import MeshDocuments
 
 /// An error or a warning about a draft, with its place in the text and in the tree.

@@ -2,7 +2,6 @@ internal import HTTPTypes
 internal import Hummingbird
 internal import MeshCore
 internal import MeshEngine
-internal import MeshStore
 internal import MeshSupport
 internal import NIOCore
 

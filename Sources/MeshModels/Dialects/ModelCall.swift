@@ -55,7 +55,7 @@ struct ModelCall: Sendable {
                 $0.replacingPath(provider.chatPath(below: String($0.directory.dropLast("/chat/completions".count))))
             }
         }
-        if quirks.contains(.responsesAPI), let chat = provider as? OpenAIProvider, let url = endpoint {
+        if quirks.contains(.responsesAPI), case .chatCompletions(let chat) = provider.api, let url = endpoint {
             provider = ResponsesProvider(server: chat)
             endpoint = ResponsesProvider.endpoint(beside: url)
         }
@@ -63,9 +63,9 @@ struct ModelCall: Sendable {
         let origin = String(sipHash24(place.utf8, key: (0, 0)), radix: 16)
         var chat = self.chat
         chat.messages = try self.messages(for: provider, origin: origin, warnings: &warnings)
-        if chat.requiresTool, !self.dialect.omitted.contains("tool_choice"), !(provider is OllamaProvider) {
+        if chat.requiresTool, !self.dialect.omitted.contains("tool_choice"), provider.api != .ollama {
             // Anthropic refuses a forced call together with thinking.
-            let isAnthropic = provider is AnthropicProvider
+            let isAnthropic = provider.api == .anthropic
             if !isAnthropic || parameters["thinking"] ?? .null == .null {
                 parameters["tool_choice"] = isAnthropic ? ["type": "any"] : "required"
             }
@@ -79,7 +79,7 @@ struct ModelCall: Sendable {
     /// A null removes a field from the body.
     private func parameters(warnings: inout [String]) -> [String: JSONValue] {
         var parameters = self.candidate.parameters
-        if self.dialect.quirks.contains(.otherLimitName), self.candidate.provider is OpenAIProvider {
+        if self.dialect.quirks.contains(.otherLimitName), case .chatCompletions = self.candidate.provider.api {
             let (old, new) = (parameters["max_tokens"], parameters["max_completion_tokens"])
             (parameters["max_tokens"], parameters["max_completion_tokens"]) =
                 old == nil ? (new, nil) : (nil, new ?? old)
@@ -131,7 +131,7 @@ struct ModelCall: Sendable {
     mutating func request(after failure: ModelFailure, of sent: Request) throws(AgentError) -> Request? {
         if case .ollama = failure { return try self.request(with: .ollamaAPI) }
         // Once Ollama's own API has answered, its errors are real.
-        if sent.endpoint != nil, sent.provider is OllamaProvider, self.dialect.quirks.contains(.ollamaAPI),
+        if sent.endpoint != nil, sent.provider.api == .ollama, self.dialect.quirks.contains(.ollamaAPI),
             !self.candidate.dialect.current.quirks.contains(.ollamaAPI), failure.lacksAPI
         {
             return try self.request(with: .ollamaBehindProxy)

@@ -3,6 +3,7 @@ internal import MeshRuns
 
 /// Anthropic's Messages API, `POST /v1/messages`.
 struct AnthropicProvider: Provider {
+    var api: ProviderAPI { .anthropic }
     /// The API requires a limit, and thinking counts towards it.
     private static let defaultMaxTokens = 32_000
 

@@ -146,7 +146,7 @@ enum ModelFailure: Error {
             return AgentError(
                 .modelContextLength, "the conversation exceeds the model's context: \(message)",
                 hint: "shorten the input, lower memory.conversational.max_turns, or give the model a larger context"
-                    + (candidate.provider is OllamaProvider ? " with parameters.num_ctx" : ""))
+                    + (candidate.provider.api == .ollama ? " with parameters.num_ctx" : ""))
         }
         let (code, hint): (AgentError.Code, String)
         switch status {

@@ -3,6 +3,7 @@ internal import MeshRuns
 
 /// Ollama's own API, `POST /api/chat`.
 struct OllamaProvider: Provider {
+    var api: ProviderAPI { .ollama }
     /// Parameters that are fields of the request. All others go into its `options`.
     private static let requestFields = ["format", "keep_alive", "think", "truncate", "shift"]
 

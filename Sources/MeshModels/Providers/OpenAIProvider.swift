@@ -3,7 +3,8 @@ internal import MeshCore
 internal import MeshRuns
 
 /// OpenAI's chat completions API, and the dialects of the servers that imitate it.
-struct OpenAIProvider: Provider {
+struct OpenAIProvider: Provider, Equatable {
+    var api: ProviderAPI { .chatCompletions(self) }
     static let openAI = Self(defaultEndpoint: "https://api.openai.com/v1", defaultModel: "gpt-4o-mini")
     static let azure = Self(keyHeader: "api-key", defaultDirectory: "/openai/v1")
 

@@ -3,6 +3,7 @@ internal import MeshRuns
 
 /// The wire format of one kind of model server.
 protocol Provider: Sendable {
+    var api: ProviderAPI { get }
     var defaultEndpoint: String? { get }
     var defaultModel: String? { get }
     /// Top-level fields that are dropped from the request if the server refuses them by name.
@@ -29,6 +30,11 @@ protocol Provider: Sendable {
     func delta(from json: [UInt8]) -> ReplyDelta?
     /// The error for the status 404, whose message is `message`.
     func notFound(_ message: String, model: String) -> AgentError
+}
+
+enum ProviderAPI: Equatable {
+    case chatCompletions(OpenAIProvider)
+    case responses, ollama, anthropic
 }
 
 extension Provider {

@@ -65,7 +65,7 @@ struct RemoteModel: ChatModel {
 
     /// Ollama answers as if there were no images when its model has no vision, so it is asked first.
     private func ignoresImages(of sent: ModelCall.Request) async throws -> Bool {
-        guard sent.provider is OllamaProvider, let chat = sent.endpoint, !sent.files.isEmpty
+        guard sent.provider.api == .ollama, let chat = sent.endpoint, !sent.files.isEmpty
         else { return false }
         let show = HTTPClientRequest(
             posting: ["model": .string(self.candidate.model)],

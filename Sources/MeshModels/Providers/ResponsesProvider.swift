@@ -3,6 +3,7 @@ internal import MeshRuns
 
 /// OpenAI's Responses API, `POST /v1/responses`. The server stores nothing, so each request has the whole conversation.
 struct ResponsesProvider: Provider {
+    var api: ProviderAPI { .responses }
     /// Parameters of chat completions, and where they go here.
     private static let moved: [(name: String, object: String?, key: String)] = [
         ("max_tokens", nil, "max_output_tokens"), ("max_completion_tokens", nil, "max_output_tokens"),

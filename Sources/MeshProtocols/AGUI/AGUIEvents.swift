@@ -2,7 +2,6 @@ internal import MeshAPI
 internal import MeshAgents
 internal import MeshEngine
 internal import MeshGateway
-internal import MeshModels
 internal import MeshRuns
 
 /// Turns a part of a run into the events of AG-UI.

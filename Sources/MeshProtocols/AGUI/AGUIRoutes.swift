@@ -5,7 +5,6 @@ internal import MeshAgents
 internal import MeshCore
 package import MeshEngine
 package import MeshGateway
-internal import MeshModels
 internal import MeshRuns
 internal import MeshServices
 

@@ -3,7 +3,6 @@ internal import MeshAgents
 internal import MeshCore
 internal import MeshEngine
 internal import MeshGateway
-internal import MeshModels
 internal import MeshRuns
 internal import MeshServices
 

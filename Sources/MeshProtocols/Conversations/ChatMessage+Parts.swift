@@ -1,7 +1,6 @@
 internal import MeshAPI
 internal import MeshAgents
 internal import MeshCore
-internal import MeshModels
 internal import MeshRuns
 
 // Messages with their images and files, as chat completions, the Responses API and AG-UI write them.

@@ -6,7 +6,6 @@ internal import MeshAgents
 internal import MeshCore
 internal import MeshEngine
 internal import MeshGateway
-internal import MeshModels
 internal import MeshRuns
 
 /// A checked chat completion whose model is an agent. It is a part of a durable run.

@@ -1,6 +1,5 @@
 internal import MeshAPI
 internal import MeshGateway
-internal import MeshModels
 
 /// The stream of a response.
 ///

@@ -3,7 +3,6 @@ internal import MeshAPI
 internal import MeshAgents
 internal import MeshEngine
 internal import MeshGateway
-internal import MeshModels
 internal import MeshRuns
 internal import MeshServices
 

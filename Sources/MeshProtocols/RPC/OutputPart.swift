@@ -2,7 +2,6 @@ internal import MeshAPI
 internal import MeshAgents
 internal import MeshCore
 internal import MeshEngine
-internal import MeshModels
 internal import MeshRuns
 internal import MeshServices
 

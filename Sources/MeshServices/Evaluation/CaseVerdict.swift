@@ -1,5 +1,4 @@
 package import MeshAPI
-internal import MeshEngine
 internal import MeshRuns
 
 /// The output of a case's run.

@@ -1,6 +1,5 @@
 package import MeshAPI
 internal import MeshCore
-internal import MeshEngine
 internal import MeshRuns
 
 /// An input for an agent, and what is expected of its run (docs/reference/evaluation.md). Its files travel beside it.

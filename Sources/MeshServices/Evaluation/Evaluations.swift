@@ -2,7 +2,6 @@ package import MeshAPI
 internal import MeshCore
 internal import MeshDocuments
 package import MeshEngine
-internal import MeshModels
 internal import MeshRuns
 internal import MeshWorkers
 

@@ -1,7 +1,5 @@
 internal import MeshAPI
-internal import MeshCore
 internal import MeshDocuments
-internal import MeshEngine
 internal import MeshRuns
 
 /// The `expect` of a case.

@@ -1,5 +1,4 @@
 package import MeshAPI
-internal import MeshEngine
 internal import MeshRuns
 
 /// Something that a run got from outside: an entry of a case's `recorded`, or a step that is compared with one.

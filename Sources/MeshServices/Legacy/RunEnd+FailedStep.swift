@@ -1,6 +1,5 @@
 internal import MeshAPI
 internal import MeshEngine
-internal import MeshRuns
 
 extension RunEnd {
     /// Nodes and SDKs up to 0.2.0 do not name the step that has failed a run, but pass its message on unchanged.

@@ -1,7 +1,4 @@
-internal import MeshAPI
-internal import MeshCore
 internal import MeshEngine
-internal import MeshRuns
 internal import MeshStore
 
 // Lists the runs of `IndexActor`. They are older than all others, and their cursor is a slot.

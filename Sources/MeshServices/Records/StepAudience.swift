@@ -1,6 +1,5 @@
 internal import MeshAPI
 internal import MeshEngine
-internal import MeshRuns
 internal import MeshStore
 
 /// How much of a run's steps a caller reads.

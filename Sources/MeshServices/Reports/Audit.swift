@@ -1,7 +1,6 @@
 internal import MeshAPI
 internal import MeshCore
 package import MeshEngine
-internal import MeshRuns
 internal import MeshStore
 
 /// Which entries of the audit log to list. A field that is nil matches every entry.

@@ -1,9 +1,7 @@
 internal import FoundationEssentials
 internal import MeshAPI
 internal import MeshCore
-internal import MeshDocuments
 package import MeshEngine
-internal import MeshRuns
 internal import MeshStore
 
 package struct UsageReport: Codable, Sendable {
@@ -65,7 +63,7 @@ package struct UsageReports: CallerService {
         return UsageReport(
             since: wallTime(UInt64(first) * UsageHour.milliseconds),
             until: wallTime(UInt64(end) * UsageHour.milliseconds), rows: rows,
-            total: rows.reduce(into: UsageRow()) { $0.add($1) })
+            total: rows.reduce(into: UsageRow.zero) { $0.add($1) })
     }
 
     /// A caller sees the usage of the runs that it may see.

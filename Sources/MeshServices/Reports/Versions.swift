@@ -1,5 +1,3 @@
-internal import MeshAPI
-internal import MeshCore
 package import MeshEngine
 package import MeshRuns
 internal import MeshWorkers
@@ -30,9 +28,11 @@ package struct Versions: CallerService {
             guard let deployment = self.engine.deployment(of: agent) else { return [] }
             let (attached, counts) = (self.engine.workers?.versions(of: agent) ?? [], counts[agent] ?? [])
             let current = deployment.current(among: attached)
-            let names = Set(attached.map(\.name) + counts.map(\.version) + [deployment.pinned].filter { $0 != nil })
-            return names.sorted { $0 ?? "" < $1 ?? "" }.map { name in
-                let (workers, count) = (attached.filter { $0.name == name }, counts.first { $0.version == name })
+            var names = Set<String?>(counts.map(\.version)).union(attached.map(\.name))
+            if let pinned = deployment.pinned { names.insert(pinned) }
+            return names.sorted { $0 ?? "" < $1 ?? "" }.map { (name: String?) -> VersionView in
+                let workers = attached.filter { $0.name == name }
+                let count = counts.first { $0.version == name }
                 return VersionView(
                     agent: agent, version: name,
                     given: workers.contains { $0.version != nil } || name.map(deployment.seen.contains) == true,

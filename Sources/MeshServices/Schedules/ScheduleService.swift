@@ -1,7 +1,6 @@
 package import MeshAPI
 internal import MeshCore
 package import MeshEngine
-internal import MeshRuns
 internal import MeshStore
 internal import MeshSupport
 

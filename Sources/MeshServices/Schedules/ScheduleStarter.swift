@@ -2,7 +2,6 @@ internal import Logging
 package import MeshAPI
 internal import MeshCore
 package import MeshEngine
-internal import MeshRuns
 internal import MeshStore
 
 /// The actor that starts the runs of one schedule. It has no state, and a repeated request finds the run that it started.

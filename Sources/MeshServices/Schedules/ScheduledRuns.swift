@@ -1,8 +1,6 @@
-internal import MeshAPI
 package import MeshCore
 internal import MeshDocuments
 package import MeshEngine
-internal import MeshRuns
 internal import MeshStore
 internal import MeshSupport
 

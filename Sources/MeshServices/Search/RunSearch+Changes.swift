@@ -1,7 +1,4 @@
-internal import MeshAPI
-internal import MeshCore
 package import MeshEngine
-internal import MeshRuns
 
 extension RunSearch {
     /// Up to `limit` of the runs whose status changed at `since` or later.

@@ -1,4 +1,3 @@
-internal import MeshAPI
 internal import MeshCore
 package import MeshEngine
 package import MeshRuns

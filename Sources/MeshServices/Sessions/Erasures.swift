@@ -1,7 +1,6 @@
 internal import MeshAPI
 package import MeshCore
 package import MeshEngine
-internal import MeshRuns
 internal import MeshStore
 
 /// What one call has erased of an end user.

@@ -1,6 +1,5 @@
 internal import MeshAPI
 internal import MeshEngine
-internal import MeshRuns
 
 /// The messages of OTLP's trace service (opentelemetry-proto, `trace.proto`), as protobuf or as JSON.
 enum OTLP {

@@ -3,7 +3,6 @@ package import Logging
 internal import MeshAPI
 package import MeshEngine
 package import MeshModels
-internal import MeshRuns
 internal import MeshSupport
 internal import Metrics
 internal import NIOCore

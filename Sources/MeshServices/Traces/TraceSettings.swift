@@ -1,7 +1,6 @@
 internal import MeshAPI
 internal import MeshEngine
 internal import MeshModels
-internal import MeshRuns
 internal import MeshSupport
 
 /// How spans are exported, from the standard `OTEL_*` variables (docs/guides/observability.md).

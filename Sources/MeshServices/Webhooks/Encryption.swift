@@ -1,7 +1,6 @@
 internal import MeshAPI
 internal import MeshCore
 internal import MeshEngine
-internal import MeshRuns
 
 /// How runs reach the service of their node that encrypts stored credentials.
 package enum Encryption {

@@ -3,7 +3,6 @@ internal import Logging
 package import MeshAPI
 internal import MeshCore
 package import MeshEngine
-internal import MeshRuns
 internal import MeshStore
 internal import MeshSupport
 internal import NIOCore

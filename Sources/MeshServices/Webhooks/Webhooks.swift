@@ -1,7 +1,6 @@
 internal import MeshAPI
 internal import MeshCore
 package import MeshEngine
-internal import MeshRuns
 internal import MeshStore
 
 /// Manages the URLs to which a run is posted.

@@ -117,8 +117,8 @@ final class WorkerSlot: Sendable {
         case .reject: self.connection.reject(because: String(decoding: message.dropFirst(), as: UTF8.self))
         case nil:
             try await self.connection.outgoing.send(Array("{\"id\":\(self.id),".utf8) + message.dropFirst())
-            // The frame may have come through a pipe, so only the frame itself can say what it is.
-            let isStop = (try? JSON.decode(Head.self, from: message))?.type == "stop"
+            // The frame may have come through a pipe, so only the frame itself can say what it is. A stop is short.
+            let isStop = message.count <= 1_024 && (try? JSON.decode(Head.self, from: message))?.type == "stop"
             self.state.withLock { ($0.hasStarted, $0.wasStopped) = (true, $0.wasStopped || isStop) }
         }
     }

@@ -2,7 +2,6 @@ public import MeshAPI
 internal import MeshCore
 internal import MeshDocuments
 internal import MeshEngine
-internal import MeshModels
 internal import MeshStore
 
 /// A tool that the daemon brings along. Each is made from the `config` of its entry in `spec.tools`.

@@ -1,7 +1,5 @@
 internal import MeshAPI
-internal import MeshCore
 internal import MeshDocuments
-internal import MeshModels
 internal import MeshRuns
 
 /// The fields of a tool of type `mcp_stdio`, `mcp_http` or `mcp_sse`. It stands for all tools of the server.

@@ -1,11 +1,13 @@
-internal import MeshAPI
-public import MeshCore
-public import MeshDocuments
+import MeshAPI
+import MeshCore
+import MeshDocuments
+
+@testable import MeshAgents
 
 /// Checks a document of `kind: Agent`.
-public enum AgentReader {
+enum AgentReader {
     /// `compiled` is the document as compact JSON, for `AgentSpec.init(compiled:)`.
-    public static func read(
+    static func read(
         _ part: DocumentParser.Part
     ) throws(DocumentError) -> (spec: AgentSpec, compiled: [UInt8], placement: ActorPlacement) {
         let (spec, json) = try part.document.compile(AgentSpec.self)
