@@ -9,13 +9,12 @@ import functools
 import inspect
 import logging
 import os
-import signal
 import socket
 import sys
 from collections.abc import Callable, Coroutine, Sequence
 from typing import Any, TypeVar, overload
 
-from .. import _threads
+from .. import _processes, _threads
 from .._client._observe import LogLevel
 from .._client._runs import Run
 from .._client._subjects import FAILED
@@ -237,6 +236,8 @@ class AgentMesh(Host):
 
     def run(self) -> None:
         """Serves until SIGTERM or SIGINT, and then drains. A second signal ends the process at once."""
+        if _processes.is_imported_by_multiprocessing():
+            return
         if asyncio._get_running_loop() is not None:
             raise RuntimeError("a loop is running, as in a notebook; use `async with mesh` or `await mesh.serve()`")
         if not log.hasHandlers():
@@ -244,20 +245,13 @@ class AgentMesh(Host):
             log.setLevel(logging.INFO)
 
         async def main() -> None:
-            loop, serving = asyncio.get_running_loop(), asyncio.create_task(self.serve())
-            signals = (signal.SIGTERM, signal.SIGINT)
+            serving = asyncio.create_task(self.serve())
 
             def drain() -> None:
                 log.info("draining for up to %g s; signal again to exit at once", self.drain_timeout)
-                for number in signals:
-                    loop.remove_signal_handler(number)
-                    signal.signal(number, signal.SIG_DFL)
                 serving.cancel()
 
-            with contextlib.suppress(RuntimeError):  # Only the main thread gets signals.
-                for number in signals:
-                    loop.add_signal_handler(number, drain)
-            with contextlib.suppress(asyncio.CancelledError):
+            with _processes.stopping_on_signal(drain), contextlib.suppress(asyncio.CancelledError):
                 await serving
 
         asyncio.run(main())

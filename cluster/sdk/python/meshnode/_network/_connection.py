@@ -12,6 +12,7 @@ from typing import Any
 
 import aiohttp
 
+from .._processes import private_sockets
 from .._values import _json
 from ._http import NETWORK_ERRORS
 
@@ -33,7 +34,10 @@ class Connection:
         self._has_output, self._is_flushed = asyncio.Event(), asyncio.Event()
         self._is_flushed.set()
         self._writer = asyncio.create_task(self._write())
-        _detect_dead_peer(websocket.get_extra_info("socket"))
+        _detect_dead_peer(raw := websocket.get_extra_info("socket"))
+        if raw is not None:
+            private_sockets.add(raw)
+            self._writer.add_done_callback(lambda _: private_sockets.discard(raw))
 
     def send(self, frame: Frame, field: str | None = None, value: bytes = b"") -> None:
         """Queues a frame, with `value` as the already encoded JSON of one more `field`."""

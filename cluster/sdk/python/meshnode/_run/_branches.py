@@ -30,7 +30,8 @@ async def run_branches(execution: Execution, scope: Scope, key: str, starts: Seq
         execution.enter(scope.below(f"{key}/{number}"))
         start = starts[number]
         async with room:
-            return await (start() if callable(start) else start)
+            with execution.containing_exit():
+                return await (start() if callable(start) else start)
 
     try:
         recorded = await execution.request("peek", key, {})

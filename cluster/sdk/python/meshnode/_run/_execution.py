@@ -4,22 +4,26 @@ from __future__ import annotations
 
 import abc
 import asyncio
+import contextlib
 import copy
 import threading
 import weakref
 from collections import deque
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from typing import Any, NamedTuple, NoReturn, Protocol
 
-from .._errors import ConnectionDenied, NotFound, node_too_old
+from .._errors import ConnectionDenied, NotFound, from_wire, node_too_old
 from .._network._connection import Connection, Frame
 from .._network._http import segment
+from .._processes import ChildProcesses
 from .._state._files import Files
-from .._values import _json
+from .._values import _exceptions, _json
 from .._values._usage import Usage
 from ._awaits import Awaits
 from ._options import Body, Options
 from ._scope import Scope, TimeoutWatch, current_scope
+
+_HANDOVER_POLL_SECONDS = 0.02
 
 
 class Request(NamedTuple):
@@ -60,6 +64,7 @@ class Undoing(Protocol):
 class Execution(abc.ABC):
     timeouts: TimeoutWatch
     undo: Undoing | None
+    _task: asyncio.Task[None]
 
     def __init__(self, connection: Connection, frame: Frame, handler: ExecutedAgent, files: Files) -> None:
         self.connection, self.frame, self.handler = connection, frame, handler
@@ -75,6 +80,9 @@ class Execution(abc.ABC):
         """Nothing more may be sent about its steps, not even that they were canceled."""
         self.busy_tasks: list[asyncio.Task[Any]] = []
         """The tasks that are inside a step's function."""
+        self.busy_scopes: set[Scope] = set()
+        """The scopes of the steps that a handover waits for."""
+        self._children = ChildProcesses()
         self.last_receives: weakref.WeakKeyDictionary[asyncio.Task[Any], str] = weakref.WeakKeyDictionary()
         """For each task whose latest request is the wait for a signal, its key."""
         self.listeners: dict[str, Callable[[Frame], None]] = {}
@@ -158,6 +166,28 @@ class Execution(abc.ABC):
     def failure_fields(self, error: BaseException) -> Frame:
         """For the `finish` frame: the outermost step that has raised this very exception."""
         return next(({"step": key} for raised, key in reversed(self._failures) if raised is error), {})
+
+    @contextlib.contextmanager
+    def containing_exit(self) -> Iterator[None]:
+        """Makes `sys.exit` an error outside the handler's own task, where asyncio would end the loop for it."""
+        try:
+            yield
+        except SystemExit as error:
+            if asyncio.current_task() is self._task:
+                raise
+            raise from_wire(_exceptions.describe(error)) from None
+
+    async def hand_over_if_signaled(self, error: BaseException) -> None:
+        """Leaves the run to the next worker, and does not return, if the error may come from this worker's stop."""
+        if self.frame.get("ephemeral") or not await self._children.were_stopped(error):
+            return
+        if (scope := current_scope.get()) is not None:
+            self.busy_scopes.difference_update(scope.chain())
+        # The other steps may finish, until the drain times out and stops the execution.
+        while not self.is_stopped and (self.busy_scopes or any(each.kind == "end" for each in self.requests.values())):
+            await asyncio.sleep(_HANDOVER_POLL_SECONDS)
+        self.stop()
+        raise asyncio.CancelledError
 
     async def stall(self, key: str, reason: str) -> NoReturn:
         """Reports that the journal does not fit this code. The node then stops the execution."""

@@ -24,7 +24,7 @@ async def run_tries(
 ) -> Any:
     """Each try is a step, `KEY`, `KEY~2` and so on, and each pause is a sleep. `rest` goes to `run_step`."""
     if options.timeout is not None:
-        body = functools.partial(_limited, body, options.timeout, key)
+        body = functools.partial(_limited, execution, body, options.timeout, key)
     if options.undo is not None:
         fields = {**fields, "undo": True}
     policy, number, current = options.retry or Retry(1), 1, key
@@ -53,11 +53,12 @@ async def run_tries(
     return value
 
 
-async def _limited(body: Body, seconds: float, key: str) -> Any:
+async def _limited(execution: Execution, body: Body, seconds: float, key: str) -> Any:
     """Unlike `asyncio.wait_for`, it tells its own timeout from a `TimeoutError` of the function."""
 
     async def call() -> Any:
-        return await body()
+        with execution.containing_exit():
+            return await body()
 
     task = asyncio.create_task(call())
     task.add_done_callback(lambda _: task.cancelled() or task.exception())

@@ -142,10 +142,12 @@ async def _execute(
     outer_view = current_view.get(None) or View(execution.files)
     current_view.set(View(execution.files, (*outer_view.steps, step.changed_files)))
     execution.busy_tasks.append(task)
+    execution.busy_scopes.add(scope)
 
     async def attempt() -> Any:
         try:
-            result = await body()
+            with execution.containing_exit():
+                result = await body()
             execution.files.flush(step.changed_files)
             return result
         except BaseException:
@@ -169,9 +171,13 @@ async def _execute(
                 await asyncio.sleep(next(pauses))
                 step.note_failure(failure, started, ended)
         return await attempt()
+    except Exception as error:
+        await execution.hand_over_if_signaled(error)
+        raise
     finally:
         step.has_ended = True
         execution.busy_tasks.remove(task)
+        execution.busy_scopes.discard(scope)
         current_scope.set(outer_scope)
         current_step.set(outer_step)
         current_view.set(outer_view)

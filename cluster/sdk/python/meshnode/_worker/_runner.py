@@ -62,6 +62,8 @@ class Runner(Execution):
             raise
         except BaseException as error:
             failure = error
+        if isinstance(failure, Exception) and not self.failure_fields(failure):
+            await self.hand_over_if_signaled(failure)
         if self._is_stalled:
             await self.suspend()
         if self.is_stopped:

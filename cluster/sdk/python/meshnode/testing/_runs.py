@@ -279,6 +279,8 @@ class FakeRun:
             self._reset(key)
         elif kind == "finish":
             self._finish(frame)
+        elif kind == "stopped":
+            self.interrupt()
 
     def _request(self, key: str, frame: Frame) -> None:
         known = self.steps.get(key)
