@@ -23,6 +23,7 @@ Every public name of the package `meshnode`. Durations are seconds. [The guide](
 package, and [Python behaviour](python-behaviour.md) has the rules for values, replays, actors and errors."""
 # The SDK creates the other objects itself, so their initializers are not part of the API.
 CREATED_BY_USERS = {
+    "Mesh",
     "AgentMesh",
     "SyncClient",
     "MeshError",
@@ -125,13 +126,13 @@ def bases(definition: Definition) -> list[Definition]:
     return [each for each in found if each and isinstance(each.node, ast.ClassDef)]
 
 
-def members(definition: Definition, errors: set[str]) -> dict[str, tuple[str, str]]:
-    """The signature and docstring of each public member, with the inherited ones except those of `errors`."""
+def members(definition: Definition, extended: set[str]) -> dict[str, tuple[str, str]]:
+    """The signature and docstring of each public member, with the inherited ones except those of `extended`."""
     assert isinstance(definition.node, ast.ClassDef)
     found: dict[str, tuple[str, str]] = {}
     for base in bases(definition):
-        if not any(name_of(each.node) in errors for each in ancestry(base)):
-            found |= members(base, errors)
+        if not any(name_of(each.node) in extended for each in ancestry(base)):
+            found |= members(base, extended)
     for name, (text, doc) in entries(definition.node.body):
         earlier = found.get(name, ("", ""))
         found[name] = (earlier[0] if text == name and earlier[0] else text, doc or earlier[1])
@@ -163,14 +164,14 @@ def default(node: ast.AnnAssign) -> str:
     return f" = {ast.unparse(node.value)}" if node.value and not isinstance(node.value, ast.Call) else ""
 
 
-def describe(name: str, definition: Definition, errors: set[str]) -> Iterator[str]:
+def describe(name: str, definition: Definition, extended: set[str]) -> Iterator[str]:
     node = definition.node
     if isinstance(node, Function):
         yield from (f"`{signature(node, name)}`", prose(ast.get_docstring(node)))
     elif isinstance(node, ast.ClassDef):
-        found = members(definition, errors)
+        found = members(definition, extended)
         creation, _ = found.pop("__init__", ("", ""))
-        facts = [f"Extends `{name_of(base.node)}`." for base in bases(definition) if name_of(base.node) in errors]
+        facts = [f"Extends `{name_of(base.node)}`." for base in bases(definition) if name_of(base.node) in extended]
         facts += [f"Code `{ast.literal_eval(each.value)}`." for each in node.keywords if each.arg == "code"]
         if creation and name in CREATED_BY_USERS:
             yield f"`{creation.replace('__init__', name, 1)}`"
@@ -206,7 +207,7 @@ def page() -> str:
     )
     main = exports("meshnode")
     is_error = {name for name, each in main.items() if main["MeshError"] in ancestry(each)}
-    first = ["AgentMesh", "Context", "Run"]
+    first = ["Mesh", "AgentMesh", "Context", "Run"]
     chapters = {
         "meshnode": {name: main[name] for name in [*first, *main] if name not in is_error},
         "Errors": {name: main[name] for name in ["MeshError", *main] if name in is_error},
@@ -221,5 +222,5 @@ def page() -> str:
         if title.startswith("meshnode."):
             parts.append(prose(ast.get_docstring(parse(title))))
         for name, definition in definitions.items():
-            parts += [f"### {name}", *describe(name, definition, is_error)]
+            parts += [f"### {name}", *describe(name, definition, is_error | {"AgentMesh"})]
     return "\n\n".join(filter(None, parts)) + "\n"

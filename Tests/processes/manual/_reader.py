@@ -30,7 +30,7 @@ import traceback
 import types
 from pathlib import Path
 
-from meshnode import AgentMesh
+from meshnode import AgentMesh, Mesh
 
 ROOT = Path(__file__).resolve().parents[3]
 BLOCK = re.compile(r"^( *)```python\n(.*?)^\1```$", re.MULTILINE | re.DOTALL)
@@ -59,7 +59,7 @@ class Reader:
     def __init__(self, page, url, token):
         self.page, self.url, self.output = page, url, io.StringIO()
         self.names = vars(sys.modules.setdefault("page", types.ModuleType("page")))
-        self.names.update(mesh=AgentMesh(keep_types=True), TOKEN=token, printed=self.output.getvalue)
+        self.names.update(mesh=Mesh(), TOKEN=token, printed=self.output.getvalue)
         self.served, self.endless, self.used = [], [], set()
         self.loop = asyncio.new_event_loop()
         threading.Thread(target=self.loop.run_forever, daemon=True).start()

@@ -10,11 +10,11 @@ from datetime import timedelta
 
 from pydantic import BaseModel, PositiveFloat
 
-from meshnode import AgentMesh, Context, QuestionExpired
+from meshnode import Context, Mesh, QuestionExpired
 
 APPROVAL_ABOVE = 100
 
-mesh = AgentMesh()
+mesh = Mesh()
 
 
 class Refund(BaseModel):

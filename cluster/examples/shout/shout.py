@@ -2,9 +2,9 @@
 
 from collections.abc import AsyncIterator
 
-from meshnode import AgentMesh
+from meshnode import Mesh
 
-mesh = AgentMesh()
+mesh = Mesh()
 
 
 @mesh.agent

@@ -1,4 +1,4 @@
-"""Durable agents and virtual actors on a meshnode mesh. Start with `AgentMesh`."""
+"""Durable agents and virtual actors on a meshnode mesh. Start with `Mesh`."""
 
 from ._client._artifacts import ArtifactInfo, Artifacts
 from ._client._entries import KVEntry
@@ -32,7 +32,7 @@ from ._errors import (
     TooLarge,
 )
 from ._former import keep_former_names as _keep_former_names
-from ._mesh._mesh import AgentMesh
+from ._mesh._mesh import AgentMesh, Mesh
 from ._mesh._sync import SyncClient, SyncRun
 from ._run._context import BlockingContext, Context
 from ._run._methods import Answer, RunFile
@@ -85,6 +85,7 @@ __all__ = [
     "KVKeyExists",
     "KVStore",
     "LogEvent",
+    "Mesh",
     "MeshError",
     "MeshMessage",
     "MeshTimeout",

@@ -31,7 +31,7 @@ def main(arguments: list[str] | None = None) -> int:
         "targets",
         nargs="+",
         metavar="TARGET",
-        help="FILE.py or MODULE[:ATTRIBUTE] that holds an AgentMesh, or MODULE:FUNCTION for an Asya handler",
+        help="FILE.py or MODULE[:ATTRIBUTE] that holds a Mesh, or MODULE:FUNCTION for an Asya handler",
     )
     worker.add_argument("--slots", type=int, help="how many runs to execute at once")
     worker.add_argument("--state", choices=STATE_MODES, help="the files below /state; off leaves open and os alone")
@@ -136,7 +136,7 @@ def _meshes(target: str) -> list[AgentMesh]:
     return [
         mesh
         for mesh in imported
-        if type(mesh) is AgentMesh
+        if issubclass(type(mesh), AgentMesh)
         and any(getattr(each.function, "__module__", "") == module.__name__ for each in mesh._agents.values())
     ]
 

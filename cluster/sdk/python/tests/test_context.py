@@ -435,3 +435,19 @@ async def test_a_long_sequence_stays_below_the_limit_of_open_steps(mesh: AgentMe
     async with FakeNode(mesh):
         assert await mesh.call("wide", 300) == list(range(300))
     assert peak == 200
+
+
+async def test_the_error_of_a_child_shows_both_lines(mesh: AgentMesh) -> None:
+    @mesh.agent
+    async def child() -> str:
+        raise ValueError("empty")
+
+    @mesh.agent
+    async def parent(ctx: Context) -> str:
+        return await ctx.call(child)
+
+    async with FakeNode(mesh):
+        with pytest.raises(HandlerError, match=r"^ValueError: empty$") as failed:
+            await mesh.call(parent)
+    origin, _, caller = (failed.value.traceback or "").partition("as HandlerError, whose `type` is 'ValueError'")
+    assert "in child" in origin and "await ctx.call(child)" in caller

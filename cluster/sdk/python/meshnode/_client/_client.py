@@ -18,7 +18,7 @@ from .._values import _json
 from .._values._contract import AgentContract, CatalogEntry
 from .._values._durations import Seconds, milliseconds
 from .._values._input_files import Files, with_files
-from .._values._targets import Target, agent_name
+from .._values._targets import Target, agent_name, output_type
 from .._values._usage import Budget, OnBusy, run_options, start_options
 from ._runs import Question, Run, chunks_of, outcome
 from ._schedules import Schedules
@@ -71,6 +71,7 @@ class Client(Schedules):
 
             summary = await mesh.call("nlp.summarizer", {"text": text})
 
+        For a function of a `Mesh`, `returns` is by default its return annotation.
         A durable run continues if the caller times out or goes away. If it asks a person, this raises `InputRequired`.
         """
         options = run_options(session, context, budget) | start_options(labels, priority, user, on_busy)
@@ -83,10 +84,7 @@ class Client(Schedules):
         except MeshError as error:
             _attribute(error, agent_name(name), headers)
             raise
-        output = outcome(response.json())
-        if returns is None:
-            return output
-        return _json.convert(output, _json.adapter_for(returns), f"the output of '{agent_name(name)}'", InvalidOutput)
+        return outcome(response.json(), output_type(name) if returns is None else returns)
 
     async def stream(
         self,
@@ -169,7 +167,7 @@ class Client(Schedules):
         except MeshError as error:
             _attribute(error, agent_name(name), headers, goes_on=False)
             raise
-        return self.get_run(response.json()["id"])
+        return Run(self._transport, response.json()["id"], output_type(name))
 
     def get_run(self, id: str) -> Run:
         """A handle to an existing run. It makes no request."""

@@ -11,7 +11,7 @@ from typing import Any, Literal
 
 from pydantic import BaseModel, ConfigDict, Field
 
-from .._errors import ChunkSequenceError, Conflict, InputRequired, RunCanceled, from_wire
+from .._errors import ChunkSequenceError, Conflict, InputRequired, InvalidOutput, RunCanceled, from_wire
 from .._network._http import Deadline, ServerEvent, Transport, segment
 from .._threads import invoke
 from .._values import _json
@@ -99,7 +99,8 @@ class Run:
     print(await run.result())
     """
 
-    def __init__(self, transport: Transport, id: str) -> None:
+    def __init__(self, transport: Transport, id: str, returns: Any = None) -> None:
+        self._returns = returns
         self._transport, self.id = transport, id
         """The run's id."""
         self._path = f"/v1/runs/{segment(id)}"
@@ -128,7 +129,7 @@ class Run:
 
     async def result(self, timeout: float | None = None) -> Any:
         """Waits until the run has ended, also while it needs input. Returns its output, or raises its error."""
-        return outcome(await self._follow(timeout, stops_at_question=False))
+        return outcome(await self._follow(timeout, stops_at_question=False), self._returns)
 
     async def events(self, *, after: str | None = None, timeout: float | None = None) -> AsyncGenerator[RunEvent]:
         """The events of the run and its children, until it ends. The stream survives the loss of a node."""
@@ -178,7 +179,7 @@ class Run:
         """
         body = {"accept_changes": accept_changes, **({} if from_step is None else {"from": from_step})}
         response = await self._transport.request("POST", f"{self._path}/retry", _json.encode(body), repeatable=False)
-        return Run(self._transport, response.json()["id"])
+        return Run(self._transport, response.json()["id"], self._returns)
 
     async def cancel(self) -> RunInfo:
         """Cancels the run and its children, and waits until it has ended."""
@@ -213,11 +214,12 @@ class Run:
         return self._transport.events(f"{self._path}/events", after=after, timeout=timeout)
 
 
-def outcome(run: Mapping[str, Any]) -> Any:
+def outcome(run: Mapping[str, Any], returns: Any = None) -> Any:
     """The output of a run that has ended or needs input, or its error."""
     status, agent, id = run["status"], run["agent"], run["id"]
     if status == "completed":
-        return run.get("output")
+        adapter = None if returns is None else _json.adapter_for(returns)
+        return _json.convert(run.get("output"), adapter, f"the output of '{agent}'", InvalidOutput)
     if status == "input_required":
         questions = run.get("questions") or [run["question"]]
         raise InputRequired(

@@ -1,4 +1,4 @@
-"""`AgentMesh`: registers agents and actors, and serves them."""
+"""`Mesh` and `AgentMesh`: they register agents and actors, and serve them."""
 
 from __future__ import annotations
 
@@ -42,6 +42,8 @@ _TASKS_MAX = 10_000
 class AgentMesh(Host):
     """A client of the mesh, and a worker for the agents and actors that are registered with it.
 
+    New code uses `Mesh`, which has the same methods and other defaults.
+
         mesh = AgentMesh()
 
         @mesh.agent
@@ -59,6 +61,8 @@ class AgentMesh(Host):
 
     local = LocalNode()
     """`async with mesh.local():` serves on a real node of its own in a temporary directory, for tests."""
+    _infers_background = True
+    _types_outputs = False
 
     def __init__(
         self,
@@ -99,6 +103,7 @@ class AgentMesh(Host):
         *,
         sources: Sequence[Source] = (),
         active_when: Condition | None = None,
+        background: bool | None = None,
         **fields: Any,
     ) -> Callable[[F], F]: ...
     def agent(
@@ -107,13 +112,17 @@ class AgentMesh(Host):
         *,
         sources: Sequence[Source] = (),
         active_when: Condition | None = None,
+        background: bool | None = None,
         **fields: Any,
     ) -> Any:
         """Registers a function as an agent. Its signature gives the shape and the schemas.
 
         `spec` is an `AgentSpec` or a name, and `fields` are those of `AgentSpec`. By default the agent has the
-        function's name, and its docstring as the description.
+        function's name, and its docstring as the description. With `background`, each worker executes the function
+        by itself, and nobody can call it.
         """
+        if background is None and not self._infers_background:
+            background = False
         names, file = dict(sys._getframe(1).f_locals), sys._getframe(1).f_globals.get("__file__")
 
         def register(function: F) -> F:
@@ -123,11 +132,16 @@ class AgentMesh(Host):
                 name = spec if isinstance(spec, str) else getattr(function, "__name__", type(function).__name__)
                 given = {"name": name, "description": inspect.getdoc(function) or ""}
             whole = AgentSpec(**{**given, **fields})
-            handler = Handler(function, whole, sources, active_when, names, self.keep_types, declared_in=file)
+            handler = Handler(
+                function, whole, sources, active_when, names, self.keep_types, declared_in=file, background=background
+            )
             self._register(self._agents, handler.name, handler)
+            output = Any if handler.streaming else handler.output_type
+            is_typed = self._types_outputs and self.keep_types
             with contextlib.suppress(AttributeError):  # A bound method takes no attributes.
                 function.agent_name = handler.name  # type: ignore[attr-defined]
-                function.agent_output = Any if handler.streaming else handler.output_type  # type: ignore[attr-defined]
+                function.agent_output = output  # type: ignore[attr-defined]
+                function.agent_returns = output if is_typed else None  # type: ignore[attr-defined]
             return function
 
         return register(spec) if callable(spec) else register
@@ -282,7 +296,7 @@ class AgentMesh(Host):
 
     def _open(self) -> asyncio.Future[BaseException]:
         if self._loop is not None:
-            raise RuntimeError("this AgentMesh is already serving")
+            raise RuntimeError(f"this {type(self).__name__} is already serving")
         if self._process != os.getpid():  # Forks of one process are different workers.
             self.instance_id, self._process = _new_instance_id(), os.getpid()
         self._loop = asyncio.get_running_loop()
@@ -389,6 +403,47 @@ class AgentMesh(Host):
         self._note(handler.name, "warn", event, error.request_id, error.message, {"code": error.code})
         if self._loop is not None and len(self._tasks) < _TASKS_MAX:
             self._spawn(publish())
+
+
+class Mesh(AgentMesh):
+    """A client of the mesh, and a worker for its agents and actors.
+
+        mesh = Mesh()
+
+        @mesh.agent
+        async def classify(text: str) -> Label: ...
+
+        label = await mesh.call(classify, "Where is my order?")
+
+    Steps keep their types, and an agent that is given as a function returns its annotated type to handlers and clients.
+    A function without input is a job to call or schedule, unless it is registered with `background=True`.
+    """
+
+    _infers_background = False
+    _types_outputs = True
+
+    def __init__(
+        self,
+        url: str | Sequence[str] | None = None,
+        *,
+        data: str | os.PathLike[str] | None = None,
+        token: str | None = None,
+        ca_file: str | os.PathLike[str] | None = None,
+        slots: int = 64,
+        drain_timeout: float = 30,
+        keep_types: bool = True,
+        state: StateMode | None = None,
+    ) -> None:
+        super().__init__(
+            url,
+            data=data,
+            token=token,
+            ca_file=ca_file,
+            slots=slots,
+            drain_timeout=drain_timeout,
+            keep_types=keep_types,
+            state=state,
+        )
 
 
 def _is_cell_run_again(old: Handler | ActorDefinition, new: Handler | ActorDefinition) -> bool:

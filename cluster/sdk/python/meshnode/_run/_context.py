@@ -122,7 +122,7 @@ class Context(Methods):
     ) -> Pending[Any]:
         """Runs an agent as a child, on any worker, and returns its output: JSON data, or the type `returns`.
 
-        With `AgentMesh(keep_types=True)`, `returns` is by default the return annotation of a function given as `agent`.
+        With `Mesh` or `keep_types`, `returns` is by default the return annotation of a function given as `agent`.
         """
         return self._call_agent(
             agent, input, session=session, context=context, timeout=timeout, budget=budget, returns=returns

@@ -99,7 +99,7 @@ class Steps:
         """Calls `function(*args, **kwargs)`, and records its result or exception.
 
         The result goes through JSON, and comes back as the type `returns`, by default the function's return annotation.
-        With `AgentMesh(keep_types=True)` it needs neither, and comes back as the type that it had.
+        With `Mesh` or `keep_types` it needs neither, and comes back as the type that it had.
         `retry` is a `Retry` or a number of attempts. With `once`, an interrupted step raises `OutcomeUnknown` instead
         of being executed again.
         """

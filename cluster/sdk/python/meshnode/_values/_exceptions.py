@@ -14,7 +14,7 @@ from typing import Any
 from pydantic import ValidationError
 from pydantic_core import InitErrorDetails, PydanticCustomError
 
-from .._errors import MeshError, from_wire
+from .._errors import HandlerError, MeshError, from_wire
 from ._attributes import AttributePacker, AttributeUnpacker, is_left_out
 from ._typed import attributes_of
 
@@ -37,6 +37,20 @@ def describe(error: BaseException) -> dict[str, Any]:
     details.update(_plain_items(error.details))
     described = {"code": _clean(str(error.code)), "message": _clean(str(error.message)), "details": details}
     return {**described, "hint": _clean(error.hint)} if error.hint else described
+
+
+def describe_uncaught(error: BaseException) -> dict[str, Any]:
+    """Like `describe`. The traceback of another agent's failure continues with the line that has called that agent."""
+    described = describe(error)
+    if isinstance(error, MeshError) and error.agent and isinstance(origin := error.details.get("traceback"), str):
+        link = f"The agent '{error.agent}' failed with the above. Its caller can catch that as {type(error).__name__}"
+        if isinstance(error, HandlerError):
+            link += f", whose `type` is {error.type!r}"
+        frames = [each for each in traceback.extract_tb(error.__traceback__) if not each.filename.startswith(_PLUMBING)]
+        lines = "".join(traceback.format_list(frames))
+        own = f"\n{link}:\n{lines}{type(error).__name__}: {error.message}\n"[: _TEXT_MAX // 4] if frames else ""
+        described["details"]["traceback"] = _clean((origin + own)[-_TEXT_MAX:])
+    return described
 
 
 def record(error: Exception, depth: int = 0) -> dict[str, Any]:

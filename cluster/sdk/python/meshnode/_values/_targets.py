@@ -14,3 +14,8 @@ def agent_name(agent: Target) -> str:
     if not isinstance(name, str) or not name:
         raise TypeError(f"{agent!r} is neither the name of an agent nor a function with @mesh.agent")
     return name
+
+
+def output_type(agent: Target) -> Any:
+    """The type that clients get from a function of a `Mesh`. None stands for JSON data."""
+    return getattr(agent, "agent_returns", None)

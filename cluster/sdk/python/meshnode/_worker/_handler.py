@@ -57,10 +57,12 @@ class Handler:
         *,
         origin: Callable[..., Any] | None = None,
         declared_in: str | None = None,
+        background: bool | None = None,
     ) -> None:
         """`names` are the local variables at the declaration, which string annotations may refer to.
 
         `origin` is the user's function if `function` only adapts it, and `declared_in` the file of the declaration.
+        If `background` is None, the signature decides whether it is a background task.
         """
         self.function, self.spec, self.name = function, spec, spec.name
         self.keep_types = keep_types
@@ -86,7 +88,7 @@ class Handler:
             self._read_parameters(names)
             returned = self._signature.return_annotation
             self.output_type = Any if returned is _EMPTY else _json.resolve(returned, function, names)
-            self.shape = self._shape(returns_nothing=returned is _EMPTY or self.output_type is type(None))
+            self.shape = self._shape(background, returns_nothing=returned is _EMPTY or self.output_type is type(None))
             if self.streaming:
                 self.output_type = _element_type(self.output_type)
             self._input_adapter = _json.adapter_for(self.input_type)
@@ -167,15 +169,22 @@ class Handler:
                     "put them into one pydantic model or dataclass"
                 )
 
-    def _shape(self, returns_nothing: bool) -> Shape:
+    def _shape(self, background: bool | None, returns_nothing: bool) -> Shape:
         if self.sources and envelope_of(self.input_type) and not self.needs_run:
             return "watcher"
+        if background and (parameter := self._input or self._context):
+            raise TypeError(
+                f"the background task '{self.name}' has no caller and no run, so it cannot take '{parameter.name}'; "
+                "remove the parameter, or background=True"
+            )
         if self._input is not None:
             return "streamer" if self.streaming else "responder"
-        # Only a run has a context, so a function that takes one is never a background task.
+        if background is None:
+            # Only a run has a context, so a function that takes one is never a background task.
+            background = not self._context and (self.streaming or returns_nothing)
         if self.streaming:
-            return "streamer" if self._context else "publisher"
-        return "watcher" if returns_nothing and not self._context else "trigger"
+            return "publisher" if background else "streamer"
+        return "watcher" if background else "trigger"
 
     def _contract(self) -> dict[str, Any]:
         special = {"timeout", "mcp", "hold_slot", "record_steps", "record_arguments"}

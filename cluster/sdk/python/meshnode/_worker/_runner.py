@@ -93,7 +93,7 @@ class Runner(Execution):
         return None
 
     def _fail(self, error: BaseException) -> None:
-        described = _exceptions.describe(error)
+        described = _exceptions.describe_uncaught(error)
         if self.has_plain_results and (hint := _results.hint_for(error)):
             described["hint"] = hint
         self._finish({"error": described, **self.failure_fields(error)})
