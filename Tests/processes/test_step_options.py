@@ -159,6 +159,28 @@ class StepOptions(AgentCase):
                 await run.signal("add", 3)
 
     @with_mesh
+    async def test_a_handle_signals_past_a_run_that_is_gone(self, mesh):
+        @mesh.agent
+        async def relay(left: int, ctx: Context) -> str:
+            text = await ctx.receive("next", str)
+            return await ctx.continue_as_new(left - 1) if left else text
+
+        async def successor(run):
+            return (await run.get()).continued_as
+
+        async with mesh:
+            run = await mesh.start(relay, 2)
+            await run.signal("next", "first")
+            middle = mesh.get_run(await eventually(lambda: successor(run)))
+            self.assertEqual(await run.questions(), [])
+            await run.signal("next", "second")
+            last = mesh.get_run(await eventually(lambda: successor(middle)))
+            await has_step(last, "receive:next#0")
+            await middle.delete()
+            await run.signal("next", "third")
+            self.assertEqual(await last.result(), "third")
+
+    @with_mesh
     async def test_a_caller_gets_the_output_of_the_last_run(self, mesh):
         @mesh.agent
         def countdown(left: int, ctx: BlockingContext) -> str:

@@ -11,7 +11,7 @@ from typing import Any, Literal
 
 from pydantic import BaseModel, ConfigDict, Field
 
-from .._errors import ChunkSequenceError, Conflict, InputRequired, InvalidOutput, RunCanceled, from_wire
+from .._errors import ChunkSequenceError, Conflict, InputRequired, InvalidOutput, NotFound, RunCanceled, from_wire
 from .._network._http import Deadline, ServerEvent, Transport, segment
 from .._threads import invoke
 from .._values import _json
@@ -169,8 +169,12 @@ class Run:
             raise TypeError('a signal has a name: await run.signal("paid", payment)')
         body = _json.encode_input({"input": input}, f"the signal '{name}'")
         headers = {"Idempotency-Key": idempotency_key or os.urandom(16).hex()}
-        path = f"{(self._successor or self)._path}/signals/{segment(name)}"
-        await self._transport.request("POST", path, body, headers=headers)
+        route = f"/signals/{segment(name)}"
+        if self._successor is not None:
+            with contextlib.suppress(NotFound):  # It has expired. The first run is kept while the chain is open.
+                await self._transport.request("POST", self._successor._path + route, body, headers=headers)
+                return
+        await self._transport.request("POST", self._path + route, body, headers=headers)
 
     async def retry(self, *, from_step: str | None = None, accept_changes: bool = False) -> Run:
         """A new run that keeps the steps before the one that failed or stalled, or before `from_step`.
