@@ -26,6 +26,9 @@ export MESHNODE_CACHE="${XDG_CACHE_HOME:-${HOME:-/tmp}/.cache}/meshnode"
 export MESHNODE_TEST_PYTHON="${MESHNODE_TEST_PYTHON:-$MESHNODE_CACHE/venv/bin/python3}"
 export MESHNODE_OLDER_CLIENTS="$MESHNODE_CACHE/older-clients/bin/python3"
 
+# The oldest and the newest Python that the SDK supports. Each has an environment $MESHNODE_CACHE/sdk-VERSION.
+sdk_pythons=(3.10 3.15)
+
 # Tests that only compute, some of them for many seconds.
 computations='^(MeshCore|MeshSimulation)Tests\.'
 

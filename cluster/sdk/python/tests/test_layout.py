@@ -37,7 +37,7 @@ def test_neither_modules_nor_packages_import_each_other_in_a_cycle() -> None:
     assert ROOT / "_values/_json.py" in modules[ROOT / "_run/_steps.py"]
     graphlib.TopologicalSorter(modules).prepare()
 
-    packages = graphlib.TopologicalSorter[str]()
+    packages: graphlib.TopologicalSorter[str] = graphlib.TopologicalSorter()
     for file, imported in modules.items():
         package = file.relative_to(ROOT).parts[0]
         packages.add(package, *{each.relative_to(ROOT).parts[0] for each in imported} - {package})
