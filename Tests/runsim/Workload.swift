@@ -35,6 +35,8 @@ final class Workload: @unchecked Sendable {
     /// The requests that have not succeeded yet.
     private(set) var pending: Set<Int> = []
     private var lastNumber = 0
+    /// Some seeds have only the lazy steps of workers, which rely on the lease alone.
+    private let modes: [Attempt.StepMode] = Scheduler.shared.chance(30) ? [.lazy] : [.plain, .once, .lazy]
     private unowned let world: World
     private let scheduler = Scheduler.shared
 
@@ -70,8 +72,8 @@ final class Workload: @unchecked Sendable {
                 seen += try await run.race(branches) { try await self.perform([$0], in: $1, attempt) }
             case .step(let mode, let milliseconds):
                 // Code between steps takes time too, in which the lease runs down.
-                if self.scheduler.chance(30) {
-                    try await Task.sleep(for: .milliseconds(self.scheduler.draw(0...2_000)))
+                if self.scheduler.chance(self.modes.count == 1 ? 90 : 20) {
+                    try await Task.sleep(for: .milliseconds(self.scheduler.draw(500...1_800)))
                 }
                 let end = try await attempt.execute(StepStart(step), mode: mode) { _ in
                     let execution = self.world.checks.executing(step.key, isOnce: mode == .once, in: attempt)
@@ -99,7 +101,7 @@ final class Workload: @unchecked Sendable {
         var signals = 0
         func operations(_ level: Int) -> [Operation] {
             (0..<self.scheduler.draw(1...(level == 0 ? 4 : 2))).map { _ in
-                switch self.scheduler.draw(0...10) {
+                switch self.scheduler.draw(0...(self.modes.count == 1 ? 30 : 10)) {
                 case 0: return .sleep(milliseconds: self.scheduler.pick([300, 1_500, 2_200, 3_000, 13_000]))
                 case 1 where depth == 0, 2 where depth == 0:
                     signals += 1
@@ -120,7 +122,7 @@ final class Workload: @unchecked Sendable {
                     ])
                 default:
                     return .step(
-                        self.scheduler.pick([.plain, .once, .lazy]),
+                        self.scheduler.pick(self.modes),
                         milliseconds: self.scheduler.draw(0...self.scheduler.pick([60, 2_500])))
                 }
             }
