@@ -91,7 +91,30 @@ tests:
           - exp_labels: {severity: warning, instance: a}
             exp_annotations:
               summary: "8% of the disk of a is free"
-              description: "Below 5 % (at least 32 MiB, at most 512) the node rejects durable messages."
+              description: "Below 5 % (at least 32 MiB, at most 512) the node refuses new work."
+
+  - name: a link that stays broken and a clock that is behind, but no short break or small error
+    interval: 1m
+    input_series:
+      - {series: 'meshnode_links_broken{instance="a"}', values: '1x10'}
+      - {series: 'meshnode_links_broken{instance="b"}', values: '0x5 1 0x4'}
+      - {series: 'meshnode_clock_error_seconds{instance="a"}', values: '-90x10'}
+      - {series: 'meshnode_clock_error_seconds{instance="b"}', values: '0.3x10'}
+    alert_rule_test:
+      - eval_time: 6m
+        alertname: MeshnodeLinkBroken
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: a}
+            exp_annotations:
+              summary: "a cannot reach 1 live members directly"
+              description: "`meshnode status` names the link and its relay. Check the firewalls and routes between the two machines."
+      - eval_time: 6m
+        alertname: MeshnodeClockOff
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: a}
+            exp_annotations:
+              summary: "the clock of a is off by 1m 30s"
+              description: "The node uses the mesh's time instead. Synchronize the members' clocks with NTP."
 
   - name: damage is told at once
     interval: 1m

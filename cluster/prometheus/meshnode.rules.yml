@@ -34,6 +34,22 @@ groups:
           summary: "UDP is blocked between {{ $labels.instance }} and {{ $value }} members"
           description: "These members are reachable only over TCP. `meshnode doctor` names them, the direction and the port."
 
+      - alert: MeshnodeLinkBroken
+        expr: meshnode_links_broken > 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} cannot reach {{ $value }} live members directly"
+          description: "`meshnode status` names the link and its relay. Check the firewalls and routes between the two machines."
+
+      - alert: MeshnodeClockOff
+        expr: abs(meshnode_clock_error_seconds) > 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "the clock of {{ $labels.instance }} is off by {{ $value | humanizeDuration }}"
+          description: "The node uses the mesh's time instead. Synchronize the members' clocks with NTP."
+
       - alert: MeshnodeUnhealthy
         expr: meshnode_local_health > 2
         for: 5m
@@ -86,7 +102,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $value | humanizePercentage }} of the disk of {{ $labels.instance }} is free"
-          description: "Below 5 % (at least 32 MiB, at most 512) the node rejects durable messages."
+          description: "Below 5 % (at least 32 MiB, at most 512) the node refuses new work."
 
       - alert: MeshnodeDiskSlow
         expr: >-
