@@ -24,6 +24,7 @@ REPORT_END = 1500
 # mesh beside it, so they run when all other files have ended.
 ALONE = {"test_agents_mesh", "test_run_costs", "test_run_faults", "test_status", "test_tutorial"}
 ALONE |= {"test_upgrade", "test_upgrade_runs"}  # the released builds are slower still
+ALONE |= {"test_mesh_faults", "test_network_faults"}
 # Short files whose tests take minutes, with the slowest last.
 SLOW = ["test_large_state", "test_swift_library", "test_tutorial_real_model"]
 

@@ -59,6 +59,8 @@ class RunLoad:
         self.errors: list[str] = []
         self.freezes: list[float] = []
         """When a node or a worker was frozen."""
+        self.other_agents: set[str] = set()
+        """The agents whose runs the test starts and checks itself."""
         self.rounds = [0] * len(CLIENTS)
         self.numbers, self.stopped = itertools.count(), threading.Event()
         self.workers = [self.start_worker(node) for node in nodes]
@@ -252,7 +254,7 @@ class RunLoad:
         expected = collections.Counter((run.agent, run.id, None) for run in self.accepted)
         expected.update((child, None, run.id) for run in self.accepted for child in KINDS[run.agent][1])
         for node in self.nodes:
-            runs = list_runs(node, limit=70)
+            runs = [run for run in list_runs(node, limit=70) if run["agent"] not in self.other_agents]
             found = collections.Counter(
                 (run["agent"], None if run["parent"] else run["id"], run["parent"]) for run in runs
             )

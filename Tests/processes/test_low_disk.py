@@ -1,0 +1,154 @@
+"""A node that is low on disk refuses new work at once, and serves reads and deletes."""
+
+import json
+import unittest
+from concurrent.futures import ThreadPoolExecutor
+
+from disks import MIB, SmallDisk, unavailable
+from fault_support import apply_flows, flow, metric
+from memory_support import MemoryCase
+from support import Mesh
+
+WHY_NOT = unavailable()
+# The reserve of a small disk is 32 MiB, and accepted runs may use half of it.
+LOW, VERY_LOW = 28 * MIB, 12 * MIB
+# A node repeats a command for 30 s if it takes the refusal for a passing one.
+AT_ONCE_SECONDS = 10
+REFUSED = 'meshnode_messages_refused_total{code="overloaded"}'
+
+
+@unittest.skipIf(WHY_NOT, f"NOT TESTED HERE: {WHY_NOT}")
+class LowDisk(MemoryCase):
+    @classmethod
+    def setUpClass(cls):
+        cls.mesh = Mesh()
+        data = cls.mesh.folder / "alpha"
+        data.mkdir(mode=0o700)
+        cls.disk = SmallDisk(data, 160)
+        cls.addClassCleanup(cls.disk.close)
+        cls.addClassCleanup(cls.mesh.close)
+        cls.node = cls.mesh.node("alpha", "--data", str(data), host=cls.disk)
+        cls.node.data = cls.disk.inside
+        cls.nodes = [cls.node.start()]
+        apply_flows(cls.nodes, same=[], waits={"receive": "go"}, fails={"fail": "no"}, asks={"approval": "May I?"})
+
+    def is_refusing(self):
+        return self.node.request("POST", "/v1/call/meshnode/counter/probe", '{"add":1}').status == 429
+
+    def fill(self, free):
+        self.disk.fill(until=free)
+        self.addCleanup(self.empty)
+        self.node.wait_until("the node refuses messages", self.is_refusing)
+
+    def empty(self):
+        (self.disk.inside / "filler").unlink(missing_ok=True)
+        self.node.wait_until("the node takes messages", lambda: not self.is_refusing())
+
+    def unexpected(self, requests, is_expected):
+        def check(method, path, body=None):
+            headers = {"Content-Type": "application/json"}
+            try:
+                response = self.node.request(method, path, body and json.dumps(body), headers, AT_ONCE_SECONDS)
+            except TimeoutError:
+                return f"{method} {path}: no answer"
+            return None if is_expected(response) else f"{method} {path}: {response.status} {response.body[:300]}"
+
+        with ThreadPoolExecutor(4) as pool:
+            return list(filter(None, pool.map(lambda request: check(*request), requests)))
+
+    def test_every_kind_of_new_work_is_refused_at_once(self):
+        agent, pipeline = self.agent(self.model(["Hello."])), self.pipeline()
+        failed, waiting = self.ask("fails", status="failed")["id"], self.start("waits")
+        self.fill(LOW)
+        before = [run["id"] for run in self.get("/v1/runs")["runs"]]
+        requests = [
+            ("POST", "/v1/agents/same/run", {"input": 1}),
+            ("POST", "/v1/agents/same/run", {"input": "x" * 300_000}),
+            ("POST", f"/v1/agents/{agent}/run", {"input": "hi", "session": "new", "user": "ann"}),
+            ("POST", f"/v1/agents/{agent}/run", {"input": "hi", "files": [{"name": "a.txt", "data": "aGk="}]}),
+            ("POST", f"/v1/agents/{agent}/run", {"query": "hi"}),
+            ("POST", f"/v1/agents/{agent}/evaluate", {"case": {"input": "hi"}}),
+            ("POST", "/v1/drafts/draft/run", {"definition": json.dumps(flow("draft", [])), "input": 1}),
+            ("POST", "/v1/chat/completions", {"model": agent, "messages": [{"role": "user", "content": "hi"}]}),
+            ("POST", "/v1/responses", {"model": agent, "input": "hi"}),
+            ("POST", f"/v1/runs/{failed}/retry"),
+            ("POST", f"/v1/runs/{waiting}/signals/go", {"input": 1}),
+            ("POST", "/v1/rag/ingest", {"pipeline": pipeline, "source": "a.md", "document": "red apples"}),
+            ("PUT", "/v1/schedules/new", {"agent": "same", "input": 1, "every_ms": 3_600_000}),
+            ("PUT", "/v1/kv/new", "value"),
+            ("PUT", "/v1/artifacts/new", "x" * 300_000),
+        ]
+
+        def is_refused(response):
+            return response.status == 429 and b"disk" in response.body and "Retry-After" in response.headers
+
+        self.assertEqual(self.unexpected(requests, is_refused), [])
+        self.assertEqual([run["id"] for run in self.get("/v1/runs")["runs"]], before)
+        self.empty()
+        self.request("POST", f"/v1/runs/{failed}/retry", status=202)
+
+    def test_reads_cancels_and_deletes_work_with_the_last_of_the_reserve(self):
+        memory = {"semantic": {"embeddings": self.embeddings()}, "episodic": {}}
+        agent, pipeline = self.agent(self.model(["Noted."]), memory=memory), self.pipeline()
+        run = self.ask(agent, session="old", files=[{"name": "a.txt", "data": "aGk="}])["id"]
+        self.ask(agent, session="bobs", user="bob")
+        large, waiting = self.ask("same", "x" * 300_000)["id"], self.start("waits")
+        executing = self.start(self.agent(model := self.model([self.gate()])), session="busy")
+        self.node.wait_until("the model is asked", lambda: model.requests)
+        self.ask("same", labels={"batch": "old"})
+        for source in "ab":
+            self.ingest(pipeline, source, "red apples")
+        self.request("PUT", "/v1/schedules/old", {"agent": "same", "input": 1, "every_ms": 3_600_000})
+        self.request("PUT", "/v1/kv/old", "value")
+        self.request("PUT", "/v1/artifacts/old", "x" * 300_000)
+        self.request("POST", "/v1/call/meshnode/counter/old", {"add": 1})
+        self.request("POST", "/v1/apikeys", {"name": "old", "role": "invoker"}, status=201)
+        self.fill(VERY_LOW)
+
+        documents = f"rag/pipelines/{pipeline}/documents"
+        stored = [f"runs/{run}", f"runs/{large}", "kv/old", "artifacts/old", "schedules/old"]
+        stored += [f"agents/{agent}/sessions/old", f"agents/{agent}/files", f"memory/{agent}/episodic"]
+        stored += ["state/meshnode/counter/old"]
+        reads = [*stored, documents, f"memory/{agent}/semantic?query=hello", f"cases?run={large}"]
+        reads += [f"runs/{run}/{part}" for part in ("steps", "events", "files/0")]
+        reads += ["runs?q=hello", "sessions", "usage", "audit", "kv", "schedules", "versions", "deadletters", "serving"]
+        deletes = [*stored, f"{documents}?source=a", f"memory/{agent}/semantic", "users/bob", "apikeys/old"]
+        rounds = [
+            [("GET", f"/v1/{path}") for path in reads],
+            [("POST", "/v1/rag/query", {"pipeline": pipeline, "query": "apples"})],
+            [("POST", f"/v1/runs/{each}/cancel") for each in (waiting, executing)],
+            [("DELETE", f"/v1/{path}") for path in deletes],
+            [("DELETE", f"/v1/{documents}"), ("POST", "/v1/runs/delete?label=batch=old")],
+        ]
+        failures = [each for requests in rounds for each in self.unexpected(requests, lambda got: got.status < 300)]
+        self.assertEqual(failures, [])
+        self.get(f"/v1/runs/{large}", status=404)
+        self.runs("label=batch=old", 0)
+
+    def test_an_accepted_run_continues_within_the_reserve(self):
+        gate = self.gate()
+        run, asking = self.start(self.agent(self.model([gate, "Done."])), session="s"), self.start("asks")
+        self.node.wait_until("the run asks", lambda: self.get(f"/v1/runs/{asking}")["question"])
+        self.fill(LOW)
+        gate.set()
+        self.assertEqual(self.wait_run(run)["output"], "Done.")
+        self.request("POST", f"/v1/runs/{asking}/resume", {"input": True})
+        self.wait_run(asking)
+
+    def test_an_accepted_run_waits_for_room_and_repeats_no_step(self):
+        gate = self.gate()
+        model = self.model([gate, "Done."])
+        apply_flows(self.nodes, parent=[{"flow": self.agent(model)}, {"flow": "same"}])
+        run = self.start("parent")
+        self.node.wait_until("the model is asked", lambda: model.requests)
+        self.fill(VERY_LOW)
+        refused = metric(self.node, REFUSED)
+        gate.set()
+        self.node.wait_until("the step's result is refused", lambda: metric(self.node, REFUSED) >= refused + 2)
+        self.assertEqual(self.get(f"/v1/runs/{run}")["status"], "running")
+        self.empty()
+        self.assertEqual((self.wait_run(run)["output"], len(model.requests)), ("Done.", 1))
+
+
+if __name__ == "__main__":
+    unittest.main()
