@@ -15,6 +15,7 @@ struct ClockKeeper {
     /// The agreed time is saved when it differs by so many milliseconds from the saved one.
     private static let saveDistance: Int64 = 60_000
 
+    let wasMember: Bool
     let directory: DataDirectory
     let network: MeshNetwork
     let runtime: Runtime
@@ -31,17 +32,17 @@ struct ClockKeeper {
         var (agreement, wasOff, saved) = (ClockAgreement(), false, self.directory.savedTime ?? 0)
         while true {
             let (peers, own) = (self.peers, MeshTime.systemOrigin)
+            if agreement.origin == nil {
+                // Earlier releases saved no time. Such a node has used its own clock so far, and keeps it in a tie.
+                let floor = saved == 0 && self.wasMember ? own.lowerBound : saved - MeshTime.uptime
+                agreement = await self.firstAgreement(own: own, with: peers, floor: floor)
+            }
             let clocks = await self.read(peers, self.network.systemTime)
             agreement.compare(own: own, peers: clocks)
             // A node whose peers are only stopped or cut off keeps the agreed time.
             if peers.isEmpty, self.runtime.holdsEveryReplica {
                 self.reportJump(by: agreement.error(of: own))
                 agreement.compare(own: own, peers: [own])
-            } else if agreement.origin == nil, !clocks.isEmpty {
-                // A member that was here before knows which of two clocks is right.
-                let known = await self.read(peers, self.runtime.agreedTime)
-                agreement = ClockAgreement(
-                    choosingAmong: known.isEmpty ? clocks + [own] : known, floor: saved - MeshTime.uptime)
             }
             MeshTime.origin = agreement.origin
             self.report(wasOff: &wasOff)
@@ -68,6 +69,27 @@ struct ClockKeeper {
         let deadline = ContinuousClock.now + Self.startGrace
         while MeshTime.origin == nil, !self.peers.isEmpty, .now < deadline {
             try await Task.sleep(for: .milliseconds(5))
+        }
+    }
+
+    /// Sets the time from the first peer that answers. With that peer the node may win elections, so it cannot wait for
+    /// silent ones.
+    private func firstAgreement(own: ClockAgreement.Reading, with peers: [NodeID], floor: Int64) async -> ClockAgreement
+    {
+        await withTaskGroup(of: Int64?.self) { group in
+            for peer in peers {
+                group.addTask {
+                    guard let clock = await self.read([peer], self.network.systemTime).first else { return nil }
+                    var agreement = ClockAgreement()
+                    agreement.compare(own: own, peers: [clock])
+                    if let origin = agreement.origin { return origin }
+                    // A member that was here before knows which of two clocks is right.
+                    let known = await self.read([peer], self.runtime.agreedTime).first
+                    return known?.lowerBound ?? ClockAgreement(choosingAmong: [own, clock], floor: floor).origin
+                }
+            }
+            for await case let origin? in group where MeshTime.origin == nil { MeshTime.origin = origin }
+            return ClockAgreement(origin: MeshTime.origin)
         }
     }
 

@@ -15,7 +15,11 @@ extension Daemon {
     /// Changes that come together are told together.
     static let coalescing = Duration.seconds(1)
 
-    var clock: ClockKeeper { ClockKeeper(directory: self.directory, network: self.network, runtime: self.runtime) }
+    var clock: ClockKeeper {
+        ClockKeeper(
+            wasMember: self.mesh.plan == .resume, directory: self.directory, network: self.network,
+            runtime: self.runtime)
+    }
 
     /// Without an answer a joining node tries for ever and a resuming one serves alone. `onReady` is called once, when
     /// messages are taken; then the seeds are kept in touch with as long as the node runs.
