@@ -116,9 +116,9 @@ struct NewCommand: ParsableCommand {
             - {name: "\(tool)", type: agent, agent: "\(self.name)", description: Counts the words of a text.}
             \"""
 
-            from meshnode import AgentMesh
+            from meshnode import Mesh
 
-            mesh = AgentMesh(keep_types=True)
+            mesh = Mesh()
 
 
             @mesh.agent("\(self.name)")

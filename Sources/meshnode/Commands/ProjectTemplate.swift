@@ -12,12 +12,12 @@ struct ProjectTemplate {
 
     private var agent: String {
         """
-        from meshnode import AgentMesh, Context
+        from meshnode import Context, Mesh
 
         # Or "anthropic:NAME", "ollama:NAME", or the name of a model that the mesh serves.
         MODEL = "openai:gpt-5-mini"
 
-        mesh = AgentMesh(keep_types=True)
+        mesh = Mesh()
 
 
         def order_status(order: int) -> str:
