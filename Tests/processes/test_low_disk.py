@@ -125,6 +125,16 @@ class LowDisk(MemoryCase):
         self.get(f"/v1/runs/{large}", status=404)
         self.runs("label=batch=old", 0)
 
+    def test_the_repeat_of_an_accepted_start_finds_its_run(self):
+        def start(value):
+            body = json.dumps({"input": value}).encode()
+            return self.node.request("POST", "/v1/agents/same/run", body, {"Idempotency-Key": "before"})
+
+        run = start(1).json()["id"]
+        self.fill(LOW)
+        self.assertEqual(start(1).json()["id"], run)
+        self.assertEqual(start(2).status, 429)
+
     def test_an_accepted_run_continues_within_the_reserve(self):
         gate = self.gate()
         run, asking = self.start(self.agent(self.model([gate, "Done."])), session="s"), self.start("asks")
