@@ -130,9 +130,9 @@ class LowDisk(MemoryCase):
             body = json.dumps({"input": value}).encode()
             return self.node.request("POST", "/v1/agents/same/run", body, {"Idempotency-Key": "before"})
 
-        run = start(1).json()["id"]
+        run = start(1).json["id"]
         self.fill(LOW)
-        self.assertEqual(start(1).json()["id"], run)
+        self.assertEqual(start(1).json["id"], run)
         self.assertEqual(start(2).status, 429)
 
     def test_an_accepted_run_continues_within_the_reserve(self):
