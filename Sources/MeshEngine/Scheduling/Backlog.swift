@@ -33,9 +33,12 @@ struct Backlog {
     private(set) var waiting: [String: Int] = [:]
     private(set) var waitingForWorker: [String: Int] = [:]
     private var queues: [RunWork.Queue: FairQueue] = [:]
+    /// For each partition whose keys are being read, the runs that were set since that began.
+    private var reading: [Partition: Set<String>] = [:]
 
     /// Takes note of a run's new work. Nil removes it.
     mutating func set(_ work: RunWork?, of run: String, in partition: Partition, at wall: UInt64) {
+        self.reading[partition]?.insert(run)
         guard let work else { return self.replace(run, with: nil) }
         let phase: Phase =
             switch work.stage {
@@ -51,6 +54,22 @@ struct Backlog {
     mutating func move(_ run: String, from entry: Entry, to phase: Phase?) {
         guard let current = self.entries[run], current.work == entry.work, current.phase == entry.phase else { return }
         self.replace(run, with: phase.map { Entry(work: entry.work, partition: entry.partition, phase: $0) })
+    }
+
+    /// What is known of the partition still counts against the backlog until its keys are read.
+    mutating func beginReading(_ partition: Partition) { self.reading[partition] = [] }
+
+    /// A notice that has come since the reading began is newer than the key, also if it has removed the run.
+    mutating func read(_ work: RunWork, of run: String, in partition: Partition, at wall: UInt64) {
+        if self.reading[partition]?.contains(run) == false { self.set(work, of: run, in: partition, at: wall) }
+    }
+
+    /// Forgets the runs that have no key.
+    mutating func endReading(_ partition: Partition) {
+        guard let current = self.reading.removeValue(forKey: partition) else { return }
+        for run in self.entries.filter({ $1.partition == partition && !current.contains($0) }).keys {
+            self.replace(run, with: nil)
+        }
     }
 
     mutating func forget(_ partitions: Set<Partition>) {

@@ -36,13 +36,12 @@ extension Dispatcher {
         }
     }
 
-    /// Forgets a partition before it reads it, so that the notices that arrive meanwhile are newer than the keys.
     private func follow(_ current: [Partition: UInt64]) async {
         let gained = self.shared.state.withLock { state -> Set<Partition> in
             guard state.led != current else { return [] }
             let gained = Set(current.keys.filter { state.led[$0] != current[$0] })
             state.led = state.led.filter { current[$0] == $1 }
-            state.backlog.forget(Set(state.backlog.entries.values.map(\.partition)).subtracting(state.led.keys))
+            state.backlog.forget(Set(state.backlog.entries.values.map(\.partition)).subtracting(current.keys))
             return gained
         }
         await withDiscardingTaskGroup { group in
@@ -56,13 +55,13 @@ extension Dispatcher {
     }
 
     private func load(_ partition: Partition) async throws {
+        self.change(nil) { $0.beginReading(partition) }
+        defer { self.change(nil) { $0.endReading(partition) } }
         try await self.engine.mesh.forEachEntry(prefix: RunWork.prefix, in: partition, pageSize: Self.keysPerRead) {
             key, value in
             guard let work = try? JSON.decode(RunWork.self, from: value) else { return }
             let run = String(key.dropFirst(RunWork.prefix.count))
-            self.change(work.queue) { backlog in
-                if backlog.entries[run] == nil { backlog.set(work, of: run, in: partition, at: wallClock()) }
-            }
+            self.change(work.queue) { $0.read(work, of: run, in: partition, at: wallClock()) }
         }
     }
 
