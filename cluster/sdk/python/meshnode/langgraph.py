@@ -6,7 +6,6 @@ import asyncio
 import base64
 import builtins
 import contextlib
-import contextvars
 import hashlib
 import secrets
 import weakref
@@ -154,12 +153,6 @@ class MeshSaver(BaseCheckpointSaver[str]):
 
     async def adelete_thread(self, thread_id: str) -> None:
         await self._await(lambda: self._delete(thread_id))
-
-    def _delete_soon(self, thread: str) -> None:
-        """Deletes a thread in the background, unless the saver is closed first."""
-        with contextlib.suppress(RuntimeError):
-            loop = self._thread.loop
-            contextvars.Context().run(asyncio.run_coroutine_threadsafe, self._delete(thread), loop)
 
     def _block(self, start: Callable[[], Awaitable[T]]) -> T:
         return block(self._thread.loop, start)

@@ -9,7 +9,7 @@ import copy
 import threading
 import weakref
 from collections import deque
-from collections.abc import Callable, Coroutine, Iterator
+from collections.abc import Callable, Iterator
 from typing import Any, NamedTuple, NoReturn, Protocol
 
 from .._errors import ConnectionDenied, NotFound, from_wire, node_too_old
@@ -58,8 +58,6 @@ class Undoing(Protocol):
 
     def suspends(self, scope: Scope | None) -> bool: ...
     def keep(self, task: asyncio.Task[Any]) -> None: ...
-    def missing_below(self, prefix: str) -> list[str]: ...
-    async def collect(self, prefix: str, replay: Callable[[], Coroutine[Any, Any, Any]]) -> None: ...
     async def note(self, key: str, name: str, body: Body, options: Options) -> None: ...
 
 
@@ -94,8 +92,6 @@ class Execution(abc.ABC):
         """Other code than this has written the journal."""
         self.continuation: Frame | None = None
         """The `continue` of the `finish` frame."""
-        self.cleanups: list[Callable[[], object]] = []
-        """Called once the run has completed."""
         self.requests: dict[str, Request] = {}
         self.repeatable: tuple[str, ...] = ()
         """The prefixes of keys that the handler may ask for again, which the node allows only in another execution."""

@@ -23,10 +23,7 @@ from .._errors import MeshError, TooLarge
 from .._threads import invoke
 from .._values import _results
 from ._context import Context
-from ._graph_notes import GraphNotes
-from ._graph_questions import Breakpoint, breakpoints, has_breakpoints
-from ._graph_steps import Managed, managed_scope
-from ._graph_undo import PastSaver, Route
+from ._graph_steps import managed_scope
 from ._scope import current_scope
 from ._steps import run_step
 
@@ -69,10 +66,6 @@ class GraphCall:
         if asks is None:
             asks = self._owns_thread or not _handles_interrupts(context, input)
         self.asks = asks and not context.ephemeral
-        self._has_breakpoints = self.asks and self._owns_thread and has_breakpoints(graph, options)
-        self._passed: set[str] = set()
-        """The breakpoints at which a person has let the graph continue."""
-        self._notes: GraphNotes | None = None
         self._is_replay = context.attempt > 1
         self.held: list[Any] = []
         """The chunks from the first interrupt on. A caller may stop reading there, so they wait for the record."""
@@ -86,14 +79,8 @@ class GraphCall:
         return {**self.config, "configurable": configurable}
 
     @property
-    def _routes(self) -> dict[str, Route]:
-        """The nodes that have steps with `undo`, by the prefix of their keys."""
-        return self._notes.topics["undo"] if self._notes else {}
-
-    @property
     def may_have_questions(self) -> bool:
-        shows_interrupts = self._shows("values") or self._shows("updates")
-        return self.asks and (self._is_interrupted or self._has_breakpoints or not shows_interrupts)
+        return self.asks and (self._is_interrupted or not (self._shows("values") or self._shows("updates")))
 
     @property
     def has_bare_answer(self) -> bool:
@@ -116,17 +103,16 @@ class GraphCall:
             self.input = dataclasses.replace(self.input, resume={ids[0]: self.input.resume})
 
     @contextlib.contextmanager
-    def entered(self, allowed: list[str] | None = None) -> Iterator[None]:
+    def entered(self) -> Iterator[None]:
         """Around each advance of the graph's stream, since its reader shares the context."""
-        scope = current_scope.set(self._scope)
-        managed = managed_scope.set(Managed(self._scope, self._notes, self.asks, allowed))
+        scope, managed = current_scope.set(self._scope), managed_scope.set((self._scope, ""))
         try:
             yield
         finally:
             managed_scope.reset(managed)
             current_scope.reset(scope)
 
-    async def begin(self, *, is_async: bool) -> list[Any] | None:
+    async def begin(self) -> list[Any] | None:
         """The final chunks if the call has ended in an earlier execution. It raises that call's error."""
         self._execution.skip(self._scope.prefix)
         self._execution.repeatable += (self._scope.prefix,)
@@ -135,15 +121,6 @@ class GraphCall:
             if not found.get("error"):
                 start = _results.restore(found["value"], None, key, has_changed=False)
         self._is_replay = start is not None
-        if not self._context.ephemeral:
-            self._notes = GraphNotes(self._execution, self._scope)
-            if self._is_replay:
-                await self._notes.load()
-        if (undo := self._execution.undo) is not None and self._routes:
-            for prefix, route in self._routes.items():
-                await undo.collect(prefix, functools.partial(self._revisit, route, is_async))
-            if not self._has_ended and not undo.missing_below(self._scope.prefix):
-                await self._execution.suspend()
         # A retry has another run id, and a handler may make up a new thread id in each execution.
         if start is None or start[:2] != [self._context.run_id, self._thread]:
             body = functools.partial(invoke, self._take_over, start)
@@ -156,12 +133,10 @@ class GraphCall:
             return None
         if (record := await self._step(None)) is None:
             return None
-        if self._routes and self._owns_thread:
-            await self._delete_thread()
         stored = self._saver.serde.loads_typed((record[0], base64.b64decode(record[1])))
         return [tuple(chunk) if is_tuple else chunk for is_tuple, chunk in stored]
 
-    def find_progress(self) -> Sequence[Interrupt | Breakpoint]:
+    def find_progress(self) -> Sequence[Interrupt]:
         """Continues where an earlier execution of this call has stopped. Returns what it waits for."""
         if not self._is_replay:
             return ()
@@ -174,23 +149,17 @@ class GraphCall:
         if position is None:
             return ()
         self.input, self.config = None, position
-        return [*self._graph.get_state(position).interrupts, *self._breakpoints()] if self.asks else ()
+        return self._graph.get_state(position).interrupts if self.asks else ()
 
-    def interrupts(self) -> Sequence[Interrupt | Breakpoint]:
-        state = self._graph.get_state(self._position() or self._head)
-        if not (found := [*state.interrupts, *self._breakpoints()]) and state.next and self._owns_thread:
-            raise RuntimeError(
-                f"a graph inside the node '{state.next[0]}' has stopped at a breakpoint that a replay could not find; "
-                "call interrupt() there instead, or add that graph as a node"
-            )
-        return found
+    def interrupts(self) -> Sequence[Interrupt]:
+        return self._graph.get_state(self._position() or self._head).interrupts  # type: ignore[no-any-return]
 
     def passes(self, chunk: Any) -> bool:
         """Notes a chunk of the graph, and tells whether the caller gets it now."""
         mode, data, is_root = self._parts(chunk)
         interrupts = chunk.get("interrupts") if self.options.get("version") == "v2" else None
         if mode in ("values", "updates") and isinstance(data, dict):
-            interrupts = interrupts or data.get(_INTERRUPT) or (self.asks and self._owns_thread and _INTERRUPT in data)
+            interrupts = interrupts or data.get(_INTERRUPT)
         if interrupts and self.asks:
             self._is_interrupted = True
             return False
@@ -202,25 +171,19 @@ class GraphCall:
             self.held.append(chunk)
         return not self.held
 
-    async def ask(self, interrupts: Sequence[Interrupt | Breakpoint]) -> None:
+    async def ask(self, interrupts: Sequence[Interrupt]) -> None:
         """Asks all at once. Each question has its key from its interrupt, which a replay finds in the checkpoint."""
         questions = {}
         for each in interrupts:
             value = to_jsonable_python(each.value, fallback=str)
             prompt = value if isinstance(value, str) else json.dumps(value, ensure_ascii=False)
-            schema = bool if isinstance(each, Breakpoint) else getattr(each, "response_schema", None) or {}
             token = current_scope.set(self._scope.below(self._scope.key(f"interrupt.{each.id}")))
             try:
-                questions[each.id] = self._context.ask_human(prompt, schema)
+                questions[each.id] = self._context.ask_human(prompt, getattr(each, "response_schema", None) or {})
             finally:
                 current_scope.reset(token)
-        answers = dict(zip(questions, await asyncio.gather(*questions.values()), strict=True))
-        for each in interrupts:
-            if isinstance(each, Breakpoint):
-                if not answers.pop(each.id):
-                    raise MeshError("rejected", f"the graph has stopped, since the answer to '{each.value}' was no")
-                self._passed.add(each.id)
-        self.input = Command(resume=answers) if answers else None
+        answers = await asyncio.gather(*questions.values())
+        self.input = Command(resume=dict(zip(questions, answers, strict=True)))
         self.config = await invoke(self._position) or self._head
         self._is_interrupted = False
 
@@ -229,29 +192,8 @@ class GraphCall:
         if not self._has_ended:
             self._has_ended = True
             if await self._step(error) is not None and self._owns_thread:
-                await self._delete_thread()
-
-    async def _delete_thread(self) -> None:
-        if self._routes:  # An undo needs the checkpoints for as long as the run is open.
-            self._execution.cleanups.append(functools.partial(self._saver._delete_soon, self._thread))
-        else:
-            with contextlib.suppress(MeshError):
-                await self._saver.adelete_thread(self._thread)
-
-    def _breakpoints(self) -> list[Breakpoint]:
-        found = breakpoints(self._graph, self.options, self._head) if self._has_breakpoints else ()
-        return [each for each in found if each.id not in self._passed]
-
-    async def _revisit(self, route: Route, is_async: bool) -> None:
-        """Executes one node again. The keys of its steps depend on whether the call is asynchronous."""
-        graph = self._graph.copy({"checkpointer": PastSaver(self._saver, route)})
-        config = {**self._head, "configurable": {**self._head["configurable"], "thread_id": route["thread"]}}
-        with self.entered(route["tasks"]):
-            if is_async:
-                async for _ in graph.astream(None, config, **self.options):
-                    pass
-            else:
-                await invoke(lambda: list(graph.stream(None, config, **self.options)))
+                with contextlib.suppress(MeshError):
+                    await self._saver.adelete_thread(self._thread)
 
     async def _peek(self, key: str) -> dict[str, Any] | None:
         answer = None if self._context.ephemeral else await self._execution.request("peek", key, {})

@@ -59,15 +59,11 @@ def number_pool_jobs() -> None:
         is_isolated = type(pool).__module__ == "concurrent.futures.interpreter"
         if submitter is None or is_isolated or _is_awaited(sys._getframe(1), submitter.package):
             return submit(pool, function, *args, **kwargs)
-        scope = job_scope(submitter).numbered(f"{_JOB}{escaped(_name_of(function, args))}.")
+        outer = _job.scope if _job.scope and _job.submitter is submitter else submitter
+        scope = outer.numbered(f"{_JOB}{escaped(_name_of(function, args))}.")
         return submit(pool, _run_job, submitter, scope, functools.partial(function, *args, **kwargs))
 
     ThreadPoolExecutor.submit = numbered  # type: ignore[method-assign, assignment]
-
-
-def job_scope(current: Scope) -> Scope:
-    """The scope of this thread's job if `current` has submitted that, and otherwise `current`."""
-    return _job.scope if _job.scope and _job.submitter is current else current
 
 
 def enter_thread(execution: Execution, *, is_composite: bool = False) -> None:
