@@ -24,7 +24,6 @@ from pydantic import TypeAdapter
 from ._run._context import BlockingContext, Context, current_context
 from ._run._scope import Scope, current_scope
 from ._run._steps import note_input, run_step, run_tool
-from ._run._thread_scopes import enter_thread
 from ._threads import block
 from ._values import _shown
 from ._values._typed import Packer, Unpackable, Unpacker
@@ -95,7 +94,6 @@ class MeshRunner:
         """`run` for a plain `def` handler."""
         if (context := _context()) is None:
             return Runner.run_sync(starting_agent, input, **options)
-        enter_thread(context._execution, is_composite=True)
         return block(context._execution.loop, lambda: cls.run(starting_agent, input, stream=stream, **options))
 
     @classmethod

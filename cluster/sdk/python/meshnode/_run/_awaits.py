@@ -20,12 +20,8 @@ class Awaits:
         """Where each call was made, by the id of its `Call`. A reference would hide that the handler dropped it."""
         self.forgotten: str | None = None
         """The first call that was dropped or used as a value. It stays, so `except Exception` cannot hide it."""
-        self.refusal: Exception | None = None
-        """Raised in a thread, whose exceptions need not reach the handler. It fails the run in the same way."""
 
     def check(self) -> None:
-        if self.refusal is not None:
-            raise self.refusal
         if self.forgotten is not None:
             raise _not_awaited(self.forgotten)
 
@@ -103,7 +99,7 @@ class Call(Coroutine[Any, Any, T]):
 
     def _start(self) -> None:
         self.claim()
-        if self._awaits.forgotten is not None or self._awaits.refusal is not None:
+        if self._awaits.forgotten is not None:
             self._coroutine.close()
             self._awaits.check()
 

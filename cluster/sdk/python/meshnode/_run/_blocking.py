@@ -16,7 +16,6 @@ from ._awaits import BlockingStream
 from ._methods import Answer, Methods, RunFile
 from ._options import Retry
 from ._step_method import BlockingSteps
-from ._thread_scopes import enter_thread
 
 Branch = tuple[Target, Any] | Callable[[], Any]
 T = TypeVar("T")
@@ -37,7 +36,7 @@ class BlockingMethods(BlockingSteps):
     """The methods of `BlockingContext`, but for those whose types mention a context."""
 
     def __init__(self, context: Methods, loop: asyncio.AbstractEventLoop) -> None:
-        super().__init__(context, context._execution)
+        super().__init__(context, loop)
         self._context = context
         self.agent, self.run_id, self.attempt = context.agent, context.run_id, context.attempt
         self.session, self.parent = context.session, context.parent
@@ -61,7 +60,7 @@ class BlockingMethods(BlockingSteps):
         retry: Retry | int | None = None,
         undo: Callable[[Any], object] | None = None,
     ) -> BlockingSteps:
-        return BlockingSteps(self._context.with_options(timeout=timeout, retry=retry, undo=undo), self._execution)
+        return BlockingSteps(self._context.with_options(timeout=timeout, retry=retry, undo=undo), self._loop)
 
     def patched(self, name: str) -> bool:
         return block(self._loop, lambda: self._context.patched(name))
@@ -71,32 +70,31 @@ class BlockingMethods(BlockingSteps):
     @overload
     def receive(self, name: str, returns: Any = Any, *, timeout: Seconds | None = None) -> Any: ...
     def receive(self, name: str, returns: Any = Any, *, timeout: Seconds | None = None) -> Any:
-        return self._keyed(lambda: self._context.receive(name, returns, timeout=timeout))
+        return block(self._loop, lambda: self._context.receive(name, returns, timeout=timeout))
 
     def continue_as_new(self, input: Any = None) -> NoReturn:
         block(self._loop, lambda: self._context.continue_as_new(input))
 
     def now(self) -> datetime:
-        return self._keyed(self._context.now)
+        return block(self._loop, self._context.now)
 
     def random(self) -> float:
-        return self._keyed(self._context.random)
+        return block(self._loop, self._context.random)
 
     def uuid(self) -> uuid.UUID:
-        return self._keyed(self._context.uuid)
+        return block(self._loop, self._context.uuid)
 
     def sleep(self, seconds: Seconds) -> None:
-        self._keyed(lambda: self._context.sleep(seconds))
+        block(self._loop, lambda: self._context.sleep(seconds))
 
     def stream(self, agent: Target, input: Any = None, **options: Any) -> Iterator[Any]:
-        enter_thread(self._execution)
         chunks = block_iterating(self._loop, lambda: self._context.stream(agent, input, **options))
         return BlockingStream(chunks, self._context._execution.awaits)
 
     def sequence(self, branches: Iterable[Branch]) -> list[Any]:
         """A branch is an agent and its input, or a function without arguments, which gets a thread of its own."""
         starts = _starts(branches)
-        return self._keyed(lambda: self._context.sequence(starts), is_composite=True)
+        return block(self._loop, lambda: self._context.sequence(starts))
 
     def traverse(self, inputs: Iterable[Any], agent: Target) -> list[Any]:
         return self.sequence((agent, input) for input in inputs)
@@ -106,7 +104,7 @@ class BlockingMethods(BlockingSteps):
 
     def race(self, branches: Iterable[Branch]) -> Any:
         starts = _starts(branches)
-        return self._keyed(lambda: self._context.race(starts), is_composite=True)
+        return block(self._loop, lambda: self._context.race(starts))
 
     def ask_human(
         self,
@@ -129,7 +127,7 @@ class BlockingMethods(BlockingSteps):
         exclude_owner: bool = False,
     ) -> Answer[Any]:
         options: dict[str, Any] = {"timeout": timeout, "approvers": approvers, "exclude_owner": exclude_owner}
-        return self._keyed(lambda: self._context.ask(prompt, schema, **options))
+        return block(self._loop, lambda: self._context.ask(prompt, schema, **options))
 
     def history(self, count: int = 50) -> list[dict[str, Any]]:
         return block(self._loop, lambda: self._context.history(count))

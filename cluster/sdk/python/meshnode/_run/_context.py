@@ -7,6 +7,7 @@ from contextvars import ContextVar
 from datetime import timedelta
 from typing import TYPE_CHECKING, Any, Protocol, TypeAlias, TypedDict, TypeVar, overload
 
+from .._threads import block
 from .._values._durations import Seconds
 from .._values._targets import Target
 from .._values._usage import Budget
@@ -143,7 +144,7 @@ class BlockingContext(BlockingMethods):
     @overload
     def chat(self, model: str, prompt: Prompt, *, returns: object, **options: Unpack[ChatOptions]) -> Any: ...
     def chat(self, model: str, prompt: Prompt, *, returns: Any = str, **options: Unpack[ChatOptions]) -> Any:
-        return self._keyed(lambda: _chat(self._context, self, model, prompt, returns, options), is_composite=True)
+        return block(self._loop, lambda: _chat(self._context, self, model, prompt, returns, options))
 
     @overload
     def call(self, agent: str, input: Any = None, *, returns: type[T], **options: Unpack[ChildOptions]) -> T: ...
@@ -174,7 +175,7 @@ class BlockingContext(BlockingMethods):
         self, agent: Trigger[Any], input: None = None, *, returns: Any, **options: Unpack[ChildOptions]
     ) -> Any: ...
     def call(self, agent: Target, input: Any = None, **options: Any) -> Any:
-        return self._keyed(lambda: self._context._call_agent(agent, input, **options))
+        return block(self._loop, lambda: self._context._call_agent(agent, input, **options))
 
 
 def _chat(

@@ -230,15 +230,11 @@ class Execution(abc.ABC):
             return False
         if (await self.request("peek", key, {}))["type"] == "result":
             return True
-        return key in (await self.begun_keys() or ())
-
-    async def begun_keys(self) -> list[str] | None:
-        """The keys of the run's steps, if this worker may read them."""
         try:
             run = await self.files.transport.get(f"/v1/runs/{segment(self.frame['run'])}")
         except (NotFound, ConnectionDenied):  # The role `worker` reads only the runs that its key has started.
-            return None
-        return [step["key"] for step in run["steps"]]
+            return False
+        return any(step["key"] == key for step in run["steps"])
 
     def cancel(self, key: str) -> None:
         if not self.is_stopped:

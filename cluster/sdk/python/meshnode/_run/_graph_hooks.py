@@ -22,7 +22,6 @@ from ._context import Context, current_context
 from ._graph_calls import GraphCall
 from ._graph_steps import managed_scope
 from ._scope import current_scope, escaped
-from ._thread_scopes import enter_thread
 
 _PATCH = "patch:meshnode.langgraph"
 """False in a run that an earlier SDK has taken past this call. Its steps keep their keys."""
@@ -119,7 +118,6 @@ def _stream(
     if records and not block(loop, functools.partial(_is_new, context, context._scope().prefix)):
         yield from start(input, config, **options)
         return
-    enter_thread(context._execution, is_composite=True)
     call = GraphCall(context, graph, input, config, options)
     if records and (recorded := block(loop, call.begin)) is not None:
         yield from recorded

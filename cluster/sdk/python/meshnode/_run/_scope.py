@@ -9,7 +9,6 @@ from __future__ import annotations
 import asyncio
 import hashlib
 import sys
-import threading
 import weakref
 from collections.abc import Callable
 from contextvars import ContextVar
@@ -72,18 +71,7 @@ class Timer:
 
 
 class Scope:
-    __slots__ = (
-        "_counts",
-        "_outer",
-        "active_at",
-        "created_by",
-        "package",
-        "prefix",
-        "separates_threads",
-        "threads",
-        "timeouts",
-        "timers",
-    )
+    __slots__ = ("_counts", "_outer", "active_at", "created_by", "package", "prefix", "timeouts", "timers")
 
     def __init__(self, package: str, timeouts: TimeoutWatch, prefix: str = "", outer: Scope | None = None) -> None:
         self.package = package
@@ -95,10 +83,6 @@ class Scope:
         """When a request in or below this scope was last sent or answered. Kept only while a replay needs it."""
         self.timers: list[Timer] = []
         """The timeouts that were started in this scope, the oldest first. Some may have ended."""
-        self.separates_threads: asyncio.Task[bool] | None = None
-        """Decides whether its pool jobs get scopes of their own, once the first one takes a key."""
-        self.threads: dict[str, tuple[threading.Thread, list[threading.Thread]]] = {}
-        """By a step's name: the last thread outside a pool that took it, and the threads that were alive then."""
         self._counts: dict[str, int] = {}
 
     def key(self, name: str) -> str:
@@ -119,13 +103,6 @@ class Scope:
         """The scope inside a step or branch."""
         return Scope(self.package, self.timeouts, _shortened(key, _PREFIX_BYTES_MAX) + "/", current_scope.get())
 
-    def has_taken(self, name: str, number: int) -> bool:
-        return number < self._counts.get(name, 0)
-
-    def numbered(self, origin: str) -> Scope:
-        """The scope of the next task or job of this origin."""
-        return self.below(f"{self.prefix}{origin}{self._count('/' + origin)}")
-
     def for_task(self, coroutine: Any) -> Scope:
         frame = getattr(coroutine, "cr_frame", None)
         module = frame.f_globals.get("__name__", "") if frame else ""
@@ -136,7 +113,7 @@ class Scope:
         # Counting them by function keeps them from shifting any other task's number.
         is_own = module.partition(".")[0] == self.package
         origin = "" if is_own else _shortened(getattr(coroutine, "__qualname__", "task"), _NAME_BYTES_MAX) + "."
-        scope = self.numbered(origin)
+        scope = self.below(f"{self.prefix}{origin}{self._count('/' + origin)}")
         scope.created_by = (module.partition(".")[0], self)
         return scope
 

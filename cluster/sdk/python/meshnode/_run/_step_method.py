@@ -2,13 +2,12 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Awaitable, Callable, Coroutine
 from typing import Any, Concatenate, ParamSpec, TypeVar, overload
 
 from .._threads import block
-from ._execution import Execution
 from ._options import Options, Retry
-from ._thread_scopes import enter_thread
 
 A = TypeVar("A")
 T = TypeVar("T")
@@ -110,13 +109,8 @@ class Steps:
 class BlockingSteps:
     """`Steps` for a plain `def` function."""
 
-    def __init__(self, steps: Steps, execution: Execution) -> None:
-        self._steps, self._execution, self._loop = steps, execution, execution.loop
-
-    def _keyed(self, start: Callable[[], Awaitable[T]], *, is_composite: bool = False) -> T:
-        """Blocks for a call that takes a key."""
-        enter_thread(self._execution, is_composite=is_composite)
-        return block(self._loop, start)
+    def __init__(self, steps: Steps, loop: asyncio.AbstractEventLoop) -> None:
+        self._steps, self._loop = steps, loop
 
     @overload
     def step(self, name: str, function: Callable[..., Any], /, *args: Any, returns: type[T], **kwargs: Any) -> T: ...
@@ -174,4 +168,4 @@ class BlockingSteps:
     @overload
     def step(self, name: str, function: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> T: ...
     def step(self, name: str, function: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:
-        return self._keyed(lambda: self._steps.step(name, function, *args, **kwargs))
+        return block(self._loop, lambda: self._steps.step(name, function, *args, **kwargs))

@@ -17,7 +17,6 @@ from .._network._address import Address
 from .._network._connection import Connection, Frame
 from .._network._http import NETWORK_ERRORS, Transport, backoff, unreachable
 from .._run._scope import install_task_factory
-from .._run._thread_scopes import number_pool_jobs
 from .._run._timeouts import watch_timers
 from .._state._system import FileSystem, StateMode
 from ._activation import Activation
@@ -33,10 +32,9 @@ log = logging.getLogger("meshnode")
 
 
 def prepare_loop(loop: asyncio.AbstractEventLoop) -> None:
-    """Installs what the executions on this loop need to know about their tasks, threads and timeouts."""
+    """Installs what the executions on this loop need to know about their tasks and timeouts."""
     install_task_factory(loop)
     watch_timers(loop)
-    number_pool_jobs()
 
 
 class Worker:
@@ -53,7 +51,6 @@ class Worker:
         on_error: Callable[[Handler, MeshError], None],
         state: StateMode | None = None,
     ) -> None:
-        prepare_loop(asyncio.get_running_loop())
         self.file_system = FileSystem(transport, state)
         self.agents, self.actors, self.on_error = agents, actors, on_error
         self.attached = asyncio.Event()
@@ -63,6 +60,7 @@ class Worker:
         self._transport, self._instance, self._slots = transport, instance, slots
         self._inactive = {name for name, each in agents.items() if each.active_when and not each.active_when.initial}
         self._attachments: set[_Attachment] = set()
+        prepare_loop(asyncio.get_running_loop())
         self.task = asyncio.create_task(self._run())
         """Ends only with an error that another attempt cannot fix."""
 
