@@ -9,9 +9,13 @@ from meshnode.testing import FakeNode, crash_at_every_step
 async def test_only_an_unrecorded_step_and_effects_outside_steps_repeat(mesh: AgentMesh) -> None:
     effects: list[str] = []
 
+    # Blocking steps of two children would run in two threads, in any order.
+    async def label(item: str) -> None:
+        effects.append(f"label {item}")
+
     @mesh.agent
     async def ship(item: str, ctx: Context) -> str:
-        await ctx.step("label", effects.append, f"label {item}")
+        await ctx.step("label", label, item)
         return item.upper()
 
     @mesh.agent
