@@ -25,6 +25,8 @@ public protocol MeshClient: Sendable {
 
     /// Whether every member understands `TurnAnswer.partitionChanges`. Once true, it stays true.
     var usesPartitionKeys: Bool { get }
+    /// Whether every member understands `MeshVersion.thirdRunFormat`. Once true, it stays true.
+    var usesThirdRunFormat: Bool { get }
     /// False for a mesh in memory, whose turns may have any size.
     var isDurable: Bool { get }
     /// Nil for a mesh without actors of users.
@@ -34,6 +36,7 @@ public protocol MeshClient: Sendable {
 }
 
 extension MeshClient {
+    public var usesThirdRunFormat: Bool { self.usesPartitionKeys }
     public var isDurable: Bool { true }
     public var administration: (any ActorAdministration)? { nil }
 }

@@ -306,6 +306,8 @@ package struct Daemon: Sendable {
     private func raiseFormat() async throws {
         while !self.runtime.usesPartitionKeys { try await Task.sleep(for: .milliseconds(100)) }
         try self.directory.record(.partitionKeys)
+        while !self.runtime.usesThirdRunFormat { try await Task.sleep(for: .milliseconds(100)) }
+        try self.directory.record(.thirdRunFormat)
     }
 
     /// Where a reload looks for a token that is new.

@@ -7,9 +7,10 @@ extension DataDirectory {
     enum Format: Int {
         case first = 1
         case partitionKeys
+        case thirdRunFormat
     }
 
-    private static let format = Format.partitionKeys.rawValue
+    private static let format = Format.thirdRunFormat.rawValue
 
     /// Holds the format and the version of the program that first wrote it, as in `1 0.1.0`.
     private var formatFile: String { self.path + "/format" }

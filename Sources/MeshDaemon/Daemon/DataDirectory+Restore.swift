@@ -68,7 +68,7 @@ extension DataDirectory {
             defer { storage.close() }
             try await backup.install(on: identity.id, in: storage)
         }
-        try self.record(.partitionKeys)
+        try self.record(.thirdRunFormat)
         _ = try self.raiseBootEpoch(mayBegin: true)
         try self.remember(members: MembersFile.encode([]))
         try self.save(.generate(), of: backup.cluster)

@@ -2,11 +2,11 @@ package import MeshAPI
 package import MeshCore
 internal import MeshStore
 
-/// What a mesh cannot do while it has a member of protocol 7, which would drop or misread it.
+/// What a mesh cannot do while it has an older member, which would drop or misread it.
 ///
 /// Code above the mesh asks for a feature, and never for a version. The text names the feature in a refusal.
 package enum MeshFeature: String {
-    // Refused until then.
+    // Need protocol 8, and are refused until then.
     case signals, retries, drafts, evaluations, erasures, namespaces
     case continuations = "runs that continue as new"
     case approvers = "questions that name who may answer"
@@ -17,12 +17,24 @@ package enum MeshFeature: String {
     case sessionLists = "lists of sessions"
     case usageIntervals = "reports by interval"
     case runSchedules = "schedules with an agent, a time zone, a catch-up window or a definition"
-    // Done the older way until then.
+    // Need protocol 8, and are done the older way until then.
     case dispatcher, partitionKeys, gatePages, encryptedWebhooks
+    // Need protocol 9.
+    case positions
+    case runWarnings
+    case toolCalls
+    case inheritedVersions
+    case undoOnFailure = "agents that undo their steps when a run fails"
+
+    fileprivate var needsThirdRunFormat: Bool {
+        [.positions, .runWarnings, .toolCalls, .inheritedVersions, .undoOnFailure].contains(self)
+    }
 }
 
 extension MeshClient {
-    package func supports(_ feature: MeshFeature) -> Bool { self.usesPartitionKeys }
+    package func supports(_ feature: MeshFeature) -> Bool {
+        feature.needsThirdRunFormat ? self.usesThirdRunFormat : self.usesPartitionKeys
+    }
 
     package func require(_ feature: MeshFeature) throws(MeshError) {
         guard !self.supports(feature) else { return }

@@ -5,6 +5,7 @@ extension Runtime: PartitionedMesh {
     public var placement: Placement { self.partitions.configuration.placement }
 
     public var usesPartitionKeys: Bool { self.gate.version >= MeshVersion.partitionKeys }
+    public var usesThirdRunFormat: Bool { self.gate.version >= MeshVersion.thirdRunFormat }
 
     public var leaderships: [Partition: UInt64] {
         var terms: [Partition: UInt64] = [:]
