@@ -13,6 +13,7 @@ package struct StepKind: RawRepresentable, Hashable, Codable, Sendable, CustomSt
     package static let (now, random, uuid, patch) = (Self("now"), Self("random"), Self("uuid"), Self("patch"))
     package static let (race, sequence, zip) = (Self("race"), Self("sequence"), Self("zip"))
     package static let (timeout, recover) = (Self("timeout"), Self("recover"))
+    package static let (note, refused) = (Self("note"), Self("refused"))
 
     package let rawValue: String
 

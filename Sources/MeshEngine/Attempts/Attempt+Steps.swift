@@ -117,6 +117,7 @@ extension Attempt {
         -> StepEnd
     {
         let known = try await self.knownStep(start, prompt: prompt)
+        if let end = known?.received, self.state.withLock({ $0.order?.isExact == true }) { return end }
         if let end = known?.end { return end }
         try await self.stopIfDryRun(at: start)
         if known?.start.isWait != true {
@@ -163,6 +164,7 @@ extension Attempt {
         self.observer.mark(&start)
         let (stops, isFull) = self.state.withLock { state in
             if state.busy + state.awaited.count > 0 { start.isBeside = true }
+            if state.order != nil { start.isOrdered = true }
             if isDraining && state.ordinal > 0 || state.shouldYield { state.isYielding = true }
             state.busyKeys.append(start.key)
             if state.stall != nil { state.stoppedKeys.append(start.key) }
@@ -179,8 +181,7 @@ extension Attempt {
                 let error = AgentError(
                     .tooManySteps, "a run has at most \(AgentLimits.openStepsMax) steps in progress at once")
                 let end = StepEnd(key: start.key, error: error)
-                try await self.commit(
-                    .record(attempt: self.number, ordinal: self.nextOrdinal(), start: start, end: end, milliseconds: 0))
+                try await self.record(start, end)
                 return end
             }
             if !stops { return try await body(start) }
@@ -202,6 +203,11 @@ extension Attempt {
     func begin(_ start: StepStart, _ wait: RunActor.Wait?) async throws {
         try await self.commit(.begin(attempt: self.number, ordinal: self.nextOrdinal(), step: start, wait: wait))
         if start.guardrails != nil { self.observer.keep(guardrails: nil) }
+    }
+
+    func record(_ start: StepStart, _ end: StepEnd) async throws {
+        try await self.commit(
+            .record(attempt: self.number, ordinal: self.nextOrdinal(), start: start, end: end, milliseconds: 0))
     }
 
     private func nextOrdinal() -> Int {

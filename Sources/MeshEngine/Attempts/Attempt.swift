@@ -73,6 +73,8 @@ package final class Attempt: Sendable {
         var hidesChildren = false
         /// Only if a worker executes the function.
         var replay: ReplayCheck?
+        /// Only if that worker follows the journal's order.
+        var order: OutcomeOrder?
         /// New steps that wait for the replay.
         var held = 0
         var stall: RunStall?
@@ -274,8 +276,9 @@ package final class Attempt: Sendable {
     }
 
     /// A run actor that cannot be reached does not interrupt the step in progress.
-    package func refresh() async {
-        guard !self.isDryRun else { return }
+    @discardableResult
+    package func refresh() async -> Bool {
+        guard !self.isDryRun else { return false }
         let count = self.state.withLock { $0.history.count }
         do {
             let page = try await self.service.actors.journal(of: self.id, from: count)
@@ -290,7 +293,8 @@ package final class Attempt: Sendable {
                 state.history.record = page.record
                 for entry in page.entries.dropFirst(state.history.count - count) { state.history.apply(entry) }
             }
-        } catch {}
+            return true
+        } catch { return false }
     }
 
     private func decide(_ state: State) -> Decision {

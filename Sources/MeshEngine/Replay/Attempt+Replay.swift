@@ -6,6 +6,7 @@ internal import Synchronization
 extension Attempt {
     /// What the journal has under the step's key. Does not return if the code has diverged from the journal.
     func knownStep(_ start: StepStart, prompt: String? = nil) async throws -> RunHistory.Step? {
+        var replaced: OutcomeOrder?
         let (known, stall, isReplaying) = self.state.withLock { state -> (RunHistory.Step?, RunStall?, Bool) in
             guard let known = state.history.steps[start.key] else { return (nil, nil, state.replay != nil) }
             switch StepMatch(start, prompt: prompt, with: known, in: state.history, check: state.replay) {
@@ -14,11 +15,13 @@ extension Attempt {
                 return (known, nil, state.held > 0)
             case .replaces:
                 state.history.forget(start.key)
+                replaced = state.order
                 return (nil, nil, true)
             case .differs(let stall): return (nil, stall, true)
             }
         }
         if let stall { try await self.stall(stall, at: start.key) }
+        await replaced?.withdraw(start.key)
         guard isReplaying, start.key != WorkerFrame.body, start.kind != .patch else { return known }
         guard known == nil else {
             self.inbox.signal.fire()

@@ -30,7 +30,7 @@ struct ReplayCheck: Sendable {
         self.isChanged = isUnknown || code?.differs(from: history.record.writer) == true
         for (key, step) in history.steps {
             let outer = StepKey.outerKeys(of: key).compactMap { history.steps[$0] }
-            guard key != WorkerFrame.body, ![.patch, .timeout].contains(step.start.kind),
+            guard key != WorkerFrame.body, ![.patch, .timeout, .refused].contains(step.start.kind),
                 step.end?.error != .canceled, step.start.copy ?? .exact == .exact, outer.allSatisfy({ $0.end == nil })
             else { continue }
             self.expected[StepKey.branch(of: key), default: [:]][key] = Expected(

@@ -66,6 +66,8 @@ package struct StepStart: Codable, Sendable {
     var undo: Bool?
     /// Other steps were in progress when it began.
     package var isBeside: Bool?
+    /// The function has seen the outcomes before it in the journal's order.
+    var isOrdered: Bool?
     package var copy: Copy?
     /// Its agent has turned recording off.
     package var isUnrecorded: Bool?
@@ -84,7 +86,7 @@ package struct StepStart: Codable, Sendable {
 
     private enum CodingKeys: String, CodingKey {
         case key, kind, name, digest, arguments, child, isHidden, isWait, node, values, of, undo, isBeside, copy, at
-        case isUnrecorded, guardrails, ranOn
+        case isUnrecorded, guardrails, ranOn, isOrdered
     }
 }
 

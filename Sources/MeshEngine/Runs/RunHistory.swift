@@ -11,6 +11,10 @@ public struct RunHistory: Sendable {
         package var index: Int
         var attempt: AttemptStart?
         package var end: StepEnd?
+        /// The index of its first end in the journal.
+        package var position: Int?
+        /// The first end of a wait whose signal was given back. The function may have seen it.
+        package var received: StepEnd?
 
         package var node: String { self.start.node ?? self.start.ranOn ?? self.attempt?.node ?? "" }
     }
@@ -25,6 +29,9 @@ public struct RunHistory: Sendable {
     package private(set) var steps: [String: Step] = [:]
     /// The keys of the steps that are in progress.
     private(set) var openSteps: [String] = []
+    /// The keys of the steps that have ended, by position.
+    private(set) var endedKeys: [String] = []
+    private(set) var notes: [ReplayNote] = []
     /// Those that are open, and all that were ever asked.
     package private(set) var questions: [Question] = []
     package private(set) var asked: [String: Question] = [:]
@@ -42,10 +49,18 @@ public struct RunHistory: Sendable {
         case .attempt(let attempt):
             self.attempt = attempt
             self.openSteps = self.openSteps.filter { self.steps[$0]?.start.isWait == true }
+        case .began(let start) where start.key == ReplayNote.key: break
+        case .ended(let end) where end.key == ReplayNote.key: self.notes.append(ReplayNote(end: end, index: self.count))
         case .began(let start):
             self.steps[start.key] = Step(start: start, index: self.count, attempt: self.attempt)
             self.openSteps.append(start.key)
         case .ended(let end):
+            if let first = self.steps[end.key]?.end {
+                self.steps[end.key]?.received = first
+            } else {
+                self.steps[end.key]?.position = self.count
+                self.endedKeys.append(end.key)
+            }
             self.steps[end.key]?.end = end
             self.openSteps.removeAll { $0 == end.key }
         case .asked(let question):

@@ -46,7 +46,9 @@ extension WorkerExecution {
         -> JSONValue
     {
         let attempt = self.attempt
-        guard attempt.recordedEnd(of: key) == nil, !attempt.isDryRun else { return try await call() }
+        // A worker that records what it reads asks for the chunks of a recorded child only if it lacks some.
+        let wantsChunks = attempt.recordedEnd(of: key).map { $0.error != .canceled && self.order?.isExact == true }
+        guard wantsChunks ?? !attempt.isDryRun else { return try await call() }
         attempt.change { $0.streams += 1 }
         defer { attempt.change { $0.streams -= 1 } }
         let ended = Signal(period: .seconds(1))

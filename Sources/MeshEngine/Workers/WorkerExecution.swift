@@ -110,6 +110,7 @@ package final class WorkerExecution: Sendable {
     /// Returns the `finish` frame, or nil if the worker has gone.
     func serve() async throws -> WorkerFrame.Outcome? {
         var start = NodeFrame.Run(self.run, attempt: self.attempt.number)
+        let notes = self.beginOrder(in: &start)
         self.attempt.state.withLock { state in
             var replay = ReplayCheck(state.history, for: self.channel.versions[self.run.agent])
             start.describe(state.history.record, isChanged: replay.isChanged)
@@ -121,11 +122,13 @@ package final class WorkerExecution: Sendable {
         (start.ephemeral, start.files) = (self.isEphemeral, self.attempt.frameFiles)
         self.state.withLock { [undo = start.undo] in $0.undo = undo }
         if self.attempt.service.engine.directCall(of: self.run.id) == nil { try await self.send(.run(start)) }
+        for note in notes { try await self.send(.note(note.events)) }
         while case let lines = try await self.channel.incoming.receive(), !lines.isEmpty {
             for line in lines {
                 do {
                     switch try WorkerLine(line) {
                     case .frame(.finish(let outcome)): return outcome
+                    case .frame(.note(let events)): guard await self.record(events) else { return nil }
                     case .frame(let frame): try await self.handle(frame)
                     case .refused(let key, let error):
                         try self.checkIsFree(key)
@@ -169,7 +172,7 @@ package final class WorkerExecution: Sendable {
         switch frame {
         case .output where self.attempt.isDryRun, .cancel where self.attempt.isDryRun: break
         case .drain: self.attempt.change { $0.shouldYield = !self.isEphemeral }
-        case .stopped, .finish: break
+        case .stopped, .finish, .note: break
         case .output(let key, let output):
             let open = self.state.withLock { $0.open[key] }
             let frames = open == nil && key == WorkerFrame.body ? self.beginBody() : open?.frames
@@ -188,7 +191,9 @@ package final class WorkerExecution: Sendable {
         case .request(let key, let request):
             try self.checkIsFree(key)
             guard self.admits(key) || !request.isStep else { return }
-            self.spawn(key, frames: nil) {
+            // A cancel may come before the task has begun.
+            if case .receive(let frame) = request { self.attempt.state.withLock { $0.receives[key] = frame.name } }
+            self.spawn(key, frames: nil, hasPosition: request.isStep) {
                 // In a dry run, the time that the node takes to answer is no silence of the worker.
                 let holds = self.attempt.isDryRun && !request.isStep
                 if holds { self.attempt.change { $0.held += 1 } }
@@ -214,7 +219,10 @@ package final class WorkerExecution: Sendable {
         let (task, attempt) = (self.state.withLock { $0.open[key] }?.task, self.attempt)
         let (start, isSafe, isReceive) = attempt.state.withLock { state in
             let start = state.history.steps[key]?.start
-            return (start, state.stall == nil && state.replay?.timeout(for: start) == nil, state.receives[key] != nil)
+            // A signal that was given back still has its position.
+            let isHarmless = state.order?.isExact == true && state.replay?.isChanged == false && start?.kind == .signal
+            let isSafe = state.stall == nil && (isHarmless || state.replay?.timeout(for: start) == nil)
+            return (start, isSafe, state.receives[key] != nil)
         }
         guard task != nil || isReceive else { return }
         let cancel: @Sendable () async -> Void = {
@@ -253,6 +261,8 @@ package final class WorkerExecution: Sendable {
                 var order = NodeFrame.Execute(
                     idempotencyKey: step.idempotencyKey, traceparent: StepActivity.current?.traceparent)
                 if self.wantsArguments { order.wantsInput = true }
+                self.order?.note(key, mayEnd: false)
+                defer { self.order?.note(key, mayEnd: true) }
                 try await self.send(.answer(key: key, .execute(order)))
                 let began = wallClock()
                 let end = try await self.follow(frames, of: step, values: start.values == true)
@@ -326,19 +336,25 @@ package final class WorkerExecution: Sendable {
 
     /// Runs `answer` in a task, and sends the frame that it returns.
     private func spawn(
-        _ key: String, frames: AsyncStream<StepFrame>.Continuation?,
+        _ key: String, frames: AsyncStream<StepFrame>.Continuation?, hasPosition: Bool = true,
         _ answer: @escaping @Sendable () async throws -> NodeFrame.Answer?
     ) {
-        let wasRecorded = self.attempt.recordedEnd(of: key) != nil
+        let (wasRecorded, order) = (self.attempt.recordedEnd(of: key) != nil, hasPosition ? self.order : nil)
+        order?.note(key, mayEnd: true)
         self.state.withLock { state in
             let task = Task {
+                defer { order?.close(key) }
                 var frame: NodeFrame.Answer?
                 do { frame = try await answer() } catch {
                     self.attempt.abandon(ifMeshFailed: error)
                     guard !self.attempt.state.withLock({ $0.isOver }) else { return }
                     frame = NodeFrame.Answer(StepEnd(key: key, error: AgentError(wrapping: error)))
+                    if order != nil, frame != nil { await self.recordRefusal(error, of: key) }
                 }
                 if wasRecorded { frame = frame?.replayed ?? .canceled }
+                if let order, !Task.isCancelled, !self.attempt.isDryRun {
+                    frame = (try? await order.announce(key, of: self.attempt)).map { frame ?? .canceled }
+                }
                 if self.attempt.isDryRun { self.attempt.noteActivity() }
                 frames?.finish()
                 self.state.withLock { $0.open[key] = nil }

@@ -22,7 +22,7 @@ enum WorkerLine {
             switch head.type {
             case .progress: self = .dropped
             case .end: self = .frame(.end(key: key, outcome))
-            case .finish, .chunk: self = .frame(.finish(outcome))
+            case .finish, .chunk, .note: self = .frame(.finish(outcome))
             default: self = .refused(key: key, error)
             }
             return

@@ -6,6 +6,10 @@ package enum NodeFrame: Sendable {
     case stop(StopReason)
     /// About one step or request.
     case answer(key: String, Answer)
+    /// The keys of further outcomes, by position.
+    case order([String])
+    /// What an earlier execution has sent as `note`.
+    case note([JSONValue])
 
     package struct Run: Codable, Sendable {
         package var agent: String
@@ -25,6 +29,8 @@ package enum NodeFrame: Sendable {
         package var changed: Bool?
         /// The run was canceled or has timed out, and the steps with these keys must be undone in this order.
         package var undo: [String]?
+        /// Only for a worker with the feature `order`.
+        package var order: RecordedOrder?
 
         package init(_ agent: String, run: String, input: JSONValue, context: [String: JSONValue]) {
             (self.agent, self.run, self.attempt) = (agent, run, 1)
@@ -89,7 +95,9 @@ package enum NodeFrame: Sendable {
         }
     }
 
-    private enum Kind: String, Codable { case run, stop, execute, recorded, result, absent, canceled, chunk, reset }
+    private enum Kind: String, Codable {
+        case run, stop, execute, recorded, result, absent, canceled, chunk, reset, order, note
+    }
 }
 
 extension NodeFrame: Codable {
@@ -102,6 +110,8 @@ extension NodeFrame: Codable {
         switch try fields.decode(Kind.self, forKey: .type) {
         case .run: self = .run(try Run(from: decoder))
         case .stop: self = .stop(try fields.decode(StopReason.self, forKey: .reason))
+        case .order: self = .order(try fields.decode([String].self, forKey: .keys))
+        case .note: self = .note(try fields.decode([JSONValue].self, forKey: .events))
         case .execute: self = try answer(.execute(Execute(from: decoder)))
         case .recorded: self = try answer(.recorded)
         case .result: self = try answer(.result(Result(from: decoder)))
@@ -129,6 +139,12 @@ extension NodeFrame: Codable {
         case .stop(let reason):
             try write(.stop)
             try fields.encode(reason, forKey: .reason)
+        case .order(let keys):
+            try write(.order)
+            try fields.encode(keys, forKey: .keys)
+        case .note(let events):
+            try write(.note)
+            try fields.encode(events, forKey: .events)
         case .answer(let key, .execute(let execute)): try write(.execute, key, execute)
         case .answer(let key, .recorded): try write(.recorded, key)
         case .answer(let key, .result(let result)): try write(.result, key, result)

@@ -15,6 +15,8 @@ package enum WorkerFrame: Sendable {
     case finish(Outcome)
     case stopped
     case drain
+    /// What the function has seen beside its outcomes. It is durable before the next frame takes effect.
+    case note([JSONValue])
 
     package struct Step: Codable, Sendable {
         package var kind: String?
@@ -156,7 +158,7 @@ package enum WorkerFrame: Sendable {
     }
 
     package enum Kind: String, Codable, Sendable {
-        case step, end, chunk, progress, reset, call, sleep, ask, peek, history, cancel, finish, stopped, drain
+        case step, end, chunk, progress, reset, call, sleep, ask, peek, history, cancel, finish, stopped, drain, note
         case receive, patch, skip, stall, file, chat
     }
 
@@ -199,6 +201,7 @@ extension WorkerFrame: Codable {
         case .finish: self = try .finish(Outcome(from: decoder))
         case .stopped: self = .stopped
         case .drain: self = .drain
+        case .note: self = try .note(fields.decode([JSONValue].self, forKey: .events))
         case nil: throw AgentError(.invalidArgument, "its type is unknown")
         }
     }
@@ -243,6 +246,9 @@ extension WorkerFrame: Codable {
         case .finish(let outcome): try write(.finish, nil, outcome)
         case .stopped: try write(.stopped)
         case .drain: try write(.drain)
+        case .note(let events):
+            try write(.note)
+            try fields.encode(events, forKey: .events)
         }
     }
 }

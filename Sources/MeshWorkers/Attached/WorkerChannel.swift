@@ -12,17 +12,19 @@ public struct WorkerChannel: Sendable {
     public let instance: String
     /// By agent.
     public let versions: [String: WorkerVersion]
+    /// The worker hands out outcomes in the journal's order.
+    public let isOrdered: Bool
     /// The worker's frames. A `drain` frame says that it takes no new work. The queue ends when the worker has gone.
     public let incoming: MessageQueue
     private let deliver: @Sendable ([UInt8]) async throws -> Void
 
     init(
-        node: String, instance: String, versions: [String: WorkerVersion], incoming: MessageQueue,
+        node: String, instance: String, versions: [String: WorkerVersion], isOrdered: Bool, incoming: MessageQueue,
         deliver: @escaping @Sendable ([UInt8]) async throws -> Void
     ) {
         self.node = node
         self.instance = instance
-        self.versions = versions
+        (self.versions, self.isOrdered) = (versions, isOrdered)
         self.incoming = incoming
         self.deliver = deliver
     }
@@ -79,6 +81,7 @@ final class WorkerSlot: Sendable {
     var channel: WorkerChannel {
         WorkerChannel(
             node: self.connection.node, instance: self.connection.instance, versions: self.connection.versions,
+            isOrdered: self.connection.isOrdered,
             incoming: self.incoming
         ) { try await self.send($0) }
     }

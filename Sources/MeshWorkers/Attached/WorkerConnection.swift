@@ -18,6 +18,7 @@ final class WorkerConnection: Sendable {
         var slots: [Int: WorkerSlot] = [:]
         var isOpen = false
         var wasSentAway = false
+        var isOrdered = false
     }
 
     private static let version = 1
@@ -50,6 +51,7 @@ final class WorkerConnection: Sendable {
     var instance: String { self.state.withLock { $0.instance } }
 
     var versions: [String: WorkerVersion] { self.state.withLock { $0.versions } }
+    var isOrdered: Bool { self.state.withLock { $0.isOrdered } }
 
     func run(_ purpose: Purpose) async {
         await withTaskGroup(of: Bool.self) { group in
@@ -224,7 +226,8 @@ final class WorkerConnection: Sendable {
                 "'hello' needs an 'instance' of up to 128 bytes, 'slots' from 1 to 1000000, and lists in 'agents' and 'actors'"
             )
         }
-        self.state.withLock { ($0.instance, $0.versions) = (hello.instance, hello.versions) }
+        let isOrdered = hello.features?.contains("order") == true
+        self.state.withLock { ($0.instance, $0.versions, $0.isOrdered) = (hello.instance, hello.versions, isOrdered) }
         let welcome: JSONValue = [
             "type": "welcome", "protocol": .integer(Self.version), "node": .string(self.node),
             "features": ["deploys", "chat", "approvers"],
@@ -244,7 +247,7 @@ final class WorkerConnection: Sendable {
             instance: hello.instance, worker: hello.worker.map { String($0.prefix(64)) }, node: self.node,
             slots: hello.slots ?? 64, agents: agents, actors: actors,
             inactive: agents.filter((hello.inactive ?? []).contains))
-        (view.versions, view.namespace) = (self.versions, self.namespace)
+        (view.versions, view.namespace, view.ordered) = (self.versions, self.namespace, isOrdered ? true : nil)
         // Other nodes hear first, so that a call through any of them finds the worker once it was welcomed.
         var announced = view
         announced.busy = view.slots

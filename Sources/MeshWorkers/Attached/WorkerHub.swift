@@ -147,9 +147,11 @@ public final class WorkerHub: Sendable {
                     guard let name = try? await pipe.receive() else { return nil }
                     let instance = String(decoding: name, as: UTF8.self)
                     defer { self.change { $0.release(grant, of: target) } }
+                    // Without its report, nothing tells which code the worker has, or how it replays.
+                    guard let view = self.state.withLock({ $0.table.worker(instance, on: node) }) else { return nil }
                     let channel = WorkerChannel(
                         node: self.mesh.name(of: node), instance: instance,
-                        versions: self.state.withLock { $0.table.worker(instance, on: node)?.versions } ?? [:],
+                        versions: view.versions ?? [:], isOrdered: view.ordered == true,
                         incoming: pipe.incoming
                     ) { try await pipe.send($0) }
                     return .some(try await body(channel))

@@ -30,6 +30,7 @@ public struct WorkerHello: Decodable, Sendable {
     public var agents: [JSONValue]?
     public var actors: [JSONValue]?
     public var inactive: [String]?
+    public var features: [String]?
 
     var versions: [String: WorkerVersion] {
         let pairs = (self.agents ?? []).map {

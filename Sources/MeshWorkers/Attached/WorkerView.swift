@@ -38,6 +38,8 @@ public struct WorkerView: Codable, Hashable, Sendable {
     public var draining = false
     /// By agent.
     public var versions: [String: WorkerVersion]?
+    /// It hands out outcomes in the journal's order.
+    public var ordered: Bool?
     /// It has stopped answering, and gets no new work.
     public var frozen: Bool?
     /// The sum of `AgentRoute.suspicion` over its executions.

@@ -1,0 +1,44 @@
+package import MeshAPI
+internal import MeshRuns
+internal import MeshStore
+
+/// What a worker's function has seen between two outcomes: timeouts, cancels and a child's chunks.
+///
+/// It is stored like a step, and is no step to any reader of the run.
+package struct ReplayNote: Sendable {
+    package static let key = "%note"
+
+    /// Objects. The node reads only `after`, the key of the outcome before it, and `needs`, the steps that it concerns.
+    package var events: [JSONValue] { self.end.result?.value.array ?? [] }
+    package var end: StepEnd
+    /// In the journal.
+    var index = 0
+
+    package static var start: StepStart { StepStart(key: self.key, kind: .note) }
+
+    /// The notes of a retry that copies these steps. A timeout that has failed the run must not fire again.
+    package static func kept(of history: RunHistory, with steps: [RunHistory.Step]) -> [ReplayNote] {
+        let kept = Set(steps.map(\.start.key))
+        let canceled = Set(steps.filter { $0.end?.error == .canceled }.map(\.start.key))
+        let latest = steps.filter { $0.start.copy != .optional }.map(\.index).max() ?? 0
+        var (anchors, anchor) = ([String: String](), "")
+        for key in history.endedKeys {
+            if kept.contains(key) { anchor = key }
+            anchors[key] = anchor
+        }
+        return history.notes.compactMap { note in
+            let events = note.events.compactMap { event -> JSONValue? in
+                let needs = event["needs"]?.array?.map(\.text) ?? []
+                let isNeeded = needs.contains(where: canceled.contains) || !needs.isEmpty && kept.isSuperset(of: needs)
+                guard note.index < latest || isNeeded, var fields = event.object else { return nil }
+                fields["after"] = .string(anchors[event["after"]?.text ?? ""] ?? "")
+                return .object(fields)
+            }
+            return events.isEmpty ? nil : ReplayNote(events)
+        }
+    }
+}
+
+extension ReplayNote {
+    init(_ events: [JSONValue]) { self.init(end: StepEnd(key: Self.key, result: RawJSON(.array(events)))) }
+}

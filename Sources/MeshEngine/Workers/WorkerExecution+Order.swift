@@ -1,0 +1,43 @@
+internal import MeshAPI
+internal import MeshRuns
+internal import MeshStore
+internal import MeshWorkers
+internal import Synchronization
+
+// For a worker that hands out outcomes in the journal's order.
+extension WorkerExecution {
+    var order: OutcomeOrder? { self.attempt.state.withLock { $0.order } }
+
+    /// Returns the notes that follow the frame.
+    func beginOrder(in frame: inout NodeFrame.Run) -> ArraySlice<ReplayNote> {
+        let (history, engine) = (self.attempt.history, self.attempt.service.engine)
+        let executesSteps = !self.attempt.isDryRun && history.record.open?.undoing == nil
+        // A node may learn the mesh's version later than the one that has written the journal.
+        guard self.channel.isOrdered, !engine.settings.isEphemeral,
+            engine.mesh.supports(.positions) || history.steps.values.contains(where: { $0.start.isOrdered == true }),
+            let recorded = RecordedOrder(history, executesSteps: executesSteps)
+        else { return [] }
+        let order = OutcomeOrder(after: recorded, of: history, on: self.channel)
+        self.attempt.state.withLock { $0.order = order }
+        frame.order = recorded
+        return history.notes.prefix(recorded.notes)
+    }
+
+    /// False if the attempt has ended.
+    func record(_ events: [JSONValue]) async -> Bool {
+        guard self.order?.isExact == true, !self.attempt.isDryRun, self.attempt.state.withLock({ $0.stall == nil })
+        else { return true }
+        // The frames behind the note may end the wait that the run would park for.
+        self.attempt.state.withLock { $0.held += 1 }
+        defer { self.attempt.state.withLock { $0.held -= 1 } }
+        return (try? await self.attempt.record(ReplayNote.start, ReplayNote(events).end)) != nil
+    }
+
+    /// Gives a position to the error of a request that was refused before it became a step.
+    func recordRefusal(_ error: any Error, of key: String) async {
+        guard self.attempt.recordedEnd(of: key) == nil, !Task.isCancelled, !self.attempt.isDryRun else { return }
+        guard await self.attempt.refresh() else { return self.attempt.abandon() }
+        guard self.attempt.recordedEnd(of: key) == nil else { return }
+        _ = try? await self.attempt.execute(StepStart(key: key, kind: .refused), mode: .lazy) { _ in throw error }
+    }
+}
