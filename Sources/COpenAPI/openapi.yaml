@@ -2978,6 +2978,7 @@ components:
         {instance: {type: string}, namespace: {type: string}, worker: {type: string}, node: {type: string}, slots: {type: integer}, busy: {type: integer},
          activations: {type: integer}, agents: {$ref: '#/components/schemas/Names'}, actors: {$ref: '#/components/schemas/Names'},
          inactive: {$ref: '#/components/schemas/Names'}, draining: {type: boolean}, frozen: {type: boolean}, ordered: {type: boolean},
+         diagnostics: {type: boolean},
          versions: {type: object, additionalProperties: {type: object, properties: {version: {type: string}, source: {type: string}}}}}
     WorkflowRun:
       type: object

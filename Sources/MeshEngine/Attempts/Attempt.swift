@@ -78,6 +78,7 @@ package final class Attempt: Sendable {
         /// New steps that wait for the replay.
         var held = 0
         var stall: RunStall?
+        var warnings: [RunWarning]?
         /// The keys of the steps that the stall has stopped.
         var stoppedKeys: [String] = []
         /// The names of the signals that the function has asked for, by their steps' keys.

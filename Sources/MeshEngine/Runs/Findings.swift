@@ -37,6 +37,7 @@ extension RunHistory {
     }
 
     func addFindings(to view: inout RunView) {
+        view.warnings = self.record.warnings
         view.truncated = self.status == .completed && self.endsTruncated ? true : nil
         let sources = self.sources
         let files = self.files.map { RunFile(name: $0.name, mediaType: $0.mediaType, size: $0.size, step: $1) }

@@ -32,6 +32,8 @@ package struct RunActor: CommandActor {
         case handOver(to: String, progress: Int)
         /// Lets a retry begin. The signals that wait for it follow as an entry.
         case takeOver
+        /// Also for a run that has ended. It needs `MeshFeature.runWarnings`.
+        case warn(RunWarning)
 
         // From attempts. These answer a `Verdict`.
         /// The definition and the snapshot follow the verdict.

@@ -120,6 +120,7 @@ package struct RunMachine {
         case .signal(let signal, let token): try self.receive(signal, token: token)
         case .copy(let index): try self.copyEntries(from: index)
         case .handOver(let retry, let progress): self.handOver(to: retry, progress: progress)
+        case .warn(let warning): warning.add(to: &self.record.warnings)
         case .takeOver: self.takeOver()
         case .discard: try self.discard()
         case .succeeded(let run, let isOpen): self.succeeded(by: run, isOpen: isOpen)

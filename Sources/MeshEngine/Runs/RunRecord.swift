@@ -102,11 +102,12 @@ package struct RunRecord: Codable, Sendable {
     package var history: Int?
     /// A fork that adds nothing to its session, which has the earlier run's answer.
     package var isAside: Bool?
+    package var warnings: [RunWarning]?
 
     private enum CodingKeys: String, CodingKey {
         case agent, session, parent, fingerprint, created, retention, status, attempts, journal, order, slot, trace
         case open, owner, tokensPerDay, keyMarker, attachments, digitsDigest, tags, isDetached, code, copiedCode
-        case lineage, budget, timeout, changed, history, isAside
+        case lineage, budget, timeout, changed, history, isAside, warnings
     }
 
     /// The code that a replay is compared with.

@@ -34,6 +34,7 @@ public struct RunView: Codable, Sendable {
     /// Only of a run that has any.
     public var sources: [RunSource]?
     public var files: [RunFile]?
+    public var warnings: [RunWarning]?
     /// Of the workers that execute it: given, or derived from their source.
     @Nullable public var version: String?
     /// These two are nil only in the answer of an older node.
@@ -51,6 +52,7 @@ public struct RunView: Codable, Sendable {
     private enum CodingKeys: String, CodingKey {
         case id, agent, session, status, input, output, error, usage, attempts, parent, question, steps, created, ended
         case questions, owner, truncated, sources, files, version, labels, priority, user, stalled, undoing
+        case warnings
         case forkedFrom = "forked_from"
         case retriedAs = "retried_as"
         case continuedAs = "continued_as"

@@ -119,6 +119,7 @@ package final class WorkerExecution: Sendable {
             if start.undo != nil { replay.skip(prefix: "") }
             (state.replay, state.awaitsUndo) = (replay, start.undo != nil)
         }
+        start.diagnostics = self.channel.hasDiagnostics ? true : nil
         (start.ephemeral, start.files) = (self.isEphemeral, self.attempt.frameFiles)
         self.state.withLock { [undo = start.undo] in $0.undo = undo }
         if self.attempt.service.engine.directCall(of: self.run.id) == nil { try await self.send(.run(start)) }
@@ -182,6 +183,8 @@ package final class WorkerExecution: Sendable {
             if key == WorkerFrame.body { try self.checkIsFree(key) }
             self.state.withLock { $0.open[key] }?.frames?.yield(.end(outcome))
         case .cancel(let key): await self.cancel(key)
+        case .warn(let key, let message): await self.attempt.warn(message, at: key)
+        case .described: break
         case .skip(let key): self.attempt.change { $0.replay?.skip(prefix: key) }
         case .stall(let key, let reason):
             self.attempt.note(RunStall(at: key, String(reason.prefix(1_024))), stopping: key)

@@ -20,7 +20,7 @@ enum WorkerLine {
             let head = try JSON.decode(Head.self, from: line)
             let (key, outcome) = (head.key ?? "", WorkerFrame.Outcome(error: error, usage: head.usage))
             switch head.type {
-            case .progress: self = .dropped
+            case .progress, .warn, .described: self = .dropped
             case .end: self = .frame(.end(key: key, outcome))
             case .finish, .chunk, .note: self = .frame(.finish(outcome))
             default: self = .refused(key: key, error)

@@ -51,4 +51,4 @@ package struct FrameUsage: Codable, Sendable {
 }
 
 /// The fields that tell frames apart. The others stand beside them in the same object.
-enum FrameKey: String, CodingKey { case type, key, data, step, reason, ms, count, index, keys, events }
+enum FrameKey: String, CodingKey { case type, key, data, step, reason, ms, count, index, keys, events, input, message }

@@ -10,6 +10,8 @@ package enum NodeFrame: Sendable {
     case order([String])
     /// What an earlier execution has sent as `note`.
     case note([JSONValue])
+    /// The run stalls at this request of the worker, which answers with `described`.
+    case describe(key: String, wantsInput: Bool)
 
     package struct Run: Codable, Sendable {
         package var agent: String
@@ -31,6 +33,8 @@ package enum NodeFrame: Sendable {
         package var undo: [String]?
         /// Only for a worker with the feature `order`.
         package var order: RecordedOrder?
+        /// The worker has the feature `diagnostics`, and the node that executes the run has it too.
+        package var diagnostics: Bool?
 
         package init(_ agent: String, run: String, input: JSONValue, context: [String: JSONValue]) {
             (self.agent, self.run, self.attempt) = (agent, run, 1)
@@ -96,7 +100,7 @@ package enum NodeFrame: Sendable {
     }
 
     private enum Kind: String, Codable {
-        case run, stop, execute, recorded, result, absent, canceled, chunk, reset, order, note
+        case run, stop, execute, recorded, result, absent, canceled, chunk, reset, order, note, describe
     }
 }
 
@@ -112,6 +116,9 @@ extension NodeFrame: Codable {
         case .stop: self = .stop(try fields.decode(StopReason.self, forKey: .reason))
         case .order: self = .order(try fields.decode([String].self, forKey: .keys))
         case .note: self = .note(try fields.decode([JSONValue].self, forKey: .events))
+        case .describe:
+            self = try .describe(
+                key: fields.decode(String.self, forKey: .key), wantsInput: fields.decode(Bool.self, forKey: .input))
         case .execute: self = try answer(.execute(Execute(from: decoder)))
         case .recorded: self = try answer(.recorded)
         case .result: self = try answer(.result(Result(from: decoder)))
@@ -139,6 +146,9 @@ extension NodeFrame: Codable {
         case .stop(let reason):
             try write(.stop)
             try fields.encode(reason, forKey: .reason)
+        case .describe(let key, let wantsInput):
+            try write(.describe, key)
+            try fields.encode(wantsInput, forKey: .input)
         case .order(let keys):
             try write(.order)
             try fields.encode(keys, forKey: .keys)

@@ -12,6 +12,8 @@ package enum WorkerFrame: Sendable {
     case skip(key: String)
     /// A recorded value no longer fits its type.
     case stall(key: String, reason: String)
+    case warn(key: String?, message: String)
+    case described(key: String, Description)
     case finish(Outcome)
     case stopped
     case drain
@@ -76,6 +78,15 @@ package enum WorkerFrame: Sendable {
             case ended = "ended_ms"
             case next = "next_ms"
         }
+    }
+
+    /// Where the function has asked for a step, and with which arguments.
+    package struct Description: Codable, Sendable {
+        /// `FILE:LINE`.
+        package var location: String?
+        package var input: JSONValue?
+
+        package init(location: String?, input: JSONValue?) { (self.location, self.input) = (location, input) }
     }
 
     package struct Continuation: Codable, Sendable {
@@ -159,7 +170,7 @@ package enum WorkerFrame: Sendable {
 
     package enum Kind: String, Codable, Sendable {
         case step, end, chunk, progress, reset, call, sleep, ask, peek, history, cancel, finish, stopped, drain, note
-        case receive, patch, skip, stall, file, chat
+        case receive, patch, skip, stall, file, chat, warn, described
     }
 
     /// The key of the step that takes the chunks and the usage outside all other steps.
@@ -194,6 +205,10 @@ extension WorkerFrame: Codable {
         case .file: self = try .request(key: key(), .file(index: fields.decode(Int.self, forKey: .index)))
         case .skip: self = try .skip(key: key())
         case .stall: self = try .stall(key: key(), reason: fields.decode(String.self, forKey: .reason))
+        case .warn:
+            let isAboutStep = try fields.decodeIfPresent(String.self, forKey: .key)?.isEmpty == false
+            self = try .warn(key: isAboutStep ? key() : nil, message: fields.decode(String.self, forKey: .message))
+        case .described: self = try .described(key: key(), Description(from: decoder))
         case .peek: self = try .request(key: key(), .peek)
         case .history:
             self = try .request(key: key(), .history(count: fields.decodeIfPresent(Int.self, forKey: .count)))
@@ -238,6 +253,10 @@ extension WorkerFrame: Codable {
         case .stall(let key, let reason):
             try write(.stall, key)
             try fields.encode(reason, forKey: .reason)
+        case .warn(let key, let message):
+            try write(.warn, key)
+            try fields.encode(message, forKey: .message)
+        case .described(let key, let description): try write(.described, key, description)
         case .request(let key, .peek): try write(.peek, key)
         case .request(let key, .history(let count)):
             try write(.history, key)

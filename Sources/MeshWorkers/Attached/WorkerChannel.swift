@@ -14,17 +14,20 @@ public struct WorkerChannel: Sendable {
     public let versions: [String: WorkerVersion]
     /// The worker hands out outcomes in the journal's order.
     public let isOrdered: Bool
+    /// See `WorkerView.diagnostics`.
+    public let hasDiagnostics: Bool
     /// The worker's frames. A `drain` frame says that it takes no new work. The queue ends when the worker has gone.
     public let incoming: MessageQueue
     private let deliver: @Sendable ([UInt8]) async throws -> Void
 
     init(
-        node: String, instance: String, versions: [String: WorkerVersion], isOrdered: Bool, incoming: MessageQueue,
+        node: String, instance: String, versions: [String: WorkerVersion], isOrdered: Bool, hasDiagnostics: Bool,
+        incoming: MessageQueue,
         deliver: @escaping @Sendable ([UInt8]) async throws -> Void
     ) {
         self.node = node
         self.instance = instance
-        (self.versions, self.isOrdered) = (versions, isOrdered)
+        (self.versions, self.isOrdered, self.hasDiagnostics) = (versions, isOrdered, hasDiagnostics)
         self.incoming = incoming
         self.deliver = deliver
     }
@@ -81,7 +84,7 @@ final class WorkerSlot: Sendable {
     var channel: WorkerChannel {
         WorkerChannel(
             node: self.connection.node, instance: self.connection.instance, versions: self.connection.versions,
-            isOrdered: self.connection.isOrdered,
+            isOrdered: self.connection.isOrdered, hasDiagnostics: self.connection.hasDiagnostics,
             incoming: self.incoming
         ) { try await self.send($0) }
     }

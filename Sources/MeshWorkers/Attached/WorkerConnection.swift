@@ -19,6 +19,7 @@ final class WorkerConnection: Sendable {
         var isOpen = false
         var wasSentAway = false
         var isOrdered = false
+        var hasDiagnostics = false
     }
 
     private static let version = 1
@@ -52,6 +53,7 @@ final class WorkerConnection: Sendable {
 
     var versions: [String: WorkerVersion] { self.state.withLock { $0.versions } }
     var isOrdered: Bool { self.state.withLock { $0.isOrdered } }
+    var hasDiagnostics: Bool { self.state.withLock { $0.hasDiagnostics } }
 
     func run(_ purpose: Purpose) async {
         await withTaskGroup(of: Bool.self) { group in
@@ -228,6 +230,7 @@ final class WorkerConnection: Sendable {
         }
         let isOrdered = hello.features?.contains("order") == true
         self.state.withLock { ($0.instance, $0.versions, $0.isOrdered) = (hello.instance, hello.versions, isOrdered) }
+        self.state.withLock { $0.hasDiagnostics = hello.features?.contains("diagnostics") == true }
         let welcome: JSONValue = [
             "type": "welcome", "protocol": .integer(Self.version), "node": .string(self.node),
             "features": ["deploys", "chat", "approvers"],
@@ -248,6 +251,7 @@ final class WorkerConnection: Sendable {
             slots: hello.slots ?? 64, agents: agents, actors: actors,
             inactive: agents.filter((hello.inactive ?? []).contains))
         (view.versions, view.namespace, view.ordered) = (self.versions, self.namespace, isOrdered ? true : nil)
+        view.diagnostics = self.hasDiagnostics ? true : nil
         // Other nodes hear first, so that a call through any of them finds the worker once it was welcomed.
         var announced = view
         announced.busy = view.slots

@@ -152,6 +152,7 @@ public final class WorkerHub: Sendable {
                     let channel = WorkerChannel(
                         node: self.mesh.name(of: node), instance: instance,
                         versions: view.versions ?? [:], isOrdered: view.ordered == true,
+                        hasDiagnostics: view.diagnostics == true,
                         incoming: pipe.incoming
                     ) { try await pipe.send($0) }
                     return .some(try await body(channel))

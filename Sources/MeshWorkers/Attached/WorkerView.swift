@@ -40,6 +40,8 @@ public struct WorkerView: Codable, Hashable, Sendable {
     public var versions: [String: WorkerVersion]?
     /// It hands out outcomes in the journal's order.
     public var ordered: Bool?
+    /// It sends warnings, and describes the step at which a run stalls.
+    public var diagnostics: Bool?
     /// It has stopped answering, and gets no new work.
     public var frozen: Bool?
     /// The sum of `AgentRoute.suspicion` over its executions.
