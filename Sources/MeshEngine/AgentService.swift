@@ -194,6 +194,10 @@ public struct AgentService: Sendable {
             retention: self.settings.retention)
         (request.tags, request.code) = (try RunTags.of(start), agent.deployment?.code)
         if agent.deployment?.waits == true { request.waitsForVersion = true }
+        if agent.undoesOnFailure, !self.settings.isEphemeral {
+            try self.engine.mesh.require(.undoOnFailure)
+            request.undo = .onFailure
+        }
         if request.tags != nil || start.onBusy != .queue {
             try self.engine.mesh.require(.tags)
         }

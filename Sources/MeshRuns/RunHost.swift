@@ -73,7 +73,9 @@ package struct StepIdentity: Sendable {
     }
 
     /// Stored in the journal, to detect code that has diverged.
-    package var inputDigest: String? { self.input.map { String(digest(self.name ?? "", $0.canonical).prefix(12)) } }
+    package var inputDigest: String? { self.input.map { self.inputDigest(of: $0.canonical) } }
+
+    package func inputDigest(of canonical: String) -> String { String(digest(self.name ?? "", canonical).prefix(12)) }
 }
 
 /// The arguments of `RunContext.call`.

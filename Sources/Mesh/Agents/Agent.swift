@@ -24,6 +24,8 @@ public protocol Agent<Input, Output>: Sendable {
     var card: AgentCard { get }
     /// How long a run may take. The default is no limit.
     var timeout: Duration? { get }
+    /// Whether a run is also undone when it fails, together with its completed children. The default is false.
+    var undoesOnFailure: Bool { get }
     /// The agents that this one calls. They are registered together with it.
     var callees: [any Agent] { get }
 
@@ -38,6 +40,8 @@ extension Agent {
     public var card: AgentCard { AgentCard() }
     /// No limit.
     public var timeout: Duration? { nil }
+    /// False.
+    public var undoesOnFailure: Bool { false }
     /// None.
     public var callees: [any Agent] { [] }
 
@@ -89,6 +93,8 @@ public struct FunctionAgent<Input: Codable & Sendable, Output: Codable & Sendabl
     public let name: String
     /// What callers can know of it.
     public let card: AgentCard
+    /// Whether a run is also undone when it fails, together with its completed children.
+    public var undoesOnFailure = false
     private let body: @Sendable (Input, RunContext) async throws -> Output
     /// Tells two closures with the same name apart.
     private let place: String

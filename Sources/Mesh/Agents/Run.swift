@@ -20,6 +20,8 @@ public struct Run<Output: Codable & Sendable>: AsyncSequence, Sendable {
     }
 
     let handle: any RunHandle
+    /// Of a run that `retry` has returned: the keys of the completed steps that it does not keep.
+    public internal(set) var discards: [String] = []
 
     /// The run's id.
     public var id: String { self.handle.id }

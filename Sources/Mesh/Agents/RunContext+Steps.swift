@@ -21,7 +21,7 @@ extension RunContext {
     ///   - retry: tries again after an error. All tries have the same `idempotencyKey`.
     ///   - body: the work. It must not use the run's context, since a replay skips it.
     ///   - undo: gets the step's result if the run is canceled or times out later. The newest step is undone first, with
-    ///     its own `timeout` and `retry`. A run that fails undoes nothing.
+    ///     its own `timeout` and `retry`. A run that fails is undone if its agent has ``Agent/undoesOnFailure``.
     @discardableResult @_disfavoredOverload
     public func step<Value: Codable & Sendable>(
         _ name: String, once: Bool = false, timeout: Duration? = nil, retry: RetryPolicy? = nil,

@@ -10,10 +10,13 @@ public struct BulkResult: Sendable {
     public let errors: [String: AgentError]
     /// How many canceled runs are still undoing their steps.
     public let undoing: Int
+    /// The completed steps that up to 20 retries have discarded, by the new run's id.
+    public let discards: [String: [String]]
 
     init(_ json: ExactJSON) {
         (self.count, self.failed) = (json["count"]?.integer ?? 0, json["failed"]?.integer ?? 0)
         self.undoing = json["undoing"]?.integer ?? 0
+        self.discards = json["discards"]?.object?.dictionary.mapValues { $0.array?.map(\.text) ?? [] } ?? [:]
         let errors = (json["errors"]?.array ?? []).map {
             ($0["run"]?.text ?? "", AgentError(json: $0["error"] ?? .null))
         }

@@ -36,7 +36,9 @@ extension NodeClient {
         // A repeat would fork the run a second time.
         let run = try await self.send(
             .init(post: .object(body), to: "/v1/runs/\(percentEncoded(id))/retry"), isRepeatable: false)
-        return self.attach(to: try RunInfo(run).id)
+        var retry: Run<Output> = self.attach(to: try RunInfo(run).id)
+        retry.discards = run["discards"]?.array?.map(\.text) ?? []
+        return retry
     }
 
     /// Sends a signal, and returns once it is durable. It is kept until the run receives it.

@@ -30,6 +30,7 @@ final class LocalRun: AgentHost, StepOutput {
     private let payload: Payload
     private let receiver: ChunkReceiver?
     private let chunkCount = Atomic(0)
+    private let undoesOnFailure: Atomic<Bool>
     private let state = Mutex(State())
     let variables: [String: ExactJSON]
 
@@ -43,10 +44,12 @@ final class LocalRun: AgentHost, StepOutput {
         (self.system, self.parent, self.tree, self.number) = (system, parent, tree ?? parent?.tree, number)
         (self.depth, self.callees, self.payload) = (parent.map { $0.depth + 1 } ?? 0, agent.callees, input)
         (self.variables, self.receiver) = (variables, receiver)
+        self.undoesOnFailure = Atomic(agent.undoesOnFailure || parent?.undoesAll == true)
     }
 
     var id: String { self.origin.run }
     var agent: String { self.origin.agent }
+    private var undoesAll: Bool { self.undoesOnFailure.load(ordering: .relaxed) }
     var session: String? { nil }
     var input: ExactJSON { (try? ExactJSON(self.payload, as: "")) ?? .null }
     /// Nothing is replayed, so a canceled branch may stop at once.
@@ -62,11 +65,13 @@ final class LocalRun: AgentHost, StepOutput {
         do {
             let own = agent.timeout
             let output = try await self.output(of: agent, input, limit: timeout.map { min($0, own ?? $0) } ?? own)
+            self.leaveUndosToParent()
             self.emit(.completed, output)
             return output
         } catch {
             let wasCanceled = Task.isCancelled
-            let undoFailure = wasCanceled || self.state.withLock({ $0.hasTimedOut }) ? await self.undo() : nil
+            let undoes = wasCanceled || self.undoesAll || self.state.withLock { $0.hasTimedOut }
+            let undoFailure = undoes ? await self.undo() : nil
             guard !wasCanceled else {
                 self.emit(.canceled, ExactJSON.null)
                 // A parent has its own reason for canceling a child, which this error would hide.
@@ -98,6 +103,15 @@ final class LocalRun: AgentHost, StepOutput {
         }
     }
 
+    private func leaveUndosToParent() {
+        guard let parent = self.parent, parent.undoesAll else {
+            // The undos of its children refer to this run.
+            return self.state.withLock { $0.undos = [] }
+        }
+        let undos = self.state.withLock { exchange(&$0.undos, with: []) }
+        if !undos.isEmpty { parent.addUndo(of: self.agent) { _ in try await self.execute(undos.reversed()) } }
+    }
+
     /// Returns the error `undo_failed`, if any.
     private func undo() async -> AgentError? {
         let undos = self.state.withLock { exchange(&$0.undos, with: []) }
@@ -114,6 +128,7 @@ final class LocalRun: AgentHost, StepOutput {
     /// Continues a run of an `AgentReference` as a run of the agent that it stands for.
     func become(_ name: String, _ input: some Encodable & Sendable, in run: RunContext) async throws -> Payload {
         let agent = try self.find(name)
+        if agent.undoesOnFailure { self.undoesOnFailure.store(true, ordering: .relaxed) }
         guard let limit = agent.timeout else { return try await agent.execute(converting: input, in: run) }
         return try await self.limited(to: limit) { try await agent.execute(converting: input, in: run) }
     }

@@ -167,6 +167,7 @@ extension Agent {
             "output_schema": card.outputSchema?.exact ?? .schema(of: Output.self),
         ]
         contract["timeout_ms"] = self.timeout.map { .integer(Int(min($0.timerMilliseconds, UInt64(UInt32.max)))) }
+        if self.undoesOnFailure { contract["undo_on_failure"] = true }
         // With the type `string`, the node would join the chunks.
         if self is any StreamingAgent { (contract["streaming"], contract["chunk_schema"]) = (true, [:]) }
         return contract

@@ -73,6 +73,9 @@ final class WorkerRun: AgentHost, StepOutput, Work {
         guard let agent = self.setup.agents[self.agent] else {
             throw AgentError(.notFound, "this worker has no agent '\(self.agent)'")
         }
+        guard !agent.undoesOnFailure || self.features.contains("undo_on_failure") else {
+            throw AgentError(.unsupported, "the node is too old for undoesOnFailure", hint: "upgrade it")
+        }
         var outcome = WorkerFrame.Outcome()
         do {
             let output = try await agent.execute(converting: self.input, in: RunContext(self))

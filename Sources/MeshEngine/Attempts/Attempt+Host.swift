@@ -25,7 +25,7 @@ extension Attempt: RunHost {
     package func addBranches(_ count: Int) { self.change { $0.branches += count } }
 
     package func call(_ child: ChildCall, as step: StepIdentity) async throws -> JSONValue {
-        var start = StepStart(step)
+        var start = self.state.withLock { $0.history.start(of: step) }
         if self.state.withLock({ $0.hidesChildren }) { start.isHidden = true }
         if let end = try await self.substitute(for: start, step) { return try Self.recorded(end).value }
         let end = try await self.wait(start) {
@@ -36,6 +36,10 @@ extension Attempt: RunHost {
             self.interceptor?.prepare(child: &request, at: start, in: self)
             request.parent = try self.parent(of: request, step: start.key)
             request.budget = child.budget
+            if self.record.undo != nil { request.undo = .onFailure }
+            if self.service.engine.mesh.supports(.retries) {
+                request.lineage = self.record.lineage(ofChildAt: start, in: self.id)
+            }
             request.attachments = self.attachments(forChildWith: child.input)
             request.timeout = [request.timeout, child.timeout?.timerMilliseconds].compactMap(\.self).min()
             return .child(request)
@@ -59,7 +63,7 @@ extension Attempt: RunHost {
         if let end = try await self.substitute(for: StepStart(step), step, prompt: prompt) {
             return try Self.recorded(end).value
         }
-        let end = try await self.wait(StepStart(step), prompt: prompt) {
+        let end = try await self.wait(self.history.start(of: step), prompt: prompt) {
             guard !self.service.settings.isEphemeral else {
                 throw AgentError(
                     .notDurable, "an ephemeral run cannot wait for a person", hint: "make a durable call")
@@ -143,7 +147,7 @@ extension Attempt: RunHost {
         return id
     }
 
-    private func parent(of child: RunRequest, step: String) throws(AgentError) -> RunParent {
+    func parent(of child: RunRequest, step: String) throws(AgentError) -> RunParent {
         let record = self.state.withLock { $0.history.record }
         let held = (record.parent?.gates ?? []) + (record.open?.gates.all ?? []).map(\.path)
         let depth = (record.parent?.depth ?? 0) + 1

@@ -31,8 +31,10 @@ extension Attempt {
         let known = try await self.knownStep(start)
         if let end = known?.end { return self.noted(end) }
         try await self.stopIfDryRun(at: start)
+        var start = start
+        if mode == .once, self.service.engine.mesh.supports(.undoOnFailure) { start.once = true }
+        let wasRetried = mode == .once && self.record.lineage?.hasBegun(start) == true
         if mode == .background {
-            var start = start
             self.observer.mark(&start)
             return try await self.executeLazily(start, body)
         }
@@ -43,9 +45,9 @@ extension Attempt {
             }
             let step = try await self.withLiveStep(start) { live in
                 try await self.begin(start, nil)
-                guard mode != .once || known == nil else {
+                guard mode != .once || known == nil && !wasRetried else {
                     return await self.observer.observe(start, of: self) {
-                        StepEnd(key: start.key, error: Self.outcomeUnknown(start))
+                        StepEnd(key: start.key, error: self.outcomeUnknown(start, wasRetried: wasRetried))
                     }
                 }
                 try await self.holdLease()
@@ -275,9 +277,12 @@ extension Attempt {
         return end
     }
 
-    private static func outcomeUnknown(_ step: StepStart) -> AgentError {
-        AgentError(
-            .outcomeUnknown, "\(step.name ?? step.key) was interrupted, and may or may not have taken effect",
-            hint: "it is marked 'once', so it was not executed again")
+    private func outcomeUnknown(_ step: StepStart, wasRetried: Bool) -> AgentError {
+        let (run, key) = self.record.parent.map { ($0.run, $0.step) } ?? (self.id, step.key)
+        let cause = wasRetried ? "may have begun in an earlier run" : "was interrupted"
+        return AgentError(
+            .outcomeUnknown, "\(step.name ?? step.key) \(cause), and may or may not have taken effect",
+            hint: "it is marked 'once', so it was not executed again"
+                + (wasRetried ? "; 'meshnode runs retry \(run) --from \(key)' repeats it" : ""))
     }
 }

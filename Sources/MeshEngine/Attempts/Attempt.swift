@@ -75,6 +75,7 @@ package final class Attempt: Sendable {
         var replay: ReplayCheck?
         /// Only if that worker follows the journal's order.
         var order: OutcomeOrder?
+        var copied = CopiedSteps()
         /// New steps that wait for the replay.
         var held = 0
         var stall: RunStall?
@@ -267,6 +268,7 @@ package final class Attempt: Sendable {
 
     private func outcome(of function: (RunContext) async throws -> JSONValue) async -> Result<JSONValue, AgentError> {
         do {
+            if let undo = ChildUndo(self) { try await undo.run { try await function(RunContext(self)) } }
             let output = try await function(RunContext(self))
             try output.checkSize(as: "the run's output")
             return .success(Secrets.redactor.redact(output))

@@ -9,6 +9,8 @@ extension Attempt {
         var replaced: OutcomeOrder?
         let (known, stall, isReplaying) = self.state.withLock { state -> (RunHistory.Step?, RunStall?, Bool) in
             guard let known = state.history.steps[start.key] else { return (nil, nil, state.replay != nil) }
+            let (start, prompt) = state.copied.earlierForm(
+                of: start, prompt: prompt, like: known.start, in: state.history, isChanged: state.replay?.isChanged == true)
             switch StepMatch(start, prompt: prompt, with: known, in: state.history, check: state.replay) {
             case .same:
                 state.replay?.match(known)

@@ -121,7 +121,7 @@ package enum StepKey {
     package static func branch(of key: String) -> Substring { key.lastIndex(of: "/").map { key[...$0] } ?? "" }
 
     /// The keys that steps around this one would have.
-    static func outerKeys(of key: String) -> [String] {
+    package static func outerKeys(of key: String) -> [String] {
         key.utf8.indices.filter { key.utf8[$0] == UInt8(ascii: "/") }.map { String(key[..<$0]) }
     }
 

@@ -34,7 +34,7 @@ package struct ReplayNote: Sendable {
                 fields["after"] = .string(anchors[event["after"]?.text ?? ""] ?? "")
                 return .object(fields)
             }
-            return events.isEmpty ? nil : ReplayNote(events)
+            return events.isEmpty ? nil : ReplayNote(end: ReplayNote(events).end, index: note.index)
         }
     }
 }

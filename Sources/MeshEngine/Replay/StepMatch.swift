@@ -70,10 +70,12 @@ extension StepStart {
             name: frame.name.map { String($0.prefix(128)) },
             digest: frame.digest.map { String($0.prefix(64)) }, values: frame.values,
             of: frame.of.map { String($0.prefix(WorkerFrame.keyBytesMax)) }, undo: frame.undo == true ? true : nil)
+        self.earlierDigests = frame.earlier ?? []
     }
 
     init(_ frame: WorkerFrame.Chat, key: String) {
         self.init(key: key, kind: .model, digest: frame.digest.map { String($0.prefix(64)) })
+        self.earlierDigests = frame.earlier ?? []
     }
 
 }

@@ -64,10 +64,14 @@ package struct StepStart: Codable, Sendable {
     package var of: String?
     /// The worker can undo it.
     var undo: Bool?
+    /// It executes at most once.
+    package var once: Bool?
+    /// Not stored: its digest with the id of each earlier run in place of this run's.
+    var earlierDigests: [String] = []
     /// Other steps were in progress when it began.
     package var isBeside: Bool?
     /// The function has seen the outcomes before it in the journal's order.
-    var isOrdered: Bool?
+    package var isOrdered: Bool?
     package var copy: Copy?
     /// Its agent has turned recording off.
     package var isUnrecorded: Bool?
@@ -86,7 +90,7 @@ package struct StepStart: Codable, Sendable {
 
     private enum CodingKeys: String, CodingKey {
         case key, kind, name, digest, arguments, child, isHidden, isWait, node, values, of, undo, isBeside, copy, at
-        case isUnrecorded, guardrails, ranOn, isOrdered
+        case once, isUnrecorded, guardrails, ranOn, isOrdered
     }
 }
 
@@ -116,6 +120,8 @@ package struct StepEnd: Codable, Sendable {
     package var findings: Findings?
     /// The step has succeeded, and must be undone if the run is stopped.
     package var undo: Bool?
+    /// Only of a child.
+    package var effects: ChildEffects?
     var at: UInt64 = 0
 
     package init(
@@ -128,7 +134,7 @@ package struct StepEnd: Codable, Sendable {
 
     private enum CodingKeys: String, CodingKey {
         case key, result, error, text, firstItem, usage, model, isTruncated, warnings, token, files, blob, findings, at
-        case undo, record
+        case undo, effects, record
     }
 }
 

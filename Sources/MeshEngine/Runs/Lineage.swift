@@ -8,6 +8,9 @@ internal import MeshRuns
 package struct Lineage: Codable, Sendable {
     /// How often a caller follows a successor before it gives up.
     package static let hopsMax = 1_000
+    /// In `begun`, if the earlier run has expired.
+    package static let everyStep = "*"
+    package static let earlierMax = 32
 
     /// The first run, unless it is this one.
     package var origin: String?
@@ -22,6 +25,12 @@ package struct Lineage: Codable, Sendable {
     package var identity: String?
     /// A digest for each time that a step was undone. Executing it again must have an effect, so it gets another key.
     package var undone: [String]?
+    /// Digests of steps that an earlier run has begun. Those that are marked `once` are not executed.
+    package var begun: [String]?
+    /// What a child starts with that replaces one of an earlier run, by the digest of its step.
+    package var children: [String: Lineage]?
+    /// The runs that may have executed its copied steps, the first one first.
+    package var earlier: [String]?
 
     package init(
         origin: String? = nil, continuedFrom: String? = nil, forkedFrom: String? = nil, next: String? = nil,
@@ -33,6 +42,7 @@ package struct Lineage: Codable, Sendable {
 
     private enum CodingKeys: String, CodingKey {
         case origin, continuedFrom, forkedFrom, next, latest, isOpen, identity, undone
+        case begun, children, earlier
     }
 
     var successor: String? { self.latest ?? self.next }
@@ -40,6 +50,12 @@ package struct Lineage: Codable, Sendable {
     /// The same for a step and for its undo.
     package static func mark(_ key: String) -> String {
         String(digest(String(key.trimmingPrefix(WorkerFrame.undoPrefix))).prefix(10))
+    }
+
+    package static func mark(_ step: StepStart) -> String { String(digest(step.key, step.name ?? "").prefix(10)) }
+
+    func hasBegun(_ step: StepStart) -> Bool {
+        self.begun.map { $0.contains(Self.everyStep) || $0.contains(Self.mark(step)) } ?? false
     }
 
     static func tooFast(_ id: String) -> MeshError {
@@ -50,6 +66,14 @@ package struct Lineage: Codable, Sendable {
 extension RunRecord {
     /// Differs between two runs that had the same id, one after the other.
     package func identity(of run: String) -> String { self.lineage?.identity ?? "\(run) \(self.created)" }
+
+    /// A child's idempotency keys come from its parent's, so a retry of the parent has them without the child's record.
+    package func lineage(ofChildAt step: StepStart, in run: String) -> Lineage {
+        var child = self.lineage?.children?[Lineage.mark(step)] ?? Lineage()
+        child.identity = child.identity ?? digest(self.idempotencyKey(of: step, in: run), step.digest ?? "")
+        if self.lineage?.begun?.contains(Lineage.everyStep) == true { child.begun = [Lineage.everyStep] }
+        return child
+    }
 
     /// The same in every execution of the step, also in a retry of the run.
     func idempotencyKey(of step: StepStart, in run: String) -> String {

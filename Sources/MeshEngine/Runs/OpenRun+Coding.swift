@@ -4,7 +4,7 @@ extension OpenRun: Codable {
         case gates, admitted, history, timeout, watchers, dispatch, isScheduled, due, claim, failures, isParked
         case wasParked, stall, waits, sleepEnd, place, canceledWaits, questions, timeoutDue, timeoutLeft, budget
         case spent, needsWorker, stop, usage, unreported, waitStarts, stallStep, stallTried, trial
-        case waitsForVersion, receivers, hasUndo, undoing, hold, tried, unreceived
+        case waitsForVersion, receivers, hasUndo, unsettled, undoing, hold, tried, unreceived
     }
 
     package init(from decoder: any Decoder) throws {
@@ -46,6 +46,7 @@ extension OpenRun: Codable {
             unreported: optional(.unreported))
         (self.isScheduled, self.needsWorker) = try (flag(.isScheduled), flag(.needsWorker))
         (self.waitsForVersion, self.hasUndo) = try (flag(.waitsForVersion), flag(.hasUndo))
+        self.unsettled.keys = try optional(.unsettled) ?? []
         (self.questions, self.unreceived) = try (optional(.questions), optional(.unreceived))
     }
 
@@ -84,5 +85,6 @@ extension OpenRun: Codable {
         try flag(.needsWorker, self.needsWorker)
         try flag(.waitsForVersion, self.waitsForVersion)
         try flag(.hasUndo, self.hasUndo)
+        try list(.unsettled, self.unsettled.keys)
     }
 }

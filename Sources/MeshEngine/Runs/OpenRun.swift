@@ -100,6 +100,7 @@ package struct OpenRun: Sendable {
     var waitsForVersion = false
     /// A completed step must be undone if the run is stopped.
     package var hasUndo = false
+    var unsettled = UnsettledSteps()
     /// The ids of the open questions, with those of descendants. Never empty.
     var questions: [String]?
     /// Some names of the signals that it has not received.

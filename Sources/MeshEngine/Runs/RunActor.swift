@@ -79,6 +79,8 @@ package struct RunActor: CommandActor {
 
     package enum Wait: Codable, Sendable {
         indirect case child(RunRequest)
+        /// The step's child exists already, on hold.
+        case heldChild
         case sleep(milliseconds: UInt64)
         case question(prompt: String, schema: JSONValue, timeout: UInt64?, approvers: Approvers? = nil)
         case signal(name: String, timeout: UInt64?)

@@ -197,13 +197,6 @@ public struct RunHistory: Sendable {
 
     /// The `context` of the call.
     package var context: [String: JSONValue] { self.variables }
-
-    /// The keys of the steps to undo, newest first. Nil unless the run is undoing them.
-    var undoKeys: [String]? {
-        guard self.record.open?.undoing != nil else { return nil }
-        return self.steps.values.filter { $0.end?.undo == true }
-            .sorted { ($0.end?.at ?? 0, $0.index) > ($1.end?.at ?? 0, $1.index) }.map(\.start.key)
-    }
 }
 
 extension ActorClient {

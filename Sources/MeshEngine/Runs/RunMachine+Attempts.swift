@@ -187,6 +187,9 @@ extension RunMachine {
             let end = RunActor.Command.waitEnded(StepEnd(key: step.key, error: error))
             self.turn.setTimer(Self.timer(ofSleep: step.key), after: timeout, end)
         case .signal(let name, let timeout): self.addReceiver(step.key, of: name, timeout: timeout)
+        case .heldChild:
+            guard let child = step.child, SystemPath.isSegment(child) else { return .stale }
+            self.turn.tell(SystemPath.run(child), RunActor.Command.takeOver)
         case .child(var request):
             let child =
                 step.child.flatMap { SystemPath.isSegment($0) ? $0 : nil }
@@ -224,7 +227,6 @@ extension RunMachine {
         step.at = self.turn.now
         self.record.open?.costs.usage = open.costs.usage + (step.usage ?? Usage())
         self.record.open?.failures = 0
-        if step.undo == true { self.record.open?.hasUndo = true }
         self.append(.ended(step))
         return step
     }
@@ -253,7 +255,9 @@ extension RunMachine {
         // A replay must see what the function saw, also if the child completed before the cancel reached it.
         if let canceled = self.record.open?.waits.canceled, canceled.contains(step.key) {
             self.record.open?.waits.canceled = canceled.filter { $0 != step.key }
+            let effects = step.effects
             step = StepEnd(key: step.key, error: .canceled, usage: step.usage)
+            step.effects = effects
         }
         step = self.recordEnd(of: step)
         self.reportWait(step)

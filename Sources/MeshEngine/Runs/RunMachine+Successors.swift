@@ -57,7 +57,6 @@ extension RunMachine {
             guard let entry = try? JSON.decode(JournalEntry.self, from: line) else {
                 throw MeshError(.invalidArgument, "a copied entry cannot be read", accepted: .yes)
             }
-            if case .ended(let end) = entry, end.undo == true { self.record.open?.hasUndo = true }
             self.append(entry)
         }
     }
@@ -92,6 +91,7 @@ extension RunMachine {
             self.turn.tell(
                 SystemPath.run(child.old), RunActor.Command.handOver(to: child.new, progress: child.progress))
         }
+        if self.record.undo == .only { self.startUndo(endingAs: RunEnd(status: .completed)) }
         self.open()
         self.adoptSignals(self.turn.state[Self.returnedKey])
         self.turn.state[Self.returnedKey] = nil
@@ -118,6 +118,10 @@ extension RunMachine {
         let next = self.engine.mesh.placement.id(like: self.record.child(at: "", of: run), beside: self.turn.path)
         var request = request
         request.lineage = Lineage(origin: self.record.lineage?.origin ?? run, continuedFrom: run)
+        if self.record.parent != nil {
+            request.lineage?.identity = digest(self.record.identity(of: run), "next")
+            request.undo = request.undo ?? self.record.undo
+        }
         (request.parent, request.watchers, request.keyMarker) = (
             self.record.parent, open.watchers, self.record.keyMarker
         )

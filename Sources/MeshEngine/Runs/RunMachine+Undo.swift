@@ -2,23 +2,41 @@ internal import MeshAPI
 internal import MeshRuns
 internal import MeshStore
 
-// A stopped run with steps that can be undone stays open for one more execution, which undoes them.
+// A stopped or failed run with steps that can be undone stays open for one more execution, which undoes them.
 extension RunMachine {
     private static let undoTimeout: UInt64 = 3_600_000
 
+    mutating func noteEffects(of entry: JournalEntry) {
+        if case .began(let start) = entry, start.undo != true || !self.engine.mesh.supports(.undoOnFailure) { return }
+        self.record.open?.unsettled.note(entry)
+        guard case .ended(let end) = entry else { return }
+        if end.undo == true || self.record.undo != nil && end.effects ?? .undone != .undone {
+            self.record.open?.hasUndo = true
+        }
+    }
+
     /// Returns false if the run can end now.
-    mutating func beginUndo() -> Bool {
-        guard let open = self.record.open, let stop = open.stop, open.hasUndo, !self.settings.isEphemeral
-        else { return false }
+    mutating func beginUndo(before end: RunEnd) -> Bool {
+        guard let open = self.record.open, open.undoing == nil, let cause = self.causeOfUndo(end) else { return false }
+        let children = self.record.undo == nil ? [:] : open.waits.byKey.filter { $0.value.child != nil }
+        guard open.hasUndo || !children.isEmpty else { return false }
+        self.dropWaits()
+        // The run must hear how its canceled children end.
+        self.record.open?.waits.byKey = children
+        self.record.open?.waits.canceled = children.keys.sorted()
         if let questions = open.questions { self.settled(questions) }
         if let claim = open.claim { self.turn.notify(claim.host, of: .attempt(self.turn.runID)) }
         self.noteStall(nil, step: nil)
-        self.record.open?.ending = .undoing(stop)
+        self.startUndo(endingAs: cause)
+        self.dispatch()
+        return true
+    }
+
+    mutating func startUndo(endingAs end: RunEnd) {
+        self.record.open?.ending = .undoing(end)
         self.record.open?.hasUndo = false
         self.record.open?.failures = 0
         self.turn.setTimer("undo", after: Self.undoTimeout, RunActor.Command.undoOverdue)
-        self.dispatch()
-        return true
     }
 
     mutating func giveUpUndo(because reason: String) {
@@ -26,17 +44,42 @@ extension RunMachine {
         self.finish(RunEnd(status: .failed, error: AgentError(.undoFailed, reason)))
     }
 
-    /// The run ends as it was stopped. An undo that has succeeded reports `canceled`.
-    mutating func endUndo(_ end: inout RunEnd) {
-        guard let stop = self.record.open?.undoing else { return }
-        self.turn.cancelTimer("undo")
-        let failure = end.error.flatMap { $0 == .canceled ? nil : $0 }.map {
-            AgentError(
-                .undoFailed, "not every step was undone: \($0.message)",
-                hint: "'meshnode runs show \(self.turn.runID)' lists the steps; undo the rest by hand",
-                details: $0.details)
+    /// The run ends as it was stopped, and says what it has not undone. An undo that has succeeded reports `canceled`.
+    mutating func endUndo(_ end: inout RunEnd) -> ChildEffects? {
+        guard let open = self.record.open else { return nil }
+        guard let cause = open.undoing ?? self.causeOfUndo(end) else {
+            guard end.status == .completed else { return self.record.lineage?.undone.map { _ in .undone } }
+            return open.hasUndo && self.record.undo != nil ? .undoable(run: self.turn.runID) : nil
         }
-        (end.status, end.error) = (stop.status, failure ?? stop.error)
+        let failure = open.undoing == nil || end.error == .canceled ? nil : end.error
+        if open.undoing != nil {
+            self.turn.cancelTimer("undo")
+            (end.status, end.error, end.failedStep) = (cause.status, cause.error, cause.failedStep)
+        }
+        let problems = [failure?.message, open.unsettled.report].compactMap(\.self)
+        guard !problems.isEmpty else { return open.undoing == nil && self.record.lineage?.undone == nil ? nil : .undone }
+        let message = "not every step was undone: " + problems.joined(separator: "; ")
+        if failure == nil, cause.error != nil {
+            // Callers still get the code that they catch.
+            end.error?.message += " (\(message))"
+        } else {
+            end.error = AgentError(
+                .undoFailed, message + (cause.error.map { " (the run had failed: \($0.message.prefix(400)))" } ?? ""),
+                hint: "'meshnode runs show \(self.turn.runID)' lists the steps; undo the rest by hand",
+                details: failure?.details)
+        }
+        if end.status == .completed { end.status = .failed }
+        return .partlyUndone
+    }
+
+    /// Nil if the run keeps its effects when it ends like this.
+    private func causeOfUndo(_ end: RunEnd) -> RunEnd? {
+        guard let open = self.record.open, !self.settings.isEphemeral else { return nil }
+        // A run that a gate has refused cannot execute anything.
+        guard open.stop == nil, end.status == .failed, self.record.undo != nil, open.gates.next == nil else {
+            return open.stop
+        }
+        return RunEnd(status: .failed, error: end.error, failedStep: end.failedStep)
     }
 }
 

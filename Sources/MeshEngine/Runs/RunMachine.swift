@@ -55,7 +55,7 @@ package struct RunMachine {
             created: created, retention: request.retention, open: open)
         (record.keyMarker, record.digitsDigest) = (request.keyMarker, request.digitsDigest)
         (record.attachments, record.tags, record.code) = (request.attachments, request.tags, request.code)
-        (record.lineage, record.isDetached) = (request.lineage, request.isDetached)
+        (record.lineage, record.isDetached, record.undo) = (request.lineage, request.isDetached, request.undo)
         record.trace = RunTrace(
             run: turn.runID, created: created, continuing: request.traceparent,
             sampler: engine.settings.telemetry?.sampler)
@@ -214,6 +214,7 @@ package struct RunMachine {
     }
 
     mutating func append(_ entry: JournalEntry) {
+        self.noteEffects(of: entry)
         self.record.journal.append(JSON.encode(entry), blob: entry.blob, attached: entry.attached, in: &self.turn)
     }
 
@@ -264,12 +265,12 @@ package struct RunMachine {
     }
 
     mutating func finish(_ end: RunEnd, exchange: [[UInt8]] = []) {
+        guard let open = self.record.open, !self.beginUndo(before: end) else { return }
         self.dropWaits()
-        guard let open = self.record.open, !self.beginUndo() else { return }
         var end = end
         end.at = self.turn.now
         if let stop = open.stop { (end.status, end.error) = (stop.status, stop.error) }
-        self.endUndo(&end)
+        let effects = self.endUndo(&end)
         let files = end.status == .completed ? end.files : nil
         if let files, self.record.session == nil, let owner = self.record.filesOwner {
             self.turn.tell(owner, GateActor.Command.writeFiles(files))
@@ -284,7 +285,7 @@ package struct RunMachine {
         }
         if let questions = open.questions { self.tellParent(.settled(questions: questions)) }
         if self.record.lineage?.next == nil {
-            self.tellParent(of: end, usage: open.costs.usage)
+            self.tellParent(of: end, usage: open.costs.usage, effects: effects)
             self.tellOrigin(isOpen: false)
         }
         self.reportEnd(end, usage: open.costs.usage)
@@ -308,9 +309,10 @@ package struct RunMachine {
         if let slot = self.record.slot { self.turn.updateIndex(slot, self.record.oldIndexEntry(of: self.turn.runID)) }
     }
 
-    private mutating func tellParent(of end: RunEnd, usage: Usage) {
+    private mutating func tellParent(of end: RunEnd, usage: Usage, effects: ChildEffects?) {
         guard let parent = self.record.parent else { return }
         var step = StepEnd(key: parent.step, error: end.error, usage: usage)
+        if self.record.undo != nil || self.engine.mesh.supports(.undoOnFailure) { step.effects = effects }
         switch end.status {
         case .completed: (step.result, step.blob) = (end.output, end.parentBlob)
         case .canceled: step.error = AgentError(.childCanceled, "the run of \(self.record.agent) was canceled")

@@ -93,6 +93,7 @@ package struct RunRecord: Codable, Sendable {
     /// Of the worker that recorded the copied steps, until the run records one of its own.
     var copiedCode: WorkerVersion?
     package var lineage: Lineage?
+    package var undo: UndoMode?
     /// Of a run that has ended, for its retry.
     package var budget: Budget?
     package var timeout: UInt64?
@@ -107,7 +108,7 @@ package struct RunRecord: Codable, Sendable {
     private enum CodingKeys: String, CodingKey {
         case agent, session, parent, fingerprint, created, retention, status, attempts, journal, order, slot, trace
         case open, owner, tokensPerDay, keyMarker, attachments, digitsDigest, tags, isDetached, code, copiedCode
-        case lineage, budget, timeout, changed, history, isAside, warnings
+        case lineage, undo, budget, timeout, changed, history, isAside, warnings
     }
 
     /// The code that a replay is compared with.

@@ -52,6 +52,7 @@ package struct RunRequest: Codable, Sendable {
     package var code: WorkerVersion?
     package var waitsForVersion: Bool?
     package var lineage: Lineage?
+    package var undo: UndoMode?
     package var fork: RunFork?
     /// Of the runs that it continues: for their parent, and against their budget.
     var usage: Usage?
@@ -60,7 +61,7 @@ package struct RunRequest: Codable, Sendable {
     private enum CodingKeys: String, CodingKey {
         case agent, session, input, variables, definition, gates, timeout, retention, parent, budget, owner
         case tokensPerDay, watchers, large, traceparent, keyMarker, claim, created, isDetached, inputDigest
-        case attachments, digitsDigest, tags, code, waitsForVersion, lineage, fork, usage, spent
+        case attachments, digitsDigest, tags, code, waitsForVersion, lineage, undo, fork, usage, spent
     }
 
     package init(

@@ -46,13 +46,16 @@ public struct RunView: Codable, Sendable {
     public var retriedAs: String?
     public var continuedAs: String?
     public var continuedFrom: String?
-    /// Only while it undoes its steps after a cancel or a timeout.
+    /// Only while it undoes its steps.
     public var undoing: Bool?
+    /// Only in the answer to a retry: the keys of the completed steps that it does not keep.
+    public var discards: [String]?
 
     private enum CodingKeys: String, CodingKey {
         case id, agent, session, status, input, output, error, usage, attempts, parent, question, steps, created, ended
         case questions, owner, truncated, sources, files, version, labels, priority, user, stalled, undoing
         case warnings
+        case discards
         case forkedFrom = "forked_from"
         case retriedAs = "retried_as"
         case continuedAs = "continued_as"

@@ -115,6 +115,8 @@ package final class WorkerExecution: Sendable {
             var replay = ReplayCheck(state.history, for: self.channel.versions[self.run.agent])
             start.describe(state.history.record, isChanged: replay.isChanged)
             (start.undo, start.traceparent) = (state.history.undoKeys, state.history.record.trace?.traceparent())
+            start.run = state.history.seenID
+            if self.channel.isOrdered { start.earlier = state.history.record.lineage?.earlier }
             // An undo replays only as far as its steps.
             if start.undo != nil { replay.skip(prefix: "") }
             (state.replay, state.awaitsUndo) = (replay, start.undo != nil)
@@ -182,6 +184,7 @@ package final class WorkerExecution: Sendable {
         case .end(let key, let outcome):
             if key == WorkerFrame.body { try self.checkIsFree(key) }
             self.state.withLock { $0.open[key] }?.frames?.yield(.end(outcome))
+        case .readID: self.attempt.state.withLock { $0.copied.hasReadID = true }
         case .cancel(let key): await self.cancel(key)
         case .warn(let key, let message): await self.attempt.warn(message, at: key)
         case .described: break
@@ -259,6 +262,7 @@ package final class WorkerExecution: Sendable {
         let (frames, continuation) = AsyncStream.makeStream(of: StepFrame.self)
         self.spawn(key, frames: continuation) { [start] in
             if let end = try await self.attempt.substitute(for: start) { return NodeFrame.Answer(end) }
+            if start.kind == .undo { try await ChildUndo(self.attempt)?.undoChildren(before: start.of ?? key) }
             var outcome: StepEnd?
             let end = try await self.attempt.execute(start, mode: frame.once == true ? .once : .lazy) { step in
                 var order = NodeFrame.Execute(

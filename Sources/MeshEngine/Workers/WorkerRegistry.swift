@@ -23,6 +23,7 @@ struct FunctionSpec: Codable, Sendable {
     var timeout: UInt32?
     var concurrencyMax: Int?
     var holdsSlot: Bool?
+    var undoesOnFailure: Bool?
     var recordsSteps: Bool?
     /// The `kind: Worker` that registered it.
     var worker: String?
@@ -53,6 +54,7 @@ struct FunctionSpec: Codable, Sendable {
         case timeout = "timeout_ms"
         case concurrencyMax = "max_concurrency"
         case holdsSlot = "hold_slot"
+        case undoesOnFailure = "undo_on_failure"
         case recordsSteps = "record_steps"
     }
 }
@@ -118,7 +120,7 @@ public struct WorkerRegistry: Sendable {
         ) { _ in
             throw AgentError(.notAvailable, "\(spec.name) runs on workers, and this node cannot reach any")
         }
-        agent.deployment = spec.deployment
+        (agent.deployment, agent.undoesOnFailure) = (spec.deployment, spec.undoesOnFailure == true)
         return agent
     }
 

@@ -41,9 +41,11 @@ extension RunRoutes {
             throw MeshError(.invalidArgument, "'from' is the key of a step, and 'accept_changes' is true or false")
         }
         let service = request.agents(self.engine)
-        let id = try await service.retries.retry(
+        let retry = try await service.retries.retry(
             request.runID(self.engine), from: step.string, acceptsChanges: accepts == true)
-        return .json(try await service.run(id).view, status: .accepted, headers: [.location: "/v1/runs/\(id)"])
+        var view = try await service.run(retry.id).view
+        view.discards = retry.discards
+        return .json(view, status: .accepted, headers: [.location: "/v1/runs/\(retry.id)"])
     }
 
     private func signal(_ request: RoutedRequest) async throws -> Response {

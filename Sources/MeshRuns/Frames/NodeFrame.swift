@@ -31,6 +31,8 @@ package enum NodeFrame: Sendable {
         package var changed: Bool?
         /// The run was canceled or has timed out, and the steps with these keys must be undone in this order.
         package var undo: [String]?
+        /// Of a retry: the runs that may have executed its copied steps, the first one first.
+        package var earlier: [String]?
         /// Only for a worker with the feature `order`.
         package var order: RecordedOrder?
         /// The worker has the feature `diagnostics`, and the node that executes the run has it too.

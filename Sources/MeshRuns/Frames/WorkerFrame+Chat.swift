@@ -16,9 +16,11 @@ extension WorkerFrame {
         package var temperature: Double?
         package var tokensMax: Int?
         package var digest: String?
+        /// The digest with the id of each earlier run in place of this run's.
+        package var earlier: [String]?
 
         private enum CodingKeys: String, CodingKey {
-            case model, messages, tools, schema, history, stream, temperature, digest
+            case model, messages, tools, schema, history, stream, temperature, digest, earlier
             case tokensMax = "max_tokens"
         }
     }

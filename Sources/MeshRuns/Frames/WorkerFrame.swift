@@ -17,6 +17,8 @@ package enum WorkerFrame: Sendable {
     case finish(Outcome)
     case stopped
     case drain
+    /// The function of a retry has read the id of its run.
+    case readID
     /// What the function has seen beside its outcomes. It is durable before the next frame takes effect.
     case note([JSONValue])
 
@@ -24,6 +26,8 @@ package enum WorkerFrame: Sendable {
         package var kind: String?
         package var name: String?
         package var digest: String?
+        /// The digest with the id of each earlier run in place of this run's.
+        package var earlier: [String]?
         package var once: Bool?
         /// Its chunks are JSON values.
         package var values: Bool?
@@ -171,6 +175,7 @@ package enum WorkerFrame: Sendable {
     package enum Kind: String, Codable, Sendable {
         case step, end, chunk, progress, reset, call, sleep, ask, peek, history, cancel, finish, stopped, drain, note
         case receive, patch, skip, stall, file, chat, warn, described
+        case readID = "read_id"
     }
 
     /// The key of the step that takes the chunks and the usage outside all other steps.
@@ -216,6 +221,7 @@ extension WorkerFrame: Codable {
         case .finish: self = try .finish(Outcome(from: decoder))
         case .stopped: self = .stopped
         case .drain: self = .drain
+        case .readID: self = .readID
         case .note: self = try .note(fields.decode([JSONValue].self, forKey: .events))
         case nil: throw AgentError(.invalidArgument, "its type is unknown")
         }
@@ -265,6 +271,7 @@ extension WorkerFrame: Codable {
         case .finish(let outcome): try write(.finish, nil, outcome)
         case .stopped: try write(.stopped)
         case .drain: try write(.drain)
+        case .readID: try write(.readID)
         case .note(let events):
             try write(.note)
             try fields.encode(events, forKey: .events)

@@ -28,6 +28,9 @@ package struct BulkCommand: Sendable {
         package var errors: [Failure] = []
         /// Of the canceled runs, those that are undoing their steps.
         package var undoing = 0
+        /// How many retries have discarded completed steps, and the keys of these for the first, by the new run's id.
+        package var discarding: Int?
+        package var discards: [String: [String]]?
     }
 
     package let action: Action
@@ -51,6 +54,7 @@ package struct BulkCommands: CallerService {
 
     private enum Effect: Sendable {
         case changed
+        case retried(Retries.Retry)
         /// It was canceled, and has not ended yet.
         case stopping(String)
         case undoing
@@ -96,6 +100,12 @@ package struct BulkCommands: CallerService {
         func note(_ effect: Effect) async throws {
             switch effect {
             case .changed: outcome.count += 1
+            case .retried(let retry):
+                outcome.count += 1
+                guard !retry.discards.isEmpty else { break }
+                var discards = outcome.discards ?? [:]
+                if discards.count < Self.errorsMax { discards[retry.id] = retry.discards }
+                (outcome.discarding, outcome.discards) = ((outcome.discarding ?? 0) + 1, discards)
             case .stopping(let id): return stopping.append(id)
             case .undoing: (outcome.count, outcome.undoing) = (outcome.count + 1, outcome.undoing + 1)
             case .skipped: break
@@ -175,7 +185,7 @@ package struct BulkCommands: CallerService {
             guard let record = try await self.service.record(of: id), record.lineage?.next == nil,
                 record.open == nil ? record.status != .completed : record.open?.stall != nil
             else { return .skipped }
-            _ = try await self.service.retries.retry(id, acceptsChanges: command.acceptsChanges)
+            return .retried(try await self.service.retries.retry(id, acceptsChanges: command.acceptsChanges))
         case .delete:
             // A child has gone with its parent.
             do { try await self.service.delete(id) } catch let error as MeshError

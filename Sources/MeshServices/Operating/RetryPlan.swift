@@ -11,16 +11,37 @@ struct RetryPlan {
     private(set) var children: [RunHistory.Step] = []
     /// The signals that the other steps had received.
     private(set) var signals: [RunSignal] = []
-    /// The keys of the steps that were undone, or of their first tries.
-    private(set) var undone: [String] = []
+    /// The steps that are not copied.
+    private(set) var unkept: [RunHistory.Step] = []
+    /// The steps that must not execute again if they are marked `once`.
+    private(set) var begun: [StepStart] = []
+    /// A step was named to retry from.
+    private(set) var isFork = false
+    /// The keys of the steps that were undone, and of their first tries.
+    private let undoneKeys: Set<String>
+
+    /// Those of the first tries only.
+    var undone: [String] {
+        self.unkept.filter { self.isUndone($0) && $0.hasSucceeded }.map { $0.start.of ?? $0.start.key }
+    }
+
+    /// The keys of the completed steps that are not copied, but for those that an SDK adds to a function's.
+    var discards: [String] {
+        self.unkept.filter { $0.hasSucceeded && $0.start.kind != .timeout && !$0.start.key.hasSuffix("~wait") }
+            .map(\.start.key)
+    }
+
+    /// Keeps nothing.
+    init(restarting history: RunHistory) {
+        self.undoneKeys = Self.undoneKeys(in: history)
+        self.unkept = Self.steps(of: history)
+        self.begun = self.unkept.filter(\.mayBeOnce).map(\.start)
+    }
 
     init(_ history: RunHistory, from name: String?, acceptsChanges: Bool) throws(MeshError) {
-        let all = history.orderedSteps
-        let steps = all.filter { $0.start.key != WorkerFrame.body && !$0.start.key.hasPrefix(WorkerFrame.undoPrefix) }
-        // The last try of an undo says whether it worked.
-        let undone = Set(
-            all.filter { $0.start.kind == .undo && $0.hasSucceeded }
-                .map { String(($0.start.of ?? $0.start.key).dropFirst(WorkerFrame.undoPrefix.count)) })
+        self.undoneKeys = Self.undoneKeys(in: history)
+        self.isFork = name != nil
+        let steps = Self.steps(of: history)
         var marks = [StepStart.Copy?](repeating: .exact, count: steps.count)
         var redone: Range<Int>?
         // A signal that the retry begins at is not received again, so that a better one can take its place.
@@ -43,23 +64,55 @@ struct RetryPlan {
             redone = failures
         }
         var isAfterGap = false
+        let firstUndone = steps.filter(self.isUndone).compactMap(\.position).min() ?? .max
         for (index, step) in steps.enumerated() {
-            let isUndone = undone.contains(step.start.key) || step.start.of.map(undone.contains) == true
-            guard let mark = marks[index], step.end != nil, !isUndone else {
+            let isRequested = self.isFork && marks[index] == nil
+            // Only the end of the run has canceled such a step, so a replay would wait for it forever.
+            if self.isFork, step.end?.error == .canceled, step.position ?? 0 > steps[steps.count - 1].index {
+                marks[index] = nil
+            }
+            if !isRequested, marks[index] == nil, step.start.once == true, step.end?.isInterrupted == false,
+                index != redone?.last
+            {
+                marks[index] = .optional
+            }
+            guard let mark = marks[index], step.end != nil, !self.isUndone(step) else {
+                self.unkept.append(step)
+                if step.mayBeOnce, !isRequested { self.begun.append(step.start) }
                 // A child behind a step that is executed again may not be called at all.
-                let isDue = index >= redone?.lowerBound ?? .max && (!isAfterGap || step.start.isBeside == true)
-                if index != discarded { self.leaveOut(step, retriesChild: isDue) }
-                if isUndone, step.hasSucceeded { self.undone.append(step.start.of ?? step.start.key) }
+                let isDue =
+                    index >= redone?.lowerBound ?? .max && (!isAfterGap || step.start.isBeside == true)
+                    && step.index < firstUndone
+                if index != discarded { self.leaveOut(step, retriesChild: isDue && !self.isUndone(step)) }
                 isAfterGap = isAfterGap || step.start.kind != .timeout
                 continue
             }
             var step = step
             // What follows an undone step may have used its result.
-            let isOptional = mark == .optional || step.start.copy == .optional || isAfterGap && !undone.isEmpty
+            let isOptional = mark == .optional || step.start.copy == .optional || isAfterGap && !self.undoneKeys.isEmpty
             let inherited = step.start.copy ?? .exact
             step.start.copy = isOptional ? .optional : acceptsChanges ? .loose : inherited
             self.kept.append(step)
+            if isOptional, step.start.once == true { self.begun.append(step.start) }
         }
+    }
+
+    /// The steps inside a step are undone with it.
+    func isUndone(_ step: RunHistory.Step) -> Bool {
+        !self.undoneKeys.isEmpty
+            && ([step.start.of ?? step.start.key] + StepKey.outerKeys(of: step.start.key))
+                .contains(where: self.undoneKeys.contains)
+    }
+
+    private static func steps(of history: RunHistory) -> [RunHistory.Step] {
+        history.orderedSteps.filter { $0.start.key != WorkerFrame.body && !$0.start.key.hasPrefix(WorkerFrame.undoPrefix) }
+    }
+
+    /// The last try of an undo says whether it worked. A child's result is void once its undo has begun.
+    private static func undoneKeys(in history: RunHistory) -> Set<String> {
+        let keys = history.steps.values.filter { $0.start.kind == .undo && ($0.hasSucceeded || $0.start.child != nil) }
+            .map { String(($0.start.of ?? $0.start.key).dropFirst(WorkerFrame.undoPrefix.count)) }
+        return Set(keys + keys.compactMap { history.steps[$0]?.start.of })
     }
 
     private mutating func leaveOut(_ step: RunHistory.Step, retriesChild: Bool) {
@@ -120,15 +173,19 @@ struct RetryPlan {
         let named = steps.indices.filter { steps[$0].start.name == name && steps[$0].start.of == nil }
         if named.count == 1 { return named[0] }
         let keys = (named.isEmpty ? Array(steps.indices) : named).map { steps[$0].start.key }
-        let list = keys.prefix(50).joined(separator: ", ") + (keys.count > 50 ? " and \(keys.count - 50) more" : "")
         throw MeshError(
             .invalidArgument,
             named.isEmpty
                 ? "the run has no step '\(name.prefix(64))'" : "the run has several steps '\(name.prefix(64))'",
-            hint: keys.isEmpty ? "it has no steps at all" : "name one of: \(list)")
+            hint: keys.isEmpty ? "it has no steps at all" : "name one of: \(StepKey.list(keys, atMost: 50))")
     }
 }
 
 extension RunHistory.Step {
     var hasSucceeded: Bool { self.end != nil && self.end?.error == nil }
+
+    /// Journals of 0.2.0 do not have the mark.
+    fileprivate var mayBeOnce: Bool {
+        self.start.once ?? (self.start.isOrdered == nil && [.step, .tool].contains(self.start.kind))
+    }
 }

@@ -1,5 +1,6 @@
 internal import ArgumentParser
 internal import MeshAPI
+internal import MeshEngine
 internal import MeshClient
 internal import MeshSupport
 
@@ -41,6 +42,8 @@ struct RunSelection: ParsableArguments {
         var failed: Int?
         var errors: [Failure]?
         var undoing: Int?
+        var discarding: Int?
+        var discards: [String: [String]]?
     }
 
     private static let dryRunTimeout = Duration.seconds(120)
@@ -90,6 +93,12 @@ struct RunSelection: ParsableArguments {
             }
             if let undoing = outcome.undoing, undoing > 0 {
                 warn(raw: "Still undoing steps: \(counted(undoing, "run")); 'meshnode runs list' shows which.")
+            }
+            if let count = outcome.discarding {
+                warn(raw: "Completed steps were discarded by \(counted(count, "retry", "retries")), such as:")
+            }
+            for (run, keys) in (outcome.discards ?? [:]).sorted(by: { $0.key < $1.key }) {
+                warn(raw: printable("\(run): \(StepKey.list(keys))"))
             }
             for failure in outcome.errors ?? [] {
                 warn(raw: printable("\(failure.run): \((failure.error["message"] ?? failure.error).text)"))

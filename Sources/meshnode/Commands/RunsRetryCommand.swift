@@ -9,7 +9,8 @@ struct RunsRetryCommand: DataDirectoryCommand {
         commandName: "retry", abstract: "Retry failed, canceled or stalled runs, or fork a run from a step.",
         discussion: """
             A retry is a new run that keeps the steps before the one that failed or stalled. That step and all later \
-            ones execute again. A stalled run ends as canceled. The command prints the new run's id and does not wait. \
+            ones execute again, but those marked 'once' only with --from. A stalled run ends as canceled. The command \
+            prints the new run's id, names the completed steps that it discards, and does not wait. \
             With a filter it retries the failed runs, or those of --stalled or --status canceled.
             """)
 
@@ -40,6 +41,10 @@ struct RunsRetryCommand: DataDirectoryCommand {
                 RunView.self, RunClient.path(ofRun: id) + "/retry", method: "POST",
                 headers: [("Content-Type", "application/json")], body: JSON.encode(body), timeout: .seconds(45))
             try self.output.show(bytes) { printLine(printable(new.id)) }
+            if self.output.isText, let keys = new.discards, !keys.isEmpty {
+                let list = StepKey.list(keys, atMost: 50)
+                warn(raw: printable("[discards \(counted(keys.count, "completed step")): \(list)]"))
+            }
             guard self.output.isText,
                 let old = try? await node.decoded(RunView.self, RunClient.path(ofRun: new.forkedFrom ?? id)).value
             else { return }
@@ -57,8 +62,7 @@ struct RunsRetryCommand: DataDirectoryCommand {
         var notes = ["kept \(counted(copied.count - children, "step")) of \(old.id)"]
         if children > 0 { notes.append("retried \(counted(children, "child", "children")) in the same way") }
         if !others.isEmpty {
-            let more = others.count > 10 ? " and \(others.count - 10) more" : ""
-            notes.append("executes again if the code asks for it: " + others.prefix(10).joined(separator: ", ") + more)
+            notes.append("executes again if the code asks for it: " + StepKey.list(others))
         }
         if wasStalled {
             notes.append("a renamed step executes again, and the undo of its earlier execution is dropped")

@@ -1,0 +1,46 @@
+internal import MeshAPI
+internal import MeshRuns
+
+/// Follows a replay through the steps that a retry has copied. Their inputs may have the id of an earlier run.
+struct CopiedSteps: Sendable {
+    /// The function has read its run's id, and may have derived inputs from it.
+    var hasReadID = false
+
+    /// The step and its prompt as the run that executed `known` would have asked for them.
+    func earlierForm(
+        of start: StepStart, prompt: String?, like known: StepStart, in history: RunHistory, isChanged: Bool
+    ) -> (start: StepStart, prompt: String?) {
+        guard known.copy != nil else { return (start, prompt) }
+        var start = start
+        let plainPart = known.digest?.prefix { $0 != "." }
+        // The input of an optional step may come from a step that was executed again.
+        if start.digest == known.digest || start.earlierDigests.contains(known.digest ?? "")
+            || self.hasReadID && !isChanged && known.copy != .optional && prompt == nil
+        {
+            start.digest = known.digest
+        } else if let similar = start.earlierDigests.first(where: { $0.prefix { $0 != "." } == plainPart }) {
+            start.digest = similar
+        }
+        let asked = history.question(at: start.key)?.prompt
+        return (start, prompt.map { history.earlierForms(of: $0).first { $0 == asked } ?? $0 })
+    }
+}
+
+extension RunHistory {
+    /// The id that the function sees. A run that undoes another stands in for it.
+    var seenID: String { self.record.undoneRun ?? self.id }
+
+    /// The text with the id of each earlier run in place of this run's, also where that is shortened.
+    func earlierForms(of text: @autoclosure () -> String) -> [String] {
+        guard let earlier = self.record.lineage?.earlier else { return [] }
+        let (text, id) = (text(), self.seenID)
+        guard text.contains(id.prefix(8)) else { return [] }
+        return earlier.map { text.replacing(id, with: $0).replacing(id.prefix(8), with: $0.prefix(8)) }
+    }
+
+    func start(of step: StepIdentity) -> StepStart {
+        var start = StepStart(step)
+        start.earlierDigests = self.earlierForms(of: step.input?.canonical ?? "").map(step.inputDigest(of:))
+        return start
+    }
+}

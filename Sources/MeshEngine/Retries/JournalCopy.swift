@@ -1,0 +1,72 @@
+internal import MeshAPI
+internal import MeshCore
+internal import MeshRuns
+package import MeshStore
+
+/// Writes steps of one run into the journal of another, which is on hold. A repeated copy adds only what is missing.
+package struct JournalCopy {
+    /// Of the entries in one command.
+    package static let batchMax = (count: 100, bytes: 400 << 10)
+
+    private let history: RunHistory
+    private let run: String
+    /// False for a fork, whose copied effects still belong to the earlier run.
+    private let takesOver: Bool
+    private let actors: ActorClient
+
+    package init(of history: RunHistory, to run: String, takesOver: Bool, through actors: ActorClient) {
+        (self.history, self.run, self.takesOver, self.actors) = (history, run, takesOver, actors)
+    }
+
+    /// The entries keep their order, since a replay follows it.
+    package func write(_ steps: [RunHistory.Step], notes: [ReplayNote]) async throws {
+        var groups: [(index: Int, entries: [JournalEntry])] = []
+        for step in try await self.actors.completingRecords(of: steps.sorted { $0.index < $1.index }, in: self.history) {
+            let (opening, closing) = try await self.entries(for: step)
+            groups += [(step.index, opening), (step.position ?? .max, closing)]
+        }
+        for note in notes {
+            groups.append((note.index, [.began(ReplayNote.start), .ended(try await self.actors.storing(note.end))]))
+        }
+        var (lines, bytes, length) = ([[UInt8]](), 0, 1)
+        func flush() async throws {
+            _ = try await self.actors.call(
+                SystemPath.run(self.run), RunActor.Command.copy(from: length), entries: lines, as: Ignored.self)
+            (lines, bytes, length) = ([], 0, length + lines.count)
+        }
+        for entry in groups.sorted(by: { $0.index < $1.index }).flatMap(\.entries) {
+            let line = JSON.encode(entry)
+            if lines.count == Self.batchMax.count || bytes + line.count > Self.batchMax.bytes { try await flush() }
+            lines.append(line)
+            bytes += line.count
+        }
+        if !lines.isEmpty { try await flush() }
+    }
+
+    /// The new run may outlive the earlier one, so it gets its own files.
+    package func files(_ attachments: Attachments?) async throws -> Attachments? {
+        guard var files = attachments?.files else { return nil }
+        for index in files.indices { files[index].bytes = try await self.actors.bytes(of: files[index]) }
+        var copy = try await self.actors.store(files)
+        copy.earlier = attachments?.earlier
+        return copy
+    }
+
+    private func entries(for step: RunHistory.Step) async throws -> ([JournalEntry], [JournalEntry]) {
+        var (start, ends) = (step.start, [JournalEntry]())
+        (start.ranOn, start.copy) = (step.node, start.copy ?? .exact)
+        guard step.end != nil else { return ([.began(start)], []) }
+        // The child and the cost belong to the earlier run.
+        start.child = nil
+        for var end in [step.received, step.end].compactMap(\.self) {
+            (end.usage, end.model, end.firstItem) = (nil, nil, nil)
+            if !self.takesOver { (start.undo, end.undo, end.effects) = (nil, nil, nil) }
+            let attachments = try await self.files(end.findings?.attachments)
+            end.findings?.attachments = attachments
+            ends.append(.ended(try await self.actors.storing(end)))
+        }
+        guard var question = self.history.question(at: start.key) else { return ([.began(start)], ends) }
+        (question.id, question.run) = (RunMachine.question(at: start.key, of: self.run), self.run)
+        return ([.began(start), .asked(question)], ends + [.settled(questions: [question.id])])
+    }
+}

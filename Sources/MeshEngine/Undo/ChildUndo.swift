@@ -1,0 +1,110 @@
+internal import MeshAPI
+internal import MeshCore
+internal import MeshRuns
+internal import MeshStore
+internal import Synchronization
+
+/// Undoes the children of a run, in turn with its own steps.
+///
+/// A run that has ended never opens again. So the step `undo:KEY` starts a further child, which gets a copy of the
+/// completed child's journal and only undoes it.
+struct ChildUndo {
+    private let attempt: Attempt
+
+    /// Nil unless the run is undoing its steps, and that covers its children.
+    init?(_ attempt: Attempt) {
+        let applies = attempt.state.withLock { $0.history.record.undo != nil && $0.history.record.open?.undoing != nil }
+        guard applies, !attempt.isDryRun else { return nil }
+        self.attempt = attempt
+    }
+
+    /// Throws `canceled` if everything was undone, like `function`, which undoes the run's own steps.
+    func run(around function: () async throws -> JSONValue) async throws -> Never {
+        try await self.awaitCanceledChildren()
+        var failure = AgentError.canceled
+        if self.attempt.history.undoKeys?.isEmpty == false {
+            do { _ = try await function() } catch {
+                self.attempt.abandon(ifMeshFailed: error)
+                failure = AgentError(wrapping: error)
+            }
+        }
+        guard !self.attempt.isOver else { throw CancellationError() }
+        let unfinished = self.attempt.history.orderedSteps.filter {
+            $0.end?.effects == .partlyUndone && $0.start.kind != .undo
+        }
+        let problems = try await self.undoChildren() + unfinished.map { "the child \($0.start.key) has steps left" }
+        throw failure == .canceled && !problems.isEmpty
+            ? AgentError(.undoFailed, problems.prefix(10).joined(separator: "; ")) : failure
+    }
+
+    /// Takes the children that come before the undo step with this key, or else all. Returns the errors.
+    @discardableResult
+    func undoChildren(before key: String? = nil) async throws -> [String] {
+        var problems: [String] = []
+        for step in self.attempt.history.undoable {
+            var start = StepStart(key: WorkerFrame.undoPrefix + step.start.key, kind: .undo, name: step.start.name)
+            if start.key == key { break }
+            guard let child = step.end?.effects?.undoableRun else { continue }
+            start.isOrdered = true
+            if let error = try await self.undo(child, as: start).error {
+                problems.append("the child \(step.start.key): \(error.message.prefix(400))")
+            }
+        }
+        return problems
+    }
+
+    /// They undo themselves, unless they have completed before the cancel reached them.
+    private func awaitCanceledChildren() async throws {
+        let (history, waits) = (self.attempt.history, self.attempt.record.open?.waits.byKey ?? [:])
+        for step in history.orderedSteps where waits[step.start.key]?.child != nil && step.start.kind != .undo {
+            _ = try await self.attempt.wait(step.start) { throw CancellationError() }
+        }
+        if !waits.isEmpty { try await self.refresh() }
+    }
+
+    private func undo(_ child: String, as start: StepStart) async throws -> StepEnd {
+        if let end = self.attempt.recordedEnd(of: start.key) { return end }
+        guard self.attempt.child(at: start.key) == nil else {
+            return try await self.attempt.wait(start) { throw CancellationError() }
+        }
+        var start = start
+        let id = self.attempt.record.child(at: start.key, of: self.attempt.id)
+        do { try await self.hold(id, toUndo: child, at: start.key) } catch {
+            try Task.checkCancellation()
+            let end = try await self.attempt.execute(start) { _ in throw error }
+            try await self.refresh()
+            return end
+        }
+        start.child = id
+        return try await self.attempt.wait(start) { .heldChild }
+    }
+
+    private func hold(_ id: String, toUndo child: String, at key: String) async throws {
+        let actors = self.attempt.actors
+        guard let history = try await actors.history(of: child) else {
+            throw AgentError(.notFound, "run \(child) has expired or was deleted")
+        }
+        let (record, copy) = (history.record, JournalCopy(of: history, to: id, takesOver: true, through: actors))
+        let start = RunStart(
+            agent: record.agent, input: history.input, variables: history.variables, session: record.session)
+        var request = try self.attempt.service.engine.service(forOwnerOf: record).request(for: start, checksInput: false)
+        request.inherit(record.tags)
+        request.parent = try self.attempt.parent(of: request, step: key)
+        request.attachments = try await copy.files(record.attachments)
+        var (lineage, fork) = (record.lineage ?? Lineage(), RunFork(code: record.writer))
+        (lineage.origin, lineage.continuedFrom) = (nil, nil)
+        (lineage.forkedFrom, lineage.identity) = (child, record.identity(of: child))
+        (fork.history, fork.isAside) = (record.history, true)
+        (request.undo, request.lineage, request.fork) = (.only, lineage, fork)
+        (request.code, request.timeout) = (record.code, nil)
+        let _: (RunActor.Admission, _) = try await actors.call(run: id, .start(request))
+        let steps = history.orderedSteps.filter { $0.end != nil && $0.start.key != WorkerFrame.body }
+        try await copy.write(steps, notes: history.notes)
+    }
+
+    private func refresh() async throws {
+        guard await !self.attempt.refresh() else { return }
+        self.attempt.abandon()
+        throw CancellationError()
+    }
+}

@@ -1,0 +1,77 @@
+internal import MeshAPI
+internal import MeshCore
+internal import MeshEngine
+internal import MeshRuns
+internal import MeshStore
+
+/// What a retry must know of the steps that it may execute again: their idempotency keys, and that they have begun.
+struct RetryLineage {
+    /// Beyond this, all steps get new idempotency keys.
+    private static let undoneMax = 1_000
+    private static let bytesMax = 256 << 10
+
+    private(set) var lineage = Lineage()
+    /// The keys of the completed steps that are not kept. Those of a child follow the key of its step and a slash.
+    private(set) var discards: [String]
+
+    init(of run: RunHistory, _ plan: RetryPlan, through actors: ActorClient) async throws {
+        self.discards = plan.discards
+        let inherited = plan.isFork ? nil : run.record.lineage
+        let marks = Set(plan.undone.map(Lineage.mark))
+        if case let undone = (inherited?.undone ?? []) + marks.sorted(), !plan.isFork, undone.count <= Self.undoneMax {
+            (self.lineage.identity, self.lineage.undone) = (run.record.identity(of: run.id), undone.isEmpty ? nil : undone)
+        }
+        guard actors.mesh.supports(.undoOnFailure) else { return }
+        let freed = run.steps.values.filter(plan.isUndone).map { Lineage.mark($0.start) }
+        let begun = Set((inherited?.begun ?? []) + plan.begun.map(Lineage.mark)).subtracting(freed)
+        var children = inherited?.children ?? [:]
+        for step in plan.unkept where step.start.kind == .agent && !plan.isFork {
+            guard let child = try await self.lineage(ofChildAt: step, of: run, plan, through: actors) else { continue }
+            children[Lineage.mark(step.start)] = child
+        }
+        (self.lineage.begun, self.lineage.children) = (begun.isEmpty ? nil : begun.sorted(), children.isEmpty ? nil : children)
+        guard JSON.encode(self.lineage).count <= Self.bytesMax else {
+            throw MeshError(
+                .tooLarge, "a retry of \(run.id) would repeat too many children and steps marked 'once' to protect them",
+                hint: "name a step to retry from, or start a new run")
+        }
+    }
+
+    /// For the child that the retry starts from the beginning if it reaches the step.
+    private mutating func lineage(
+        ofChildAt step: RunHistory.Step, of run: RunHistory, _ plan: RetryPlan, through actors: ActorClient
+    ) async throws -> Lineage? {
+        let undoing = run.steps[WorkerFrame.undoPrefix + step.start.key]?.start.child
+        guard var id = undoing ?? step.start.child else { return nil }
+        var found = try await actors.history(of: id, detail: .none)
+        for _ in 0..<Lineage.hopsMax {
+            guard let next = found?.record.lineage?.next, found?.status != .completed else { break }
+            (id, found) = (next, try await actors.history(of: next, detail: .none))
+        }
+        let isIntact = step.hasSucceeded && undoing == nil
+        let (isResumed, last) = (plan.children.contains { $0.start.key == step.start.key }, step.end?.effects?.undoableRun)
+        // The steps of a child that has continued as new runs are as unknown as those of one that has expired.
+        let hasContinued = found?.record.lineage?.next != nil || Set([last, step.start.child].compactMap(\.self)).count > 1
+        guard let child = found, isResumed || !hasContinued else {
+            var lineage = run.record.lineage(ofChildAt: step.start, in: run.id)
+            lineage.begun = [Lineage.everyStep]
+            if undoing != nil || !isIntact && step.end?.effects != nil { lineage.identity = randomID() }
+            return lineage
+        }
+        guard child.end != nil else {
+            throw MeshError(.conflict, "run \(id), a child of \(run.id), has not ended", hint: "retry when it has")
+        }
+        guard !isResumed else {
+            // It is retried in turn. Its identity is still needed if that run expires.
+            let identity = child.record.identity(of: id)
+            let isKnown = identity == run.record.lineage(ofChildAt: step.start, in: run.id).identity
+            return isKnown ? nil : Lineage(identity: identity)
+        }
+        var inner = try await RetryLineage(of: child, RetryPlan(restarting: child), through: actors)
+        self.discards += inner.discards.map { "\(step.start.key)/\($0)" }
+        guard isIntact else { return inner.lineage }
+        // With another input it is another effect, and the input then gives it other keys.
+        inner.lineage.identity = nil
+        return inner.lineage.begun == nil && inner.lineage.children == nil ? nil : inner.lineage
+    }
+}
