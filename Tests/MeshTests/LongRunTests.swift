@@ -64,6 +64,15 @@ struct LongRunTests {
         #expect(undone.value[ticket] == ["car", "hotel", "hotel", "flight"])
     }
 
+    @Test("a failure undoes steps and completed children in reverse if the agent says so", arguments: Place.allCases)
+    func undoOnFailure(place: Place) async throws {
+        let ticket = Hanging.ticket()
+        let run = try await place.run(Touring(), [ticket, 0])
+        #expect(await code { try await run.output } != "undo_failed")
+        #expect(try await run.status == .failed)
+        #expect(undone.value[ticket] == ["last 0", "last 1", "first 1", "first 0"])
+    }
+
     @Test("races, failures, streams and timeouts replay on other code without a stall or a repeat")
     func replay() async throws {
         let effects = Shared(0)

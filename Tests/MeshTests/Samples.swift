@@ -153,6 +153,25 @@ let persistent = FunctionAgent("persistent") { (_: Int, run) in
 let undone = Shared<[Int: [String]]>([:])
 
 /// The hotel, which loses a race, cannot be undone.
+/// Books a room, has a child book the next, books again, and fails at the top.
+struct Touring: Agent {
+    let undoesOnFailure = true
+
+    func execute(_ plan: [Int], in run: RunContext) async throws -> Int {
+        let (ticket, depth) = (plan[0], plan[1])
+        for name in ["first \(depth)", "last \(depth)"] {
+            try await run.step("book") { _ in
+                name
+            } undo: { booked, _ in
+                undone.change { $0[ticket, default: []].append(booked) }
+            }
+            if name == "first 0" { _ = try await run.ask(self, [ticket, 1]) }
+        }
+        if depth == 0 { throw Failing.Refusal() }
+        return depth
+    }
+}
+
 let booking = FunctionAgent("booking") { (ticket: Int, run) in
     @Sendable func book(_ name: String, in run: RunContext) async throws {
         try await run.step("book", retry: RetryPolicy(attempts: 2, delay: .zero)) { _ in
@@ -191,5 +210,6 @@ let tagged = FunctionAgent("tagged") { (_: Int, run) -> [String?] in
 
 let samples: [any Agent] = [
     Doubler(), Failing(), Hanging(), Counting(), afterHanging, failsAfterHanging, combining, racing, failingSequence,
-    parent, summing, mistaken, approving, arithmetic, panel, tallying, impatient, persistent, booking, tagged, reading,
+    parent, summing, mistaken, approving, arithmetic, panel, tallying, impatient, persistent, booking, Touring(),
+    tagged, reading,
 ]

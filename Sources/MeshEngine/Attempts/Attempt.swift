@@ -271,6 +271,12 @@ package final class Attempt: Sendable {
             if let undo = ChildUndo(self) { try await undo.run { try await function(RunContext(self)) } }
             let output = try await function(RunContext(self))
             try output.checkSize(as: "the run's output")
+            if case let unused = self.state.withLock({ $0.copied.unusedEffects(in: $0.history) }),
+                let key = unused.first
+            {
+                await self.warn(
+                    "an earlier run completed steps that this retry did not use: \(StepKey.list(unused))", at: key)
+            }
             return .success(Secrets.redactor.redact(output))
         } catch {
             self.abandon(ifMeshFailed: error)

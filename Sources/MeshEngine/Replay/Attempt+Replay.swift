@@ -7,10 +7,12 @@ extension Attempt {
     /// What the journal has under the step's key. Does not return if the code has diverged from the journal.
     func knownStep(_ start: StepStart, prompt: String? = nil) async throws -> RunHistory.Step? {
         var replaced: OutcomeOrder?
+        var isRepeated = false
         let (known, stall, isReplaying) = self.state.withLock { state -> (RunHistory.Step?, RunStall?, Bool) in
             guard let known = state.history.steps[start.key] else { return (nil, nil, state.replay != nil) }
             let (start, prompt) = state.copied.earlierForm(
-                of: start, prompt: prompt, like: known.start, in: state.history, isChanged: state.replay?.isChanged == true)
+                of: start, prompt: prompt, like: known.start, in: state.history,
+                isChanged: state.replay?.isChanged == true)
             switch StepMatch(start, prompt: prompt, with: known, in: state.history, check: state.replay) {
             case .same:
                 state.replay?.match(known)
@@ -18,12 +20,17 @@ extension Attempt {
             case .replaces:
                 state.history.forget(start.key)
                 replaced = state.order
+                isRepeated = known.hasEffect && known.start.once != true
                 return (nil, nil, true)
             case .differs(let stall): return (nil, stall, true)
             }
         }
         if let stall { try await self.stall(stall, at: start.key) }
         await replaced?.withdraw(start.key)
+        if isRepeated {
+            await self.warn(
+                "step \(start.key) completed in an earlier run, and executes again with another input", at: start.key)
+        }
         guard isReplaying, start.key != WorkerFrame.body, start.kind != .patch else { return known }
         guard known == nil else {
             self.inbox.signal.fire()

@@ -5,12 +5,24 @@ internal import MeshRuns
 struct CopiedSteps: Sendable {
     /// The function has read its run's id, and may have derived inputs from it.
     var hasReadID = false
+    /// The keys of those that the function has asked for.
+    private var asked: Set<String> = []
+
+    /// For the end of the function: an effect that it has not asked for may have been a reaction to the failure.
+    func unusedEffects(in history: RunHistory) -> [String] {
+        guard history.record.lineage?.forkedFrom != nil else { return [] }
+        return history.orderedSteps.filter { step in
+            step.start.copy == .optional && step.hasEffect && !self.asked.contains(step.start.key)
+                && !StepKey.outerKeys(of: step.start.key).contains(where: self.asked.contains)
+        }.map(\.start.key)
+    }
 
     /// The step and its prompt as the run that executed `known` would have asked for them.
-    func earlierForm(
+    mutating func earlierForm(
         of start: StepStart, prompt: String?, like known: StepStart, in history: RunHistory, isChanged: Bool
     ) -> (start: StepStart, prompt: String?) {
         guard known.copy != nil else { return (start, prompt) }
+        self.asked.insert(start.key)
         var start = start
         let plainPart = known.digest?.prefix { $0 != "." }
         // The input of an optional step may come from a step that was executed again.
@@ -23,6 +35,12 @@ struct CopiedSteps: Sendable {
         }
         let asked = history.question(at: start.key)?.prompt
         return (start, prompt.map { history.earlierForms(of: $0).first { $0 == asked } ?? $0 })
+    }
+}
+
+extension RunHistory.Step {
+    var hasEffect: Bool {
+        self.end != nil && self.end?.error == nil && [.step, .tool, .agent].contains(self.start.kind)
     }
 }
 

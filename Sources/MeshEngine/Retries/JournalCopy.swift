@@ -21,7 +21,8 @@ package struct JournalCopy {
     /// The entries keep their order, since a replay follows it.
     package func write(_ steps: [RunHistory.Step], notes: [ReplayNote]) async throws {
         var groups: [(index: Int, entries: [JournalEntry])] = []
-        for step in try await self.actors.completingRecords(of: steps.sorted { $0.index < $1.index }, in: self.history) {
+        for step in try await self.actors.completingRecords(of: steps.sorted { $0.index < $1.index }, in: self.history)
+        {
             let (opening, closing) = try await self.entries(for: step)
             groups += [(step.index, opening), (step.position ?? .max, closing)]
         }

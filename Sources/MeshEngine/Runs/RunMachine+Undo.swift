@@ -57,8 +57,16 @@ extension RunMachine {
             (end.status, end.error, end.failedStep) = (cause.status, cause.error, cause.failedStep)
         }
         let problems = [failure?.message, open.unsettled.report].compactMap(\.self)
-        guard !problems.isEmpty else { return open.undoing == nil && self.record.lineage?.undone == nil ? nil : .undone }
+        guard !problems.isEmpty else {
+            return open.undoing == nil && self.record.lineage?.undone == nil ? nil : .undone
+        }
         let message = "not every step was undone: " + problems.joined(separator: "; ")
+        if self.engine.mesh.supports(.runWarnings) {
+            for key in open.unsettled.keys {
+                RunWarning(at: key, "step \(key) was interrupted and not undone; it may have taken effect")
+                    .add(to: &self.record.warnings)
+            }
+        }
         if failure == nil, cause.error != nil {
             // Callers still get the code that they catch.
             end.error?.message += " (\(message))"

@@ -87,7 +87,8 @@ struct ChildUndo {
         let (record, copy) = (history.record, JournalCopy(of: history, to: id, takesOver: true, through: actors))
         let start = RunStart(
             agent: record.agent, input: history.input, variables: history.variables, session: record.session)
-        var request = try self.attempt.service.engine.service(forOwnerOf: record).request(for: start, checksInput: false)
+        var request = try self.attempt.service.engine.service(forOwnerOf: record).request(
+            for: start, checksInput: false)
         request.inherit(record.tags)
         request.parent = try self.attempt.parent(of: request, step: key)
         request.attachments = try await copy.files(record.attachments)

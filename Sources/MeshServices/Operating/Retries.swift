@@ -101,7 +101,8 @@ package struct Retries: CallerService {
     /// Leaves the new run, and the retries of its children, on hold. Returns what they discard.
     private func start(_ copy: Copy, of history: RunHistory, _ plan: RetryPlan) async throws -> [String] {
         let signals = plan.signals.isEmpty ? [] : [JSON.encode(SignalQueue(waiting: plan.signals))]
-        guard plan.children.count <= AgentLimits.openStepsMax, signals.first?.count ?? 0 <= JournalCopy.batchMax.bytes else {
+        guard plan.children.count <= AgentLimits.openStepsMax, signals.first?.count ?? 0 <= JournalCopy.batchMax.bytes
+        else {
             throw MeshError(
                 .tooLarge,
                 "a retry of \(history.id) would repeat more than \(AgentLimits.openStepsMax) children, or more than \(JournalCopy.batchMax.bytes >> 10) KiB of signals",
@@ -144,7 +145,8 @@ package struct Retries: CallerService {
                     budgets: budgets.isEmpty ? nil : budgets)
                 let plan = try RetryPlan(child, from: nil, acceptsChanges: copy.acceptsChanges)
                 let retry = Copy(
-                    id: self.id(ofRetryOf: child.id), parent: parent, takesOver: true, acceptsChanges: copy.acceptsChanges)
+                    id: self.id(ofRetryOf: child.id), parent: parent, takesOver: true,
+                    acceptsChanges: copy.acceptsChanges)
                 fork.children.append(
                     RunFork.Child(step: step.start.key, old: child.id, new: retry.id, progress: child.record.progress))
                 children.append((step.start.key, retry, child, plan))

@@ -19,7 +19,9 @@ struct RetryLineage {
         let inherited = plan.isFork ? nil : run.record.lineage
         let marks = Set(plan.undone.map(Lineage.mark))
         if case let undone = (inherited?.undone ?? []) + marks.sorted(), !plan.isFork, undone.count <= Self.undoneMax {
-            (self.lineage.identity, self.lineage.undone) = (run.record.identity(of: run.id), undone.isEmpty ? nil : undone)
+            (self.lineage.identity, self.lineage.undone) = (
+                run.record.identity(of: run.id), undone.isEmpty ? nil : undone
+            )
         }
         guard actors.mesh.supports(.undoOnFailure) else { return }
         let freed = run.steps.values.filter(plan.isUndone).map { Lineage.mark($0.start) }
@@ -29,10 +31,13 @@ struct RetryLineage {
             guard let child = try await self.lineage(ofChildAt: step, of: run, plan, through: actors) else { continue }
             children[Lineage.mark(step.start)] = child
         }
-        (self.lineage.begun, self.lineage.children) = (begun.isEmpty ? nil : begun.sorted(), children.isEmpty ? nil : children)
+        (self.lineage.begun, self.lineage.children) = (
+            begun.isEmpty ? nil : begun.sorted(), children.isEmpty ? nil : children
+        )
         guard JSON.encode(self.lineage).count <= Self.bytesMax else {
             throw MeshError(
-                .tooLarge, "a retry of \(run.id) would repeat too many children and steps marked 'once' to protect them",
+                .tooLarge,
+                "a retry of \(run.id) would repeat too many children and steps marked 'once' to protect them",
                 hint: "name a step to retry from, or start a new run")
         }
     }
@@ -49,9 +54,12 @@ struct RetryLineage {
             (id, found) = (next, try await actors.history(of: next, detail: .none))
         }
         let isIntact = step.hasSucceeded && undoing == nil
-        let (isResumed, last) = (plan.children.contains { $0.start.key == step.start.key }, step.end?.effects?.undoableRun)
+        let (isResumed, last) = (
+            plan.children.contains { $0.start.key == step.start.key }, step.end?.effects?.undoableRun
+        )
         // The steps of a child that has continued as new runs are as unknown as those of one that has expired.
-        let hasContinued = found?.record.lineage?.next != nil || Set([last, step.start.child].compactMap(\.self)).count > 1
+        let hasContinued =
+            found?.record.lineage?.next != nil || Set([last, step.start.child].compactMap(\.self)).count > 1
         guard let child = found, isResumed || !hasContinued else {
             var lineage = run.record.lineage(ofChildAt: step.start, in: run.id)
             lineage.begun = [Lineage.everyStep]

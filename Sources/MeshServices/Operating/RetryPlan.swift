@@ -105,7 +105,9 @@ struct RetryPlan {
     }
 
     private static func steps(of history: RunHistory) -> [RunHistory.Step] {
-        history.orderedSteps.filter { $0.start.key != WorkerFrame.body && !$0.start.key.hasPrefix(WorkerFrame.undoPrefix) }
+        history.orderedSteps.filter {
+            $0.start.key != WorkerFrame.body && !$0.start.key.hasPrefix(WorkerFrame.undoPrefix)
+        }
     }
 
     /// The last try of an undo says whether it worked. A child's result is void once its undo has begun.

@@ -1,7 +1,7 @@
 internal import ArgumentParser
 internal import MeshAPI
-internal import MeshEngine
 internal import MeshClient
+internal import MeshEngine
 internal import MeshSupport
 
 /// The runs that `cancel`, `retry` or `delete` change: one by its id, or all that match a filter.

@@ -3,7 +3,7 @@
 import { ApiError, api, listRuns, parse, send, serverSentEvents, sleep, url, withQuery } from "./api.js";
 import { h } from "./dom.js";
 import * as format from "./format.js";
-import { confirmed, isDraft } from "./widgets.js";
+import { confirmed, isDraft, notice } from "./widgets.js";
 
 const CHOICES_MAX = 500;
 export const READ_ONLY = "The role observer can only read";
@@ -12,6 +12,20 @@ const runsOf = (count) => (count === 1 ? "run" : format.counted(count, "run"));
 const these = (count) => (count === 1 ? "this run" : runsOf(count));
 const leftOut = (count, reason) => count > 0 && ` Left out: ${format.counted(count, "run")} ${reason}.`;
 const refusal = (message, hint) => new ApiError(400, { message, hint });
+
+// Only the answer to a retry has them, so they are kept for the new run's page.
+const discardsByRun = new Map();
+
+/** `discards` has the keys of the completed steps that retries did not keep, by the ids of the new runs. */
+export function discardsNotice(discards = {}, count = Object.keys(discards).length) {
+  return count > 0 && notice("warn", `${count === 1 ? "The retry has" : `${format.number(count)} retries have`} discarded completed steps`, [
+    Object.entries(discards).slice(0, 20).map(([run, keys]) =>
+      [h("a.mono", { href: url`#/runs/${run}` }, format.shortID(run)), ` ${format.clip(keys.join(", "), 2000)}`, h("br")]),
+    "Their effects remain unless they were undone, and they execute again if the code asks for them.",
+  ]);
+}
+
+export const discardsOf = (ids) => Object.fromEntries(ids.filter((id) => discardsByRun.has(id)).map((id) => [id, discardsByRun.get(id)]));
 
 export const canRetry = (run) =>
   !isDraft(run) && !run.retried_as && !run.undoing && Boolean(run.stalled || run.status === "failed" || run.status === "canceled");
@@ -23,6 +37,7 @@ async function askToRetry(count, { hasStalled, note }) {
   const accepts = h("input", { type: "checkbox" });
   const consequence = `A new run keeps the steps before the one that ${hasStalled ? "stalled" : "did not complete"}. `
     + "That step and all later ones execute again, with their effects and the agent's current definition."
+    + " A step marked once is not repeated."
     + (hasStalled ? " A step that was renamed also executes again." : "");
   const option = h("label.option", accepts, "Keep recorded results even if the code now passes other arguments");
   return await confirmed(`Retry ${these(count)}?`, [consequence, note], `Retry ${runsOf(count)}`, option)
@@ -42,6 +57,8 @@ async function postEach(runs, action, body, progress) {
       // A request that was refused with 429 has had no effect.
       outcome.answers.push(await post().catch((error) =>
         (error.status === 429 && error.retryAfter <= 10 ? sleep((error.retryAfter || 1) * 1000).then(post) : Promise.reject(error))));
+      const { id, discards } = outcome.answers.at(-1);
+      if (discards?.length) discardsByRun.set(id, discards);
       outcome.count++;
     } catch (error) {
       outcome.errors.push({ run: run.id, error });

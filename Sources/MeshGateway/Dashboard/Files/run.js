@@ -81,6 +81,7 @@ function summary(run, agent, act, caller) {
       !run.ended && button("Cancel run", "cancel")),
     run.stalled && stallNotice(run),
     (run.status === "failed" || run.error?.code === "undo_failed") && problem(run.error),
+    actions.discardsNotice(actions.discardsOf([run.id])),
     run.truncated && notice("warn", "The answer ended at the model's token limit"),
     stats([
       ["Duration", format.elapsed(run.created, run.ended)],

@@ -1,6 +1,6 @@
 // The selected runs of a list, and the bar that acts on them.
 
-import { READ_ONLY, actOnMatching, canFork, canRetry, cancel, fork, retry } from "./actions.js";
+import { READ_ONLY, actOnMatching, canFork, canRetry, cancel, discardsNotice, discardsOf, fork, retry } from "./actions.js";
 import { ApiError, listRuns, url } from "./api.js";
 import { h } from "./dom.js";
 import { downloadCSV } from "./download.js";
@@ -101,11 +101,12 @@ export class Selection {
     }, title);
   }
 
-  #conclude(verb, { count, failed, errors }) {
+  #conclude(verb, { count, failed, errors, answers = [], discards = discardsOf(answers.map(({ id }) => id)), discarding }) {
     toast(`${verb} ${format.counted(count, "run")}`);
-    this.#report = () => failed > 0 && notice("bad", `${format.counted(failed, "run")} could not be ${verb.toLowerCase()}`,
+    this.#report = () => [failed > 0 && notice("bad", `${format.counted(failed, "run")} could not be ${verb.toLowerCase()}`,
       errors.slice(0, 5).map(({ run, error }) =>
-        [h("a.mono", { href: url`#/runs/${run}` }, format.shortID(run)), ` ${error.message}`, h("br")]));
+        [h("a.mono", { href: url`#/runs/${run}` }, format.shortID(run)), ` ${error.message}`, h("br")])),
+    discardsNotice(discards, discarding)];
     this.clear();
     this.reload();
   }
