@@ -10,6 +10,8 @@ public final class RunStep: Sendable {
     package let output: any StepOutput
     /// What the step has written below `/state`.
     package let files = Mutex<[String: FileWrite]?>(nil)
+    /// What a worker's step has changed in its arguments.
+    package let changes = Mutex<JSONValue?>(nil)
     private let counted = Mutex<Usage?>(nil)
 
     package init(key: String, idempotencyKey: String, output: any StepOutput) {

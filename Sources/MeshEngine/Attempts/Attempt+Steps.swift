@@ -258,6 +258,7 @@ extension Attempt {
         }
         end.usage = step.usage
         end.files = step.files.withLock { $0 }
+        end.changes = step.changes.withLock { $0 }.map { RawJSON(Secrets.redactor.redact($0)) }
         if let (text, first) = live.text, (try? JSONValue.string(text).checkSize(as: "")) != nil {
             (end.text, end.firstItem) = (text.isEmpty ? nil : text, first == 0 ? nil : first)
         } else {

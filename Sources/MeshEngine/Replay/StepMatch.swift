@@ -38,7 +38,7 @@ enum StepMatch {
 
     /// A digest may have a second part, which covers values that unchanged code need not repeat, such as the time.
     private static func agree(_ old: String?, _ new: String?, isChanged: Bool) -> Bool {
-        guard old != new else { return true }
+        guard old != new, old != WorkerFrame.anyDigest, new != WorkerFrame.anyDigest else { return true }
         guard let old = old?.split(separator: "."), let new = new?.split(separator: ".") else { return false }
         return old.first == new.first && (!isChanged || old.count != new.count)
     }

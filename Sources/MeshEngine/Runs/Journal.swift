@@ -113,9 +113,11 @@ package struct StepEnd: Codable, Sendable {
     package var token: String?
     /// What the step wrote below `/state`.
     var files: [String: FileWrite]?
+    /// What a worker's step changed in its arguments. Only a replay gets it.
+    var changes: RawJSON?
     /// A `StepRecord`. Only those who show it or add to it parse it.
     package var record: RawJSON?
-    /// Holds the result, the text, the files and the record if they are large.
+    /// Holds the result, the text, the files, the changes and the record if they are large.
     var blob: Blob?
     package var findings: Findings?
     /// The step has succeeded, and must be undone if the run is stopped.
@@ -134,7 +136,7 @@ package struct StepEnd: Codable, Sendable {
 
     private enum CodingKeys: String, CodingKey {
         case key, result, error, text, firstItem, usage, model, isTruncated, warnings, token, files, blob, findings, at
-        case undo, effects, record
+        case undo, effects, record, changes
     }
 }
 

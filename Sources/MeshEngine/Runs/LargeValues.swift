@@ -10,8 +10,9 @@ private struct LargeValues: Codable {
     var text: String?
     var files: [String: FileWrite]?
     var record: RawJSON?
+    var changes: RawJSON?
 
-    private enum CodingKeys: String, CodingKey { case value, variables, text, files, record }
+    private enum CodingKeys: String, CodingKey { case value, variables, text, files, record, changes }
 }
 
 /// Which of its large values a reader of a journal needs.
@@ -76,7 +77,7 @@ extension ActorClient {
         case .accepted: return .accepted(input: values.value ?? RawJSON.null, variables: values.variables)
         case .ended(var end):
             (end.result, end.text, end.files, end.blob) = (values.value, values.text, values.files, nil)
-            end.record = values.record
+            (end.record, end.changes) = (values.record, values.changes)
             return .ended(end)
         case .finished(var end):
             (end.output, end.blob) = (values.value, nil)
@@ -118,12 +119,14 @@ extension ActorClient {
     }
 
     package func storing(_ end: StepEnd) async throws -> StepEnd {
-        let bytes = JSON.encode(LargeValues(value: end.result, text: end.text, files: end.files, record: end.record))
+        let bytes = JSON.encode(
+            LargeValues(value: end.result, text: end.text, files: end.files, record: end.record, changes: end.changes))
         guard bytes.count > AgentLimits.inlineBytesMax else { return end }
         var end = end
         end.blob = try await self.writeBlob(bytes)
         // An empty text tells readers that the blob has one.
         (end.result, end.text, end.files, end.record) = (nil, end.text.map { _ in "" }, nil, nil)
+        end.changes = nil
         return end
     }
 }

@@ -87,9 +87,10 @@ extension NodeFrame.Answer {
     init?(_ end: StepEnd) {
         guard end.error != .canceled else { return nil }
         let value = end.result?.value ?? .null
-        self = .result(
+        var result =
             end.error.map { NodeFrame.Result(error: $0, files: end.files) } ?? NodeFrame.Result(value, files: end.files)
-        )
+        result.changes = end.changes?.value
+        self = .result(result)
     }
 
     var replayed: NodeFrame.Answer {

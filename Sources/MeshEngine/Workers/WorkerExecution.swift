@@ -264,7 +264,8 @@ package final class WorkerExecution: Sendable {
             if let end = try await self.attempt.substitute(for: start) { return NodeFrame.Answer(end) }
             if start.kind == .undo { try await ChildUndo(self.attempt)?.undoChildren(before: start.of ?? key) }
             var outcome: StepEnd?
-            let end = try await self.attempt.execute(start, mode: frame.once == true ? .once : .lazy) { step in
+            let mode: Attempt.StepMode = frame.once == true ? .once : frame.eager == true ? .plain : .lazy
+            let end = try await self.attempt.execute(start, mode: mode) { step in
                 var order = NodeFrame.Execute(
                     idempotencyKey: step.idempotencyKey, traceparent: StepActivity.current?.traceparent)
                 if self.wantsArguments { order.wantsInput = true }
@@ -274,6 +275,8 @@ package final class WorkerExecution: Sendable {
                 let began = wallClock()
                 let end = try await self.follow(frames, of: step, values: start.values == true)
                 step.files.withLock { $0 = end.files }
+                // An order implies that every member keeps the field.
+                if self.order != nil { step.changes.withLock { $0 = end.changes } }
                 self.note(end, ofStepSince: began)
                 outcome = StepEnd(key: key, error: end.error.map { AgentError(wrapping: self.error($0)) })
                 if let error = outcome?.error { throw error }

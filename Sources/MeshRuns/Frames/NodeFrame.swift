@@ -89,6 +89,7 @@ package enum NodeFrame: Sendable {
         package var value: JSONValue?
         package var error: FrameFailure?
         package var files: [String: FileWrite]?
+        package var changes: JSONValue?
         /// Other code may have recorded or accepted the value.
         package var replayed: Bool?
 

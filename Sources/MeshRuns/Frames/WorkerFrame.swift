@@ -37,6 +37,8 @@ package enum WorkerFrame: Sendable {
         package var undo: Bool?
         /// The run may park while a wait inside the step is open. The step is then executed again.
         package var parks: Bool?
+        /// Its start is recorded before it executes, since a replay takes its key from the journal.
+        package var eager: Bool?
 
         package init(_ step: StepIdentity, once: Bool) {
             (self.kind, self.name, self.digest, self.once) = (step.kind.rawValue, step.name, step.inputDigest, once)
@@ -50,6 +52,8 @@ package enum WorkerFrame: Sendable {
         package var error: FrameFailure?
         package var usage: FrameUsage?
         package var files: [String: FileWrite]?
+        /// Only of a step: what it has changed in its arguments. Only the SDK reads it.
+        package var changes: JSONValue?
         /// Only of the function: it continues as a new run.
         package var next: Continuation?
         /// Only of the function: the key of the step whose error it passes on.
@@ -64,7 +68,7 @@ package enum WorkerFrame: Sendable {
         }
 
         private enum CodingKeys: String, CodingKey {
-            case value, output, error, usage, files, step, input, tries
+            case value, output, error, usage, files, changes, step, input, tries
             case next = "continue"
         }
     }
@@ -180,6 +184,8 @@ package enum WorkerFrame: Sendable {
 
     /// The key of the step that takes the chunks and the usage outside all other steps.
     package static let body = "body"
+    /// The digest of arguments that another step is changing. It agrees with every other.
+    package static let anyDigest = "*"
     /// The keys of the steps that undo another begin with this, followed by that step's key.
     package static let undoPrefix = "undo:"
     package static let keyBytesMax = 512

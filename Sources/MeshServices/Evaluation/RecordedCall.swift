@@ -41,6 +41,7 @@ package struct RecordedCall: Sendable {
         if let own = self.arguments, own == other.arguments { return true }
         // A worker's digest has a second part for values that unchanged code need not repeat.
         if let own = self.digest, let theirs = other.digest {
+            if [own, theirs].contains(WorkerFrame.anyDigest) { return true }
             return own.prefix { $0 != "." } == theirs.prefix { $0 != "." }
         }
         return self.arguments == nil || other.arguments == nil
