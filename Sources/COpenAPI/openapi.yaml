@@ -2803,6 +2803,7 @@ components:
          version: {type: [string, 'null']}, labels: {$ref: '#/components/schemas/Labels'}, priority: {type: integer},
          user: {type: [string, 'null']}, forked_from: {type: [string, 'null']}, retried_as: {type: string},
          continued_as: {type: string}, continued_from: {type: string}, undoing: {type: boolean},
+         discards: {type: array, items: {type: string}, description: The completed steps that a retry does not keep. Only in its answer.},
          stalled: {type: [object, 'null'], required: [step, reason], properties: {step: {type: [string, 'null']}, reason: {type: string}}},
          truncated: {type: boolean, description: The answer ended at the model's token limit.},
          sources: {type: array, items: {$ref: '#/components/schemas/RunSource'}},
@@ -2821,6 +2822,8 @@ components:
         count: {type: integer, description: 'The runs that were changed, or in a dry run would be.'}
         failed: {type: integer}
         undoing: {type: integer, description: Canceled runs that are still undoing their steps.}
+        discarding: {type: integer, description: Retries that have discarded completed steps.}
+        discards: {type: object, additionalProperties: {type: array, items: {type: string}}, description: Those steps for 20 retries by the new run's id.}
         errors:
           type: array
           description: The first 20 failures.

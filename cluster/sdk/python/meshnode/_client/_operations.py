@@ -48,6 +48,10 @@ class BulkResult(BaseModel):
     """The first 20 failures, each with `run` and `error`."""
     undoing: int = 0
     """Canceled runs that still undo their steps."""
+    discarding: int = 0
+    """Retries that have discarded completed steps."""
+    discards: dict[str, list[str]] = Field(default_factory=dict)
+    """The keys of those steps for the first 20 retries, by the new run's id."""
 
 
 class AgentVersion(BaseModel):

@@ -103,6 +103,8 @@ class Run:
         self._returns = returns
         self._transport, self.id = transport, id
         """The run's id."""
+        self.discards: list[str] = []
+        """Of a handle that `retry` has returned: the keys of the completed steps that the new run does not keep."""
         self._path = f"/v1/runs/{segment(id)}"
         self._successor: Run | None = None
         """The latest run that is known to continue this one."""
@@ -183,7 +185,10 @@ class Run:
         """
         body = {"accept_changes": accept_changes, **({} if from_step is None else {"from": from_step})}
         response = await self._transport.request("POST", f"{self._path}/retry", _json.encode(body), repeatable=False)
-        return Run(self._transport, response.json()["id"], self._returns)
+        answer = response.json()
+        retry = Run(self._transport, answer["id"], self._returns)
+        retry.discards = answer.get("discards", [])
+        return retry
 
     async def cancel(self) -> RunInfo:
         """Cancels the run and its children, and waits until it has ended."""

@@ -170,6 +170,7 @@ class SyncRun:
 
     def __init__(self, client: SyncClient, run: Run) -> None:
         self._client, self._run, self.id = client, run, run.id
+        self.discards: list[str] = run.discards
 
     def get(self) -> RunInfo:
         return self._client._block(self._run.get)

@@ -38,12 +38,19 @@ class BlockingMethods(BlockingSteps):
     def __init__(self, context: Methods, loop: asyncio.AbstractEventLoop) -> None:
         super().__init__(context, loop)
         self._context = context
-        self.agent, self.run_id, self.attempt = context.agent, context.run_id, context.attempt
-        self.session, self.parent = context.session, context.parent
+        self.agent, self.session, self.attempt = context.agent, context.session, context.attempt
         self.context, self.ephemeral = context.context, context.ephemeral
         self.owner, self.user, self.labels = context.owner, context.user, context.labels
         self.files = [BlockingFile(each, loop) for each in context.files]
         self.report_usage = context.report_usage
+
+    @property
+    def run_id(self) -> str:
+        return self._context.run_id
+
+    @property
+    def parent(self) -> str | None:
+        return self._context.parent
 
     @property
     def idempotency_key(self) -> str:

@@ -99,6 +99,9 @@ class Chat:
             "digest": f"chat.{_json.digest((given,), {})}",
         }
         self._fields = {name: value for name, value in fields.items() if value is not None}
+        self._fields |= context._identity.earlier_digests(
+            str(fields["digest"]), lambda old: f"chat.{_json.digest((given,), {}, rewrite=old)}"
+        )
 
     async def run(self, scope: Scope) -> Any:
         turns = repairs = 0
@@ -144,7 +147,7 @@ class Chat:
                 return await self._tools[name].call(call["arguments"], self._context, self._blocking)
             except Exception as error:
                 trace = None if isinstance(error, MeshError) else error
-                log.warning("the tool %s failed in run %s: %s", name, self._context.run_id, error, exc_info=trace)
+                log.warning("the tool %s failed in run %s: %s", name, self._context._identity.id, error, exc_info=trace)
                 raise
 
         try:

@@ -24,6 +24,7 @@ from .._values._usage import Budget, run_options
 from ._awaits import Call, Stream, WatchedMethod
 from ._branches import Start, run_branches
 from ._execution import Execution
+from ._identity import RunIdentity
 from ._options import Options, Retry
 from ._scope import Scope, current_scope, escaped
 from ._step_method import Steps
@@ -70,7 +71,7 @@ class Methods(Steps):
         self._patches: dict[str, asyncio.Task[bool]] = {}
         frame = execution.frame
         self.agent: str = frame["agent"]
-        self.run_id: str = frame.get("run") or ""
+        self._identity = RunIdentity(execution)
         self.attempt: int = frame.get("attempt", 1)
         self.session: str | None = frame.get("session")
         self.owner: str | None = frame.get("owner")
@@ -82,8 +83,6 @@ class Methods(Steps):
             RunFile(each["name"], each["media_type"], each["size"], functools.partial(self._read_file, index))
             for index, each in enumerate(frame.get("files") or ())
         ]
-        self.parent: str | None = frame.get("parent")
-        """The id of the run that called this one."""
         self.context: dict[str, Any] = frame.get("context") or {}
         """The variables that the caller sent beside the input."""
         self.ephemeral: bool = frame.get("ephemeral", False)
@@ -91,6 +90,18 @@ class Methods(Steps):
             watched = WatchedMethod(method)
             watched.watch = self._watch
             setattr(self, method.__name__, functools.update_wrapper(watched, method))
+
+    @property
+    def run_id(self) -> str:
+        """The id of this run. A retry has its own, and still gets the results of steps that used the earlier one."""
+        self._identity.note_read()
+        return self._identity.id
+
+    @property
+    def parent(self) -> str | None:
+        """The id of the run that called this one."""
+        self._identity.note_read()
+        return self._execution.frame.get("parent")
 
     @property
     def idempotency_key(self) -> str:
@@ -118,7 +129,8 @@ class Methods(Steps):
         """Options for steps: `await ctx.with_options(timeout=30, retry=5, undo=refund).step("pay", pay, order)`.
 
         A try that exceeds `timeout` raises `StepTimeout`. With `retry`, each try is recorded and each pause is a
-        durable sleep. `undo` is called with the step's result if the run is canceled or times out later.
+        durable sleep. `undo` is called with the step's result if the run is canceled or times out later, and with
+        `@mesh.agent(undo_on_failure=True)` also if it fails.
         """
         options = Options.checked(timeout, retry, undo)
         self._execution.require_deploys("ctx.with_options")
@@ -142,8 +154,12 @@ class Methods(Steps):
         if options and options.undo and (self._step() or self.ephemeral):
             place = "in an ephemeral run" if self.ephemeral else "inside another step"
             raise ValueError(f"the step '{name}' cannot have `undo` {place}, since no replay would reach it")
+        name = self._identity.step_name(name)
         digest = _arguments.digest(args, kwargs, detailed=self._execution.has_deploys)
         fields: dict[str, Any] = {"kind": "step", "name": name[:128], "digest": digest}
+        fields |= self._identity.earlier_digests(
+            digest, lambda old: _arguments.digest(args, kwargs, detailed=True, rewrite=old)
+        )
         if once:
             fields["once"] = True
         if not self._execution.handler.has_text_chunks:

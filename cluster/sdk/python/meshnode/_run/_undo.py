@@ -1,4 +1,4 @@
-"""The execution that undoes the steps of a run that was canceled or has timed out."""
+"""The execution that undoes the steps of a run that was canceled, has timed out or has failed."""
 
 from __future__ import annotations
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import dataclasses
 import enum
 import json
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from datetime import date, time, timedelta
 from decimal import Decimal
 from hashlib import blake2b
@@ -19,20 +19,24 @@ from . import _json
 _SCALARS = frozenset({str, int, float, bool, type(None)})
 
 
-def digest(arguments: tuple[Any, ...], keywords: Mapping[str, Any], *, detailed: bool) -> str:
+def digest(
+    arguments: tuple[Any, ...], keywords: Mapping[str, Any], *, detailed: bool, rewrite: Callable[[str], str] = str
+) -> str:
     """The digest of the plain data. With `detailed`, a dot and the digest of the other arguments may follow.
 
     Journals of earlier releases have only the first part, so it must never change.
     """
     others: dict[str, Any] = {}
-    plain = _json.digest(arguments, keywords, others)
+    plain = _json.digest(arguments, keywords, others, rewrite)
     if not detailed or not others:
         return plain
     try:
         forms = {name: _stable(value) for name, value in others.items()}
     except Exception:  # It contains itself, or cannot be read.
         return plain
-    return plain if all(form is ... for form in forms.values()) else f"{plain}.{_json.digest((_text(forms),), {})}"
+    if all(form is ... for form in forms.values()):
+        return plain
+    return f"{plain}.{_json.digest((_text(forms),), {}, rewrite=rewrite)}"
 
 
 def _stable(value: Any) -> Any:

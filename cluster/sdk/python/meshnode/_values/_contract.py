@@ -35,6 +35,8 @@ class AgentSpec(BaseModel):
     """Runs at once in the whole mesh."""
     hold_slot: bool = False
     """Whether a run counts against `max_concurrency` also while it waits for a person or sleeps."""
+    undo_on_failure: bool = False
+    """Whether `undo` functions also execute when a run fails, and include those of its completed children."""
     mcp: bool = True
     """Whether the MCP server offers the agent as a tool."""
     record_steps: bool = True

@@ -130,7 +130,12 @@ def resolve(annotation: Any, function: Callable[..., Any], names: Mapping[str, A
     return typing.get_type_hints(holder, scope, dict(names or {}), include_extras=True)["value"]
 
 
-def digest(arguments: tuple[Any, ...], keywords: Mapping[str, Any], others: dict[str, Any] | None = None) -> str:
+def digest(
+    arguments: tuple[Any, ...],
+    keywords: Mapping[str, Any],
+    others: dict[str, Any] | None = None,
+    rewrite: Callable[[str], str] = str,
+) -> str:
     """A hash of the arguments that are plain data. The rest count as present only, and are added to `others`."""
     hashed = hashlib.blake2b(digest_size=12)
     for name, value in (*enumerate(arguments), *sorted(keywords.items())):
@@ -140,7 +145,7 @@ def digest(arguments: tuple[Any, ...], keywords: Mapping[str, Any], others: dict
             text = "?"
             if others is not None:
                 others[str(name)] = value
-        hashed.update(f"{name}={text}\n".encode())
+        hashed.update(f"{name}={rewrite(text)}\n".encode())
     return hashed.hexdigest()
 
 

@@ -187,11 +187,13 @@ class Handler:
         return "watcher" if background else "trigger"
 
     def _contract(self) -> dict[str, Any]:
-        special = {"timeout", "mcp", "hold_slot", "record_steps", "record_arguments"}
+        special = {"timeout", "mcp", "hold_slot", "undo_on_failure", "record_steps", "record_arguments"}
         contract = self.spec.model_dump(exclude=special, exclude_none=True)
         contract.update(streaming=self.streaming, invocable=self.invocable)
         if "version" not in self.spec.model_fields_set:
             del contract["version"]  # The default is not a given version.
+        if self.spec.undo_on_failure:
+            contract["undo_on_failure"] = True
         if self.spec.hold_slot:
             contract["hold_slot"] = True
         if not self.records_steps:

@@ -34,7 +34,7 @@ def report_usage(usage: Usage) -> None:
 
 @contextlib.contextmanager
 def observed(context: Context, note: Note) -> Iterator[None]:
-    began, agent, run = time.monotonic(), context.agent, context.run_id
+    began, agent, run = time.monotonic(), context.agent, context._identity.id
     note(agent, "debug", "request_received", run, "", {"attempt": context.attempt})
     yield
     if usage := _reported.get(context):

@@ -80,6 +80,8 @@ class Runner(Execution):
     async def _execute(self, context: Context) -> bytes | None:
         handler = self.handler
         current_scope.set(Scope(handler.package, self.timeouts))
+        if handler.spec.undo_on_failure:
+            self.require("undo_on_failure", "undo_on_failure")
         value = handler.parse_input(self.frame.get("input"))
         if not handler.streaming:
             output = await handler(value, context)

@@ -227,7 +227,14 @@ class FakeNode:
         for actor in hello.get("actors", ()):
             parts = ("[^/]+" if part.startswith("{") else re.escape(part) for part in actor["path"].split("/"))
             self._patterns["/".join(parts)] = actor["name"]
-        peer.send({"type": "welcome", "protocol": 1, "node": "fake", "features": ["deploys", "chat", "approvers"]})
+        peer.send(
+            {
+                "type": "welcome",
+                "protocol": 1,
+                "node": "fake",
+                "features": ["deploys", "chat", "approvers", "undo_on_failure"],
+            }
+        )
         return peer
 
     def _detach(self, peer: Peer) -> None:

@@ -17,6 +17,7 @@ from .._network._connection import Frame
 from ._model import FakeModel, as_text
 from ._peer import Peer
 from ._replay import differs, first_unasked
+from ._undo import Undoing
 
 Moment = Literal["before", "unrecorded", "after"]
 _ANSWERED = ("step", "call", "chat", "sleep", "ask", "receive")
@@ -104,8 +105,12 @@ class FakeRun:
         """Those that it has not received yet, each with its name."""
         self.signal_keys: set[tuple[str, str]] = set()
         self.successor: FakeRun | None = None
-        self.undoing: tuple[Frame, str | None] | None = None
-        """How the run ends once its steps are undone."""
+        self.undoing: Undoing | None = None
+        self.undoes_on_failure: bool = bool(
+            node.contracts[agent].get("undo_on_failure") or (parent and parent.undoes_on_failure)
+        )
+        self._effects: list[str] = []
+        """The keys of the completed steps and children that have something to undo, oldest first."""
         self._asked: set[str] = set()
         self._skipped: list[str] = []
         self._body: list[Any] = []
@@ -174,7 +179,7 @@ class FakeRun:
         if files := self.request.get("files"):
             given["files"] = [_describe(file) for file in files]
         if self.undoing:
-            given["undo"] = self._undoable()
+            given["undo"] = self.undoing.batch
         parent = {"parent": self.parent.id} if self.parent else {}
         fields = {"agent": self.agent, "run": self.id, "attempt": self.attempts, "input": self.request.get("input")}
         self._send("run", **fields, **given, **parent, ephemeral=self.request.get("ephemeral", False))
@@ -195,12 +200,11 @@ class FakeRun:
         """Ends the run from outside, after one more execution if it has steps to undo."""
         if self.outcome is not None or self.undoing:
             return
-        if not self._undoable():
-            return self.end(outcome, status)
         self.interrupt("canceled")
-        for key in list(self.steps):
+        for key in [key for key, step in self.steps.items() if step.is_open and key != "body"]:
             self._cancel(key)
-        self.undoing, self.due, self.is_parked = (outcome, status), None, False
+        self.undoing, self.due = Undoing(outcome, status), None
+        self._continue_undo()
 
     def signal(self, name: str, input: Any) -> None:
         self.signals.append((name, input))
@@ -211,9 +215,35 @@ class FakeRun:
             return
         self.interrupt("canceled")
         if self.undoing:
-            error, (outcome, status) = outcome.get("error"), self.undoing
-            if error:
-                outcome = failure("undo_failed", f"not every step was undone: {error['message']}")
+            self.undoing.problems += [outcome["error"]["message"]] if outcome.get("error") else []
+            self._continue_undo()
+        elif outcome.get("error") and self.undoes_on_failure:
+            self.stop(outcome)
+        else:
+            self._close(outcome, status)
+
+    def _continue_undo(self) -> None:
+        """Goes on with the next child or the next of the run's own steps, once no child is open."""
+        assert self.undoing is not None
+        children = [step.child for step in self.steps.values() if step.child and self.undoes_on_failure]
+        self.is_parked = any(child.outcome is None for child in children)
+        if self.is_parked:
+            return
+        if (key := self.undoing.take(self._effects[::-1], self.steps)) and (child := self.steps[key].child):
+            # A real node starts a further run for this. Here the child opens again.
+            completed, child.outcome, self.is_parked = child.outcome or {}, None, True
+            child.stop(completed, "completed")
+        elif not self.undoing.batch:
+            failed = [child for child in children if child.undoing and child.undoing.problems]
+            self.undoing.problems += [f"the child {child.key} has steps left" for child in failed]
+            self._close(self.undoing.conclude(self.steps), self.undoing.status)
+            if self.parent and self.parent.undoes_on_failure and self.parent.undoing and not self.parent.outcome:
+                self.parent._continue_undo()
+
+    def _close(self, outcome: Frame, status: str | None) -> None:
+        if self.undoing and status == "completed":
+            self.outcome = self.undoing.outcome
+            return
         self.outcome = {"status": status or ("failed" if outcome.get("error") else "completed"), **outcome}
         for step in self.steps.values():
             if step.child is not None:
@@ -226,6 +256,8 @@ class FakeRun:
             ]
         self._emit(self.outcome["status"], None, self.view())
         if self.parent is not None and self.successor is None:
+            if self._effects and self.parent.undoes_on_failure and not self.undoing:
+                self.parent._effects.append(self.key)
             canceled = failure("child_canceled", f"the run of {self.agent} was canceled")
             result = canceled if status else {"value": outcome.get("output")}
             self.parent.resolve(self.key, {"error": outcome["error"]} if outcome.get("error") else result)
@@ -350,12 +382,6 @@ class FakeRun:
             step.result, step.is_canceled = None, True
             self._deliver_signals()
 
-    def _undoable(self) -> list[str]:
-        """Newest first."""
-        steps = reversed(self.steps.items())
-        done = [(key, step) for key, step in steps if step.frame.get("undo") and "value" in (step.result or {})]
-        return [key for key, _ in sorted(done, key=lambda each: each[1].ended or "", reverse=True)]
-
     def _deliver_signals(self) -> None:
         for key, step in list(self.steps.items()):
             names = [name for name, _ in self.signals]
@@ -382,6 +408,8 @@ class FakeRun:
         if self._crashes(key, "unrecorded"):
             return False
         self.steps[key].result = {name: frame[name] for name in ("value", "error", "files") if name in frame}
+        if self.steps[key].frame.get("undo") and "error" not in frame:
+            self._effects.append(key)
         self._announce(key, has_ended=True)
         self.executing.discard(key)
         return self._charge(frame) and not self._crashes(key, "after")

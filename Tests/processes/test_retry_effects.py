@@ -1,0 +1,222 @@
+"""A retry repeats no effect unannounced, and an undo covers failures and children or says what it has left."""
+
+import unittest
+
+from support import wait_until
+from test_run_engine import EngineCase
+
+# Each run's input names its notes, and the gate without which its last step fails.
+SHARED = """
+import hashlib
+from meshnode import OutcomeUnknown
+
+async def effect(ctx: Context, tag: str, name: str, *more) -> str:
+    await note(f"{tag}.{name}.{ctx.idempotency_key}")
+    return name
+
+async def need(gate: str) -> None:
+    if not os.path.exists(gate):
+        raise ConnectionError(f"{gate} is down")
+
+async def book(ctx: Context, tag: str, name: str, **options) -> None:
+    undoable = ctx.with_options(undo=lambda name: effect(ctx, tag, f"un{name}"))
+    await undoable.step(name, effect, ctx, tag, name, ctx.run_id, **options)
+"""
+AGENTS = """
+@mesh.agent
+async def payout(tag: str, ctx: Context) -> str:
+    async def wire() -> None:
+        await effect(ctx, tag, "wire")
+        open(f"{tag}-wired", "w").close()
+        await until(tag)
+
+    async def notify() -> None:
+        await until(f"{tag}-wired")
+        await need(tag)
+
+    await asyncio.gather(ctx.step("wire", wire, once=True), ctx.step("notify", notify))
+    return "sent"
+
+@mesh.agent
+async def compensating(tag: str, ctx: Context) -> None:
+    try:
+        await ctx.step("charge", need, tag)
+    except ConnectionError:
+        await ctx.step("release", effect, ctx, tag, "release")
+        await ctx.step("mail", effect, ctx, tag, "mail", once=True)
+        await ctx.step("page", effect, ctx, tag, "page", once=True)
+        raise
+    await ctx.step("mail", effect, ctx, tag, "mail", once=True)
+
+@mesh.agent
+async def paying(tag: str, ctx: Context) -> None:
+    await ctx.step("pay", effect, ctx, tag, "pay")
+    try:
+        await ctx.step("wire", effect, ctx, tag, "wire", once=True)
+    except OutcomeUnknown:
+        pass
+    await ctx.step("ship", need, tag)
+
+@mesh.agent
+async def delegating(tag: str, ctx: Context) -> None:
+    await ctx.call(paying, tag)
+
+@mesh.agent
+async def hashing(tag: str, ctx: Context) -> None:
+    await ctx.step("pay", effect, ctx, tag, "pay", hashlib.sha256(ctx.run_id.encode()).hexdigest())
+    await ctx.step("ship", need, tag)
+
+@mesh.agent
+async def drifting(tag: str, ctx: Context) -> None:
+    await ctx.step("pay", effect, ctx, tag, "pay", os.path.exists(tag))
+    await ctx.step("ship", need, tag)
+
+@mesh.agent
+async def room(tag: str, ctx: Context) -> None:
+    await book(ctx, tag, "room", once=True)
+    await ctx.step("log", effect, ctx, tag, "log")
+
+@mesh.agent
+async def hotel(tag: str, ctx: Context) -> None:
+    await ctx.call(room, tag, session=tag)
+
+@mesh.agent
+async def guide(tag: str, ctx: Context) -> None:
+    await book(ctx, tag, "guide")
+    open(f"{tag}-guided", "w").close()
+    await ctx.step("wait", until, tag)
+
+@mesh.agent(undo_on_failure=True)
+async def trip(tag: str, ctx: Context) -> None:
+    async def pay() -> None:
+        await until(f"{tag}-guided")
+        await until(f"{tag}-pay")
+        await need(tag)
+
+    await book(ctx, tag, "flight")
+    await ctx.call(hotel, tag)
+    await book(ctx, tag, "car")
+    await asyncio.gather(ctx.call(guide, tag), ctx.step("pay", pay))
+
+@mesh.agent
+async def charging(tag: str, ctx: Context) -> None:
+    async def charge() -> None:
+        await note(f"{tag}.charge")
+        await until(tag)
+
+    await ctx.with_options(undo=print).step("charge", charge)
+"""
+REGISTERING = """
+@mesh.agent
+async def registry(url: str) -> None:
+    await note("id.registry")
+
+@mesh.agent
+async def registering(tag: str, ctx: Context) -> str:
+    await ctx.step(f"hook-{ctx.run_id}", effect, ctx, tag, "hook", {"url": f"/runs/{ctx.run_id}"}, ctx.run_id[:8])
+    await ctx.call(registry, f"/runs/{ctx.run_id}")
+    await ctx.ask_human(f"Ship {ctx.run_id}?", bool)
+    await ctx.step("ship", need, GATE)
+    return ctx.run_id
+"""
+
+
+class RetryEffects(EngineCase):
+    @classmethod
+    def setUpClass(cls):
+        super().setUpClass()
+        cls.worker(SHARED + AGENTS)
+
+    def failed(self, agent, tag):
+        """A run that has failed, and whose cause is gone."""
+        run = self.wait_run(self.start(agent, tag), "failed")
+        self.open(tag)
+        return run
+
+    def retry(self, run, body=None):
+        return self.request("POST", f"/v1/runs/{run['id']}/retry", body or {}, status=202)
+
+    def effects(self, tag):
+        return [note.split(".")[1] for note in self.notes(tag)]
+
+    def keys(self, tag, name):
+        return {note for note in self.notes(tag) if note.split(".")[1] == name}
+
+    def delete_child(self, run, key):
+        [child] = [step["child"] for step in self.view(run)["steps"] if step["key"] == key]
+        self.cli("runs", "delete", child)
+
+    def test_a_once_step_executes_again_only_if_from_asks_for_it(self):
+        run = first = self.failed("payout", "once")
+        for _ in range(2):
+            run = self.wait_run(self.retry(run)["id"], "failed")
+            self.assertEqual(run["error"]["code"], "outcome_unknown")
+        self.assertIn("--from wire#0", run["error"]["hint"])
+        self.assertEqual(self.effects("once"), ["wire"])
+        self.wait_run(self.retry(first, {"from": "wire"})["id"])
+        self.assertEqual(self.effects("once"), ["wire", "wire"])
+
+    def test_a_retry_names_what_it_discards_and_keeps_a_completed_once_step(self):
+        retry = self.retry(self.failed("compensating", "api"))
+        self.assertEqual(retry["discards"], ["release#0"])
+        self.assertEqual([each["step"] for each in self.wait_run(retry["id"])["warnings"]], ["page#0"])
+        self.assertEqual(self.effects("api"), ["release", "mail", "page"])
+        one = self.cli("runs", "retry", self.failed("compensating", "one")["id"])
+        self.assertIn("discards 1 completed step: release#0", one.stderr)
+        self.failed("compensating", "bulk")
+        self.assertIn(": release#0", self.cli("runs", "retry", "--agent", "compensating").stderr)
+
+    def test_a_child_that_is_gone_keeps_its_keys_and_repeats_no_once_step(self):
+        run = self.failed("delegating", "gone")
+        self.delete_child(run["id"], "paying#0")
+        self.wait_run(self.retry(run)["id"])
+        self.assertEqual((self.effects("gone"), len(self.keys("gone", "pay"))), (["pay", "wire", "pay"], 1))
+        self.wait_run(self.retry(run, {"from": "paying#0"})["id"])
+        self.assertEqual(len(self.keys("gone", "pay")), 2)
+
+    def test_inputs_with_the_id_of_the_run_match_on_other_code(self):
+        old = self.worker(f"GATE = 'never'{SHARED}{REGISTERING}")
+        run = self.wait_run(self.start("registering", "id"), "input_required")
+        self.request("POST", f"/v1/runs/{run['id']}/resume", {"input": True})
+        run = self.wait_run(self.retry(self.wait_run(run["id"], "failed"))["id"], "failed")
+        self.end(old)
+        self.worker(f"GATE = '.'{SHARED}{REGISTERING}")
+        retry = self.retry(run)["id"]
+        self.assertEqual((self.wait_run(retry)["output"], self.effects("id")), (retry, ["hook", "registry"]))
+
+    def test_only_a_function_that_reads_its_id_may_pass_other_inputs(self):
+        self.wait_run(self.retry(self.failed("hashing", "hash"))["id"])
+        self.assertEqual(self.effects("hash"), ["pay"])
+        retry = self.retry(self.failed("drifting", "drift"))["id"]
+        self.assertEqual(wait_until("it has stalled", lambda: self.view(retry)["stalled"])["step"], "pay#0")
+
+    def test_a_failure_undoes_steps_and_children_and_a_retry_executes_them_with_new_keys(self):
+        self.open("trip-pay")
+        run = self.failed("trip", "trip")
+        booked, undone = ["flight", "room", "log", "car", "guide"], ["unguide", "uncar", "unroom", "unflight"]
+        self.assertEqual((run["error"]["code"], self.effects("trip")), ("handler_error", booked + undone))
+        retry = self.retry(run)
+        self.assertLessEqual({"flight#0", "hotel#0", "hotel#0/room#0/log#0", "guide#0/guide#0"}, set(retry["discards"]))
+        self.wait_run(retry["id"])
+        self.assertEqual(self.effects("trip"), booked + undone + booked)
+        self.assertEqual([len(self.keys("trip", name)) for name in booked], [2, 2, 1, 2, 2])
+
+    def test_a_cancel_names_a_child_that_it_cannot_undo(self):
+        run = self.start("trip", "lost")
+        wait_until("all is booked", (self.mesh.folder / "lost-guided").exists)
+        self.delete_child(run, "hotel#0")
+        self.cancel(run)
+        error = self.wait_run(run, "canceled")["error"]
+        self.assertEqual((error["code"], self.effects("lost")[5:]), ("undo_failed", ["unguide", "uncar", "unflight"]))
+        self.assertRegex(error["message"], "hotel#0.*expired")
+
+    def test_a_cancel_names_the_step_that_it_has_interrupted(self):
+        run = self.start("charging", "late")
+        self.wait_note("late.charge")
+        self.cancel(run)
+        ended = self.wait_run(run, "canceled")
+        self.assertEqual((ended["error"]["code"], ended["warnings"][0]["step"]), ("undo_failed", "charge#0"))
+
+
+if __name__ == "__main__":
+    unittest.main()

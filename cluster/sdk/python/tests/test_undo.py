@@ -1,0 +1,73 @@
+"""Undoing failed runs and their children, and steps that an undo cannot reach."""
+
+import asyncio
+
+import pytest
+
+from meshnode import AgentMesh, Context
+from meshnode.testing import FakeNode
+from test_context import echo
+
+
+@pytest.mark.parametrize(
+    ("undoes", "broken", "code"),
+    [(True, "", "handler_error"), (True, "room", "undo_failed"), (False, "", "handler_error")],
+)
+async def test_a_failure_undoes_steps_and_children(mesh: AgentMesh, undoes: bool, broken: str, code: str) -> None:
+    undone: list[str] = []
+    waits = asyncio.Event()
+
+    def undo(item: str) -> None:
+        undone.append(item)
+        if item == broken:
+            raise OSError("no refund")
+
+    @mesh.agent
+    async def book(item: str, ctx: Context) -> None:
+        await ctx.with_options(undo=undo).step("book", echo, item)
+        if item == "guide":
+            waits.set()
+            await ctx.receive("never")
+
+    @mesh.agent
+    async def hotel(ctx: Context) -> None:
+        await ctx.call(book, "room")
+
+    async def pay() -> None:
+        await waits.wait()
+        raise OSError("the bank is down")
+
+    @mesh.agent(undo_on_failure=undoes)
+    async def trip(ctx: Context) -> None:
+        await ctx.with_options(undo=undo).step("book", echo, "flight")
+        await ctx.call(hotel)
+        await ctx.with_options(undo=undo).step("book", echo, "car")
+        await asyncio.gather(ctx.call(book, "guide"), ctx.step("pay", pay))
+
+    async with FakeNode(mesh):
+        ended = await (await mesh.start(trip)).wait()
+        await mesh.get_run(next(step["child"] for step in ended.steps if step["key"] == "book#2")).wait()
+    assert ended.error is not None
+    assert (ended.status, ended.error["code"]) == ("failed", code)
+    assert "the bank is down" in ended.error["message"]
+    assert undone == (["guide", "car", "room", "flight"] if undoes else ["guide"])
+
+
+async def test_a_canceled_run_names_the_step_that_it_has_interrupted(mesh: AgentMesh) -> None:
+    charges = asyncio.Event()
+
+    async def charge() -> None:
+        charges.set()
+        await asyncio.Event().wait()
+
+    @mesh.agent
+    async def order(ctx: Context) -> None:
+        await ctx.with_options(undo=print).step("charge", charge)
+
+    async with FakeNode(mesh):
+        run = await mesh.start(order)
+        await charges.wait()
+        ended = await run.cancel()
+    assert ended.error is not None
+    assert (ended.status, ended.error["code"]) == ("canceled", "undo_failed")
+    assert "charge#0" in ended.error["message"]
