@@ -9,6 +9,7 @@ import signal
 import sys
 import threading
 import traceback
+from collections import deque
 from collections.abc import Callable, Iterator
 from concurrent.futures import BrokenExecutor
 from typing import Any
@@ -23,8 +24,30 @@ _SIGNAL_DELAY_SECONDS = 0.05
 private_sockets: set[Any] = set()
 """A fork must not keep these open, since a node takes an open connection for a live worker."""
 _is_handling = threading.Event()
-_was_signaled = threading.Event()
 _forking = threading.local()
+
+
+class _Signal:
+    """What is known of the child processes at the moment of the signal."""
+
+    def __init__(self) -> None:
+        self.has_come = self.found_children = False
+        self.usages: deque[object] = deque(maxlen=2)
+        """The first one is from shortly before the signal, since a thread may reap a child before it is handled."""
+        self.timer: asyncio.TimerHandle | None = None
+
+    def expect(self) -> None:
+        self.has_come = False
+        self.usages.append(_usage_of_children())
+        self.timer = asyncio.get_running_loop().call_later(2 * _SIGNAL_DELAY_SECONDS, self.expect)
+
+    def note(self) -> None:
+        if self.timer is not None:
+            self.timer.cancel()
+        self.has_come, self.found_children = True, _has_children() or _usage_of_children() != self.usages[0]
+
+
+_signal = _Signal()
 
 
 @contextlib.contextmanager
@@ -33,7 +56,7 @@ def stopping_on_signal(stop: Callable[[], object]) -> Iterator[None]:
     loop = asyncio.get_running_loop()
 
     def handle() -> None:
-        _was_signaled.set()
+        _signal.note()
         for number in _SIGNALS:
             loop.remove_signal_handler(number)
             signal.signal(number, signal.SIG_DFL)
@@ -43,12 +66,14 @@ def stopping_on_signal(stop: Callable[[], object]) -> Iterator[None]:
         for number in _SIGNALS:
             loop.add_signal_handler(number, handle)
         _is_handling.set()
+        _signal.expect()
     try:
         yield
     finally:
         if threading.current_thread() is threading.main_thread():
             _is_handling.clear()
-            _was_signaled.clear()
+            if _signal.timer is not None:
+                _signal.timer.cancel()
 
 
 class ChildProcesses:
@@ -65,9 +90,10 @@ class ChildProcesses:
         is_disconnected = isinstance(error, BrokenExecutor | BrokenPipeError | EOFError)
         if not _is_handling.is_set() or not (is_disconnected or _usage_of_children() != self._usage):
             return False
-        if not _was_signaled.is_set():
+        if not _signal.has_come:
             await asyncio.sleep(_SIGNAL_DELAY_SECONDS)
-        return _was_signaled.is_set()
+        has_lost_child = is_disconnected or _usage_of_children() != _signal.usages[0]
+        return _signal.has_come and _signal.found_children and has_lost_child
 
 
 def is_imported_by_multiprocessing() -> bool:
@@ -80,6 +106,16 @@ def is_imported_by_multiprocessing() -> bool:
         if not module.startswith(("importlib", "_frozen_importlib", "runpy")):
             is_import = frame.f_code.co_name == "<module>"
     return False
+
+
+def _has_children() -> bool:
+    """True also where Python cannot tell."""
+    if sys.platform != "win32" and hasattr(os, "waitid"):
+        try:
+            os.waitid(os.P_ALL, 0, os.WEXITED | os.WNOHANG | os.WNOWAIT)
+        except ChildProcessError:
+            return False
+    return True
 
 
 def _usage_of_children() -> object:

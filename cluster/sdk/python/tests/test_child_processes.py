@@ -50,8 +50,17 @@ async def steps(ctx: Context) -> list:
 @mesh.agent
 def bare() -> str: return encode("in-handler")
 
+def parse(child):
+    if child == "before":
+        subprocess.run("true")
+        time.sleep(0.3)
+    text = upload()
+    if child == "after":
+        subprocess.run("true")
+    return int(text)
+
 @mesh.agent
-async def failing(ctx: Context) -> int: return await ctx.step("parse", lambda: int(upload()), once=True)
+async def failing(child: str, ctx: Context) -> int: return await ctx.step("parse", parse, child, once=True)
 
 @mesh.agent
 def forking() -> str:
@@ -106,13 +115,16 @@ async def test_a_signal_to_the_process_group_fails_no_run(mesh: AgentMesh, tmp_p
             assert await asyncio.to_thread(first.wait) == 0
 
 
-async def test_a_drain_records_an_error_that_no_process_has_caused(mesh: AgentMesh, tmp_path: Path) -> None:
+@pytest.mark.parametrize("child", ["none", "before", "after"])
+async def test_a_drain_records_an_error_that_no_process_has_caused(mesh: AgentMesh, tmp_path: Path, child: str) -> None:
     async with FakeNode(mesh) as node, worker(node, tmp_path) as process:
-        run = await mesh.start("failing")
+        run = await mesh.start("failing", child)
         await created(tmp_path, "uploading")
         os.killpg(process.pid, signal.SIGTERM)
         await logged(process, "draining")
         (tmp_path / "uploaded").touch()
+        await asyncio.to_thread(process.wait)
+        assert (await run.get()).status == "failed"
         with pytest.raises(HandlerError, match="ValueError"):
             await run.result()
 
