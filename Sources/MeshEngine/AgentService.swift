@@ -278,9 +278,11 @@ public struct AgentService: Sendable {
     public func cancel(_ id: String) async throws -> RunHistory {
         try self.caller.checkMayChange()
         guard let record = try await self.record(of: id) else { throw MeshError.noRun(id) }
-        let isStuck = record.open?.undoing != nil && record.open?.stall != nil
+        let target = record.continuation == nil ? id : try await self.latest(of: id)
+        let open = target == id ? record.open : try await self.record(of: target)?.open
+        let isStuck = open?.undoing != nil && open?.stall != nil
         _ = try await self.actors.call(
-            SystemPath.run(id), isStuck ? RunActor.Command.skipUndo : .cancel, as: Ignored.self)
+            SystemPath.run(isStuck ? target : id), isStuck ? RunActor.Command.skipUndo : .cancel, as: Ignored.self)
         let since = ContinuousClock.now
         return try await self.last(from: try await self.latest(of: id)) {
             $0.end != nil || $0.record.open?.undoing != nil && .now - since > Self.undoWaitMax

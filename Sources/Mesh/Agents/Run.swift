@@ -36,7 +36,7 @@ public struct Run<Output: Codable & Sendable>: AsyncSequence, Sendable {
         }
     }
 
-    /// The run's state at this moment.
+    /// The run's state at this moment. After `continueAsNew` it is that of the latest run.
     public var status: RunStatus { get async throws { try await self.handle.state().status } }
 
     /// The open questions of the run and its descendants.

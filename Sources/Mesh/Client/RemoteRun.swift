@@ -23,13 +23,23 @@ struct RemoteRun: RunHandle {
         }
     }
 
+    /// The JSON of the last run that continues this one.
+    private func current() async throws -> ExactJSON {
+        var id = self.id
+        while true {
+            let run = try await self.client.send(.init("GET", "/v1/runs/" + percentEncoded(id)))
+            guard let next = run["latest"]?.string ?? run["continued_as"]?.string else { return run }
+            id = next
+        }
+    }
+
     func state() async throws -> (status: RunStatus, questions: [Question]) {
         struct State: Decodable {
             var status: RunStatus
             var questions: [Question]
         }
         let state: State = try convert(
-            await self.client.send(.init("GET", self.path)), code: .invalidResponse, as: "the run")
+            await self.current(), code: .invalidResponse, as: "the run")
         return (state.status, state.questions)
     }
 
@@ -67,7 +77,7 @@ private struct RemoteEvents: EventSource {
     let run: RemoteRun
     var cursor: String?
     private(set) var outcome: Result<ExactJSON, AgentError>?
-    /// The run that it has continued as.
+    /// The latest run that is known to continue it. Those between may have expired.
     private(set) var successor: String?
     private var connection: (events: NodeEvents, address: NodeAddress)?
     private var hasConnected = false
@@ -123,7 +133,9 @@ private struct RemoteEvents: EventSource {
     }
 
     private mutating func note(_ run: ExactJSON) {
-        (self.outcome, self.successor) = (self.run.outcome(of: run), run["continued_as"]?.string)
+        (self.outcome, self.successor) = (
+            self.run.outcome(of: run), run["latest"]?.string ?? run["continued_as"]?.string
+        )
     }
 
     private mutating func convert(_ event: EventParser.Event) throws -> AgentEvent? {

@@ -3,6 +3,14 @@ public import MeshRuns
 
 /// The state of a run on a mesh at one moment.
 public struct RunInfo: Sendable {
+    /// Something that may have gone wrong in a run.
+    public struct Warning: Codable, Hashable, Sendable {
+        /// The key of the step that it is about.
+        public let step: String?
+        /// What has happened, for people.
+        public let message: String
+    }
+
     /// The run's id.
     public let id: String
     /// The name of its agent.
@@ -33,6 +41,12 @@ public struct RunInfo: Sendable {
     public let continuedFrom: String?
     /// The run that took over from it with `continueAsNew`.
     public let continuedAs: String?
+    /// Of the first run of those that continue one another: the latest of them.
+    public let latest: String?
+    /// What may have gone wrong without stopping it.
+    public let warnings: [Warning]
+    /// Of a run that has ended: how many signals of each name it never received.
+    public let unreceivedSignals: [String: Int]
     /// Why it failed.
     public let error: AgentError?
     /// When it was started, in RFC 3339.
@@ -56,6 +70,10 @@ public struct RunInfo: Sendable {
         (self.continuedFrom, self.continuedAs) = (run["continued_from"]?.string, run["continued_as"]?.string)
         self.error = run["error"].flatMap { $0.object == nil ? nil : AgentError(json: $0) }
         (self.created, self.ended) = (run["created"]?.string ?? "", run["ended"]?.string)
+        self.latest = run["latest"]?.string
+        self.warnings = try convert(
+            run["warnings"] ?? ExactJSON.array([]), code: .invalidResponse, as: "the run's warnings")
+        self.unreceivedSignals = run["unreceived_signals"]?.object?.dictionary.compactMapValues(\.integer) ?? [:]
         self.json = JSONValue(run)
     }
 }
@@ -66,6 +84,14 @@ public struct RunStall: Codable, Hashable, Sendable {
     public let step: String?
     /// What differs, for people.
     public let reason: String
+    /// The file and line of the code, if its worker reports them.
+    public let location: String?
+    /// The step's recorded input as JSON text, cut to the part that differs. Nil if it is unknown or not for this caller.
+    public let recorded: String?
+    /// The input that the code has now, likewise.
+    public let asked: String?
+    /// The likely cause, if the code has not changed.
+    public let hint: String?
 }
 
 /// A part of a list of runs, newest first.

@@ -29,9 +29,13 @@ extension Attempt: RunHost {
         if self.state.withLock({ $0.hidesChildren }) { start.isHidden = true }
         if let end = try await self.substitute(for: start, step) { return try Self.recorded(end).value }
         let end = try await self.wait(start) {
+            let version = InheritedVersion(
+                of: child.agent, from: self.state.withLock { $0.worker }, in: self.service.engine)
             var request = try self.service.engine.service(forOwnerOf: self.record).request(
                 for: RunStart(
-                    agent: child.agent, input: child.input, variables: child.variables, session: child.session))
+                    agent: child.agent, input: child.input, variables: child.variables, session: child.session),
+                checksInput: version?.hasOwnContract != true)
+            try version?.apply(to: &request, in: self.service.engine)
             request.inherit(self.record.tags)
             self.interceptor?.prepare(child: &request, at: start, in: self)
             request.parent = try self.parent(of: request, step: start.key)

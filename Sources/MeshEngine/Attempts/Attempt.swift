@@ -3,6 +3,7 @@ package import MeshAPI
 internal import MeshCore
 internal import MeshRuns
 package import MeshStore
+internal import MeshWorkers
 internal import Synchronization
 
 /// One execution of a run's function, from the top, on this node.
@@ -73,6 +74,9 @@ package final class Attempt: Sendable {
         var hidesChildren = false
         /// Only if a worker executes the function.
         var replay: ReplayCheck?
+        var worker: WorkerChannel?
+        /// What that worker has said about the step at which the run stalls.
+        var description: WorkerFrame.Description?
         /// Only if that worker follows the journal's order.
         var order: OutcomeOrder?
         var copied = CopiedSteps()
@@ -209,7 +213,7 @@ package final class Attempt: Sendable {
             // The history lacks the steps that this attempt has taken since it was read.
             case .park where lastRead < self.state.withLock({ $0.changed }): self.inbox.invalidate()
             case .park(let command):
-                guard try await self.send(command) == .declined else {
+                guard try await self.send(command, entries: self.stallEntries()) == .declined else {
                     self.logStall(in: command)
                     return nil
                 }
@@ -231,10 +235,15 @@ package final class Attempt: Sendable {
         }
     }
 
+    private func stallEntries() async -> [[UInt8]] {
+        guard let stall = self.state.withLock({ $0.stall }), self.actors.mesh.supports(.runWarnings) else { return [] }
+        return [JSON.encode(await StallReport(attempt: self).completing(stall))]
+    }
+
     private func logStall(in command: RunActor.Command) {
         guard case .park(_, _, let reason?, _) = command, reason != self.record.open?.stall?.reason else { return }
         self.service.logger.warning(
-            "a run has stalled; start the code that began it, or use 'meshnode runs retry'",
+            "a run has stalled; 'meshnode runs show' says what differs, and what to do",
             metadata: ["run": "\(self.id)", "agent": "\(self.agent)", "reason": "\(reason)"])
     }
 

@@ -29,6 +29,14 @@ public struct RunEvent: Sendable {
     /// Resumes the stream after this event, at any node.
     public var cursor: String
     public var body: Body
+    /// It is of a run that continues the one whose events were asked for.
+    package var isOfSuccessor = false
+
+    /// Whether it is of the run that is being followed or of a successor, and not of a child.
+    package func isOwn(of run: String) -> Bool { self.body.run == run || self.isOfSuccessor }
+
+    /// The end of a run that continues as a new one.
+    package var isHandover: Bool { self.kind == .completed && self.body.data["continued_as"]?.string != nil }
 }
 
 /// The events of a run and its descendants, from a position.
@@ -36,10 +44,25 @@ public struct RunEvents: Sendable {
     let service: AgentService
     let id: String
     let cursor: EventCursor
+    /// The run that was asked for, if the events go on with its successors.
+    var followed: String?
 
     /// Delivers batches until the run has ended. An empty batch comes at least every few seconds.
     public func read(_ deliver: ([RunEvent]) async throws -> Void) async throws {
-        var reader = EventReader(service: self.service, root: self.id, cursor: self.cursor)
-        try await reader.read(deliver)
+        var (next, cursor) = (String?.some(self.id), self.cursor)
+        while let id = next {
+            var reader = EventReader(service: self.service, root: id, cursor: cursor)
+            try await reader.read { batch in
+                guard self.followed ?? id != id else { return try await deliver(batch) }
+                try await deliver(
+                    batch.map {
+                        RunEvent(
+                            kind: $0.kind, cursor: id + ":" + $0.cursor, body: $0.body, isOfSuccessor: $0.body.run == id
+                        )
+                    })
+            }
+            guard self.followed != nil, let run = reader.runs[id]?.history else { return }
+            (next, cursor) = (try await self.service.continuations.successor(of: run), EventCursor())
+        }
     }
 }

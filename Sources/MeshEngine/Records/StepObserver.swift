@@ -23,6 +23,8 @@ final class StepObserver: Sendable {
     /// Loaded when it is first needed.
     private let pool = Mutex<RequestPool?>(nil)
 
+    var isOff: Bool { self.state.withLock { $0.isOff } }
+
     func turnOff() { self.state.withLock { $0.isOff = true } }
 
     func keep(guardrails: RawJSON?) { self.state.withLock { $0.guardrails = guardrails } }

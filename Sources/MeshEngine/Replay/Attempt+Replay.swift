@@ -1,5 +1,7 @@
+internal import Logging
 internal import MeshAPI
 internal import MeshRuns
+internal import MeshStore
 internal import Synchronization
 
 // How an attempt compares its function with the journal.
@@ -8,13 +10,18 @@ extension Attempt {
     func knownStep(_ start: StepStart, prompt: String? = nil) async throws -> RunHistory.Step? {
         var replaced: OutcomeOrder?
         var isRepeated = false
+        var warning: String?
         let (known, stall, isReplaying) = self.state.withLock { state -> (RunHistory.Step?, RunStall?, Bool) in
             guard let known = state.history.steps[start.key] else { return (nil, nil, state.replay != nil) }
             let (start, prompt) = state.copied.earlierForm(
                 of: start, prompt: prompt, like: known.start, in: state.history,
                 isChanged: state.replay?.isChanged == true)
             switch StepMatch(start, prompt: prompt, with: known, in: state.history, check: state.replay) {
-            case .same:
+            case .same(let difference):
+                // A loop of such steps must leave room for other warnings.
+                if (state.warnings ?? state.history.record.warnings ?? []).count < RunWarning.countMax / 2 {
+                    warning = difference
+                }
                 state.replay?.match(known)
                 return (known, nil, state.held > 0)
             case .replaces:
@@ -26,6 +33,7 @@ extension Attempt {
             }
         }
         if let stall { try await self.stall(stall, at: start.key) }
+        if let warning { await self.warn(warning, at: start.key) }
         await replaced?.withdraw(start.key)
         if isRepeated {
             await self.warn(
@@ -73,8 +81,28 @@ extension Attempt {
         return try await self.execute(start, mode: .lazy) { [isNew] _ in .bool(isNew) }.result?.value ?? false
     }
 
+    /// Logs the warning and puts it on the run, once. Whoever may read the run sees it, so it must quote no step's values.
+    package func warn(_ message: String, at step: String? = nil) async {
+        let warning = RunWarning(at: step, Secrets.redactor.redact(message))
+        let isNew = self.state.withLock { state in
+            state.warnings = state.warnings ?? state.history.record.warnings
+            return !state.isOver && warning.add(to: &state.warnings)
+        }
+        guard isNew, !self.isDryRun else { return }
+        self.service.logger.warning(
+            "a run has a warning",
+            metadata: ["run": "\(self.id)", "agent": "\(self.agent)", "warning": "\(warning.message)"])
+        guard self.actors.mesh.supports(.runWarnings) else { return }
+        // Also in a canceled task.
+        _ = try? await Task {
+            try await self.actors.call(SystemPath.run(self.id), RunActor.Command.warn(warning), as: Ignored.self)
+        }.value
+    }
+
     /// The first reason holds. The run parks once no step can end any more.
     func note(_ stall: RunStall, stopping key: String? = nil) {
+        var stall = stall
+        stall.request = key
         self.change { state in
             state.stall = state.stall ?? stall
             if let key { state.stoppedKeys.append(key) }

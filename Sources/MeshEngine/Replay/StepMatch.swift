@@ -4,7 +4,8 @@ internal import MeshWorkers
 
 /// How the step that a function asks for compares with the one that the journal has under its key.
 enum StepMatch {
-    case same
+    /// With a warning if it differs in a way that does not stall the run.
+    case same(warning: String?)
     /// The recorded step gives way, and the step is executed anew.
     case replaces
     case differs(RunStall)
@@ -15,11 +16,12 @@ enum StepMatch {
         let (old, key, isChanged) = (known.start, start.key, check?.isChanged == true)
         // Changes were accepted for the code that took the retry over, and not for later code.
         let isAccepted = old.copy == .loose && (history.record.copiedCode != nil || !isChanged)
+        let asked =
+            check == nil || prompt == nil ? nil : history.question(at: key).map { Secrets.redactor.redact($0.prompt) }
         var reason: String?
         if old.kind != start.kind || check != nil && old.name != start.name {
             reason = "step \(key) was recorded as \(Self.title(old)), and is now \(Self.title(start))"
-        } else if check != nil, let prompt,
-            let asked = history.question(at: key).map({ Secrets.redactor.redact($0.prompt) }),
+        } else if let prompt, let asked,
             asked != prompt
                 && (isChanged && history.record.writer?.source != nil
                     || Self.withoutTimes(asked) != Self.withoutTimes(prompt))
@@ -29,11 +31,24 @@ enum StepMatch {
             reason = "step \(key) was recorded with a different input"
         }
         guard let reason else {
-            self = .same
+            var warning: String?
+            if let prompt, let asked, asked != prompt {
+                warning =
+                    "step \(key) asked \(Self.quoted(asked)), and a replay used its answer for a differently worded question"
+            } else if old.digest != start.digest, old.digest.map({ start.digest?.hasPrefix($0 + ".") }) != true {
+                // The exception is the digest of an earlier SDK, which has no second part.
+                warning =
+                    "a replay gave step \(key) a different input, and got the recorded result"
+                    + (isAccepted ? ", since the retry accepts changes" : "; read the clock and make ids inside a step")
+            }
+            self = .same(warning: warning)
             return
         }
         let givesWay = old.copy == .optional || isAccepted && prompt != nil && old.kind == start.kind
-        self = givesWay ? .replaces : .differs(RunStall(at: key, reason))
+        var stall = RunStall(at: key, reason)
+        stall.differing = start
+        if let prompt { stall.differing?.input = ["prompt": .string(prompt), "schema": start.input ?? [:]] }
+        self = givesWay ? .replaces : .differs(stall)
     }
 
     /// A digest may have a second part, which covers values that unchanged code need not repeat, such as the time.
@@ -62,6 +77,7 @@ enum StepMatch {
 extension StepStart {
     init(_ step: StepIdentity) {
         self.init(key: step.key, kind: step.kind, name: step.name, digest: step.inputDigest)
+        self.input = step.input
     }
 
     init(_ frame: WorkerFrame.Step, key: String) {
@@ -76,6 +92,7 @@ extension StepStart {
     init(_ frame: WorkerFrame.Chat, key: String) {
         self.init(key: key, kind: .model, digest: frame.digest.map { String($0.prefix(64)) })
         self.earlierDigests = frame.earlier ?? []
+        self.input = .array(frame.messages)
     }
 
 }

@@ -38,6 +38,9 @@ extension RunHistory {
 
     func addFindings(to view: inout RunView) {
         view.warnings = self.record.warnings
+        if self.end != nil, let counts = self.record.unreceived {
+            (view.unreceivedSignals, view.warnings) = (counts, (view.warnings ?? []) + [RunWarning(unreceived: counts)])
+        }
         view.truncated = self.status == .completed && self.endsTruncated ? true : nil
         let sources = self.sources
         let files = self.files.map { RunFile(name: $0.name, mediaType: $0.mediaType, size: $0.size, step: $1) }

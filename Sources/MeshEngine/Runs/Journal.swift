@@ -24,7 +24,7 @@ package struct AttemptStart: Codable, Sendable {
     var host: String
     var node: String
     /// The run was parked before; otherwise a later attempt replaces one that was interrupted.
-    var wasParked: Bool?
+    package var wasParked: Bool?
 
     private enum CodingKeys: String, CodingKey { case number, host, node, wasParked }
 }
@@ -79,6 +79,8 @@ package struct StepStart: Codable, Sendable {
     package var guardrails: RawJSON?
     /// Set by the run actor, in milliseconds since 1970.
     var at: UInt64 = 0
+    /// Not stored: what the step is given, if the node knows it, for the report of a stall.
+    var input: JSONValue?
 
     package init(
         key: String, kind: StepKind, name: String? = nil, digest: String? = nil, arguments: JSONValue? = nil,

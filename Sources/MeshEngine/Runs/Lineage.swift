@@ -84,6 +84,8 @@ extension RunRecord {
 }
 
 extension AgentService {
+    package var continuations: Continuations { Continuations(service: self) }
+
     /// The run that has taken over from this one, after all continuations and retries; the id itself if none has.
     public func latest(of id: String) async throws -> String {
         guard var lineage = try await self.actors.record(of: id)?.lineage, lineage.next != nil else { return id }

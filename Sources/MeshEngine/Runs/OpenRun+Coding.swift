@@ -4,7 +4,7 @@ extension OpenRun: Codable {
         case gates, admitted, history, timeout, watchers, dispatch, isScheduled, due, claim, failures, isParked
         case wasParked, stall, waits, sleepEnd, place, canceledWaits, questions, timeoutDue, timeoutLeft, budget
         case spent, needsWorker, stop, usage, unreported, waitStarts, stallStep, stallTried, trial
-        case waitsForVersion, receivers, hasUndo, unsettled, undoing, hold, tried, unreceived
+        case waitsForVersion, receivers, hasUndo, unsettled, undoing, hold, tried, unreceived, stallReport
     }
 
     package init(from decoder: any Decoder) throws {
@@ -33,7 +33,7 @@ extension OpenRun: Codable {
         self.stall = try optional(.stall).map {
             try Stall(
                 reason: $0, step: optional(.stallStep), since: optional(.stallTried), tried: optional(.tried) ?? [],
-                trial: optional(.trial))
+                trial: optional(.trial), report: optional(.stallReport))
         }
         self.waits = try Waits(
             byKey: required(.waits), sleepEnd: optional(.sleepEnd), canceled: optional(.canceledWaits) ?? [],
@@ -77,6 +77,7 @@ extension OpenRun: Codable {
         if let stall = self.stall {
             try put((.stall, stall.reason), (.stallStep, stall.step), (.stallTried, stall.since), (.trial, stall.trial))
             try list(.tried, stall.tried)
+            try put((.stallReport, stall.report))
         }
         try put(
             (.stop, self.stop), (.undoing, self.undoing), (.questions, self.questions), (.unreceived, self.unreceived))

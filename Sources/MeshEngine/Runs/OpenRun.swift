@@ -50,6 +50,8 @@ package struct OpenRun: Sendable {
         /// The code on which the run has stalled so far, and the code that its next attempt tries.
         var tried: [WorkerVersion] = []
         var trial: WorkerVersion?
+        /// Nil while the mesh has an older member.
+        @Boxed var report: RunStall? = nil
     }
 
     /// The steps that the run actor will end.

@@ -50,7 +50,7 @@ package struct RunActor: CommandActor {
         case cancelWait(attempt: Int, key: String)
         /// Records a step that has received the signal as canceled, and puts the signal first in the queue.
         case returnSignal(attempt: Int, key: String, RunSignal)
-        /// `entries` is the length of the journal that the attempt has seen.
+        /// `entries` is the length of the journal that the attempt has seen. A `RunStall` may follow as an entry.
         case park(attempt: Int, entries: Int, stall: String?, step: String? = nil)
         /// The exchange for the session follows as an entry.
         indirect case finish(attempt: Int, end: RunEnd, next: RunRequest? = nil)

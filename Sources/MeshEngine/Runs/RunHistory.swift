@@ -28,7 +28,7 @@ public struct RunHistory: Sendable {
     private(set) var attempt: AttemptStart?
     package private(set) var steps: [String: Step] = [:]
     /// The keys of the steps that are in progress.
-    private(set) var openSteps: [String] = []
+    package private(set) var openSteps: [String] = []
     /// The keys of the steps that have ended, by position.
     private(set) var endedKeys: [String] = []
     private(set) var notes: [ReplayNote] = []
@@ -121,9 +121,10 @@ public struct RunHistory: Sendable {
         let (tags, lineage, open) = (self.record.tags, self.record.lineage, self.end == nil ? self.record.open : nil)
         (view.labels, view.priority, view.user) = (tags?.labels ?? [:], tags?.priority ?? 0, tags?.user)
         view.version = (open?.stall == nil ? open?.claim?.code ?? self.record.code : self.record.code)?.name
-        view.stalled = open?.stall.map { RunStall(at: $0.step, $0.reason) }
+        view.stalled = open == nil ? nil : self.record.stall?.withoutValues
         (view.forkedFrom, view.continuedFrom) = (lineage?.forkedFrom, lineage?.continuedFrom)
         if self.status == .completed { view.continuedAs = lineage?.next }
+        if view.continuedAs != nil, lineage?.origin == nil { view.latest = lineage?.successor }
         if self.status == .failed || self.status == .canceled { view.retriedAs = lineage?.next }
         view.undoing = open?.undoing.map { _ in true }
         self.addFindings(to: &view)
@@ -159,6 +160,9 @@ public struct RunHistory: Sendable {
                 open.undoing == nil
                 ? "continue on the new code with 'meshnode runs retry \(self.id) --accept-changes', which executes a renamed step again"
                 : "end it without the undo with 'meshnode runs cancel \(self.id)'"
+            if let hint = open.stall?.report?.hint {
+                return "code that matches its journal: \(stall); \(hint). Then \(other)"
+            }
             return "code that matches its journal: \(stall). Start \(code), or \(other)"
         }
         guard open.claim != nil || open.isParked else {

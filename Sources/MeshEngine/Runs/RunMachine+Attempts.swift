@@ -237,6 +237,8 @@ extension RunMachine {
             guard entries == self.record.journal.count, !open.waits.byKey.isEmpty else { return .declined }
         }
         self.noteStall(stall, step: step)
+        let report = self.turn.entries.first.flatMap { try? JSON.decode(RunStall.self, from: $0) }
+        self.record.open?.stall?.report = report
         self.reportUsage()
         self.record.open?.phase = .parked
         self.record.open?.failures = 0

@@ -56,6 +56,7 @@ package struct RunMachine {
         (record.keyMarker, record.digitsDigest) = (request.keyMarker, request.digitsDigest)
         (record.attachments, record.tags, record.code) = (request.attachments, request.tags, request.code)
         (record.lineage, record.isDetached, record.undo) = (request.lineage, request.isDetached, request.undo)
+        record.inheritsCode = request.inheritsCode
         record.trace = RunTrace(
             run: turn.runID, created: created, continuing: request.traceparent,
             sampler: engine.settings.telemetry?.sampler)
@@ -202,6 +203,7 @@ package struct RunMachine {
         else { return self.turn }
         let hasSettled = self.record.open == nil || self.record.open?.questions != before.open?.questions
         if hasSettled { self.notifyWebhooks() }
+        if hasSettled, self.record.open != nil { self.tellOrigin(isOpen: true) }
         // Only the caller of a root waits for its status.
         let bringsEnd = self.record.open == nil && self.record.parent == nil && before.open?.isScheduled == true
         for (index, node) in (before.open?.watchers ?? []).enumerated() {
@@ -287,6 +289,7 @@ package struct RunMachine {
         if self.record.lineage?.next == nil {
             self.tellParent(of: end, usage: open.costs.usage, effects: effects)
             self.tellOrigin(isOpen: false)
+            self.noteUnreceivedSignals()
         }
         self.reportEnd(end, usage: open.costs.usage)
         if let claim = open.claim { self.turn.notify(claim.host, of: .attempt(self.turn.runID)) }

@@ -104,12 +104,21 @@ package struct RunRecord: Codable, Sendable {
     /// A fork that adds nothing to its session, which has the earlier run's answer.
     package var isAside: Bool?
     package var warnings: [RunWarning]?
+    /// Of a run that has ended: how many signals of each name it has neither received nor passed on.
+    var unreceived: [String: Int]?
+    /// `code` is what its parent's worker serves.
+    var inheritsCode: Bool?
 
     private enum CodingKeys: String, CodingKey {
         case agent, session, parent, fingerprint, created, retention, status, attempts, journal, order, slot, trace
         case open, owner, tokensPerDay, keyMarker, attachments, digitsDigest, tags, isDetached, code, copiedCode
-        case lineage, undo, budget, timeout, changed, history, isAside, warnings
+        case lineage, undo, budget, timeout, changed, history, isAside, warnings, unreceived, inheritsCode
     }
+
+    /// The run that it has continued as. A retry is none.
+    package var continuation: String? { self.status == .completed ? self.lineage?.next : nil }
+
+    package var stall: RunStall? { self.open?.stall.map { $0.report ?? RunStall(at: $0.step, $0.reason) } }
 
     /// The code that a replay is compared with.
     package var writer: WorkerVersion? { self.copiedCode ?? self.code }

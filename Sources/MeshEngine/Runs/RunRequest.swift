@@ -51,6 +51,8 @@ package struct RunRequest: Codable, Sendable {
     /// Of the contract that has accepted the input.
     package var code: WorkerVersion?
     package var waitsForVersion: Bool?
+    /// See `RunRecord`.
+    var inheritsCode: Bool?
     package var lineage: Lineage?
     package var undo: UndoMode?
     package var fork: RunFork?
@@ -61,7 +63,7 @@ package struct RunRequest: Codable, Sendable {
     private enum CodingKeys: String, CodingKey {
         case agent, session, input, variables, definition, gates, timeout, retention, parent, budget, owner
         case tokensPerDay, watchers, large, traceparent, keyMarker, claim, created, isDetached, inputDigest
-        case attachments, digitsDigest, tags, code, waitsForVersion, lineage, undo, fork, usage, spent
+        case attachments, digitsDigest, tags, code, waitsForVersion, lineage, undo, fork, usage, spent, inheritsCode
     }
 
     package init(

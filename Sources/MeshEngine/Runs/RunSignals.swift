@@ -1,3 +1,4 @@
+internal import Logging
 public import MeshAPI
 internal import MeshCore
 internal import MeshRuns
@@ -117,10 +118,23 @@ extension RunMachine {
         }
     }
 
+    /// When the run ends without a successor. The senders were told that their signals are stored.
+    mutating func noteUnreceivedSignals() {
+        let counts = Dictionary(self.signals.waiting.map { ($0.name, 1) }, uniquingKeysWith: +)
+        guard !counts.isEmpty else { return }
+        guard self.engine.mesh.supports(.runWarnings) else {
+            return self.engine.logger.warning(
+                "a run has a warning",
+                metadata: ["run": "\(self.turn.runID)", "warning": "\(RunWarning(unreceived: counts).message)"])
+        }
+        self.record.unreceived = counts
+    }
+
     /// The entry of a message to the run's successor.
     mutating func takeSignals() -> [[UInt8]] {
         guard let bytes = self.turn.state[SignalQueue.key] else { return [] }
         self.turn.state[SignalQueue.key] = nil
+        self.record.unreceived = nil
         return [bytes]
     }
 

@@ -35,6 +35,8 @@ public struct RunView: Codable, Sendable {
     public var sources: [RunSource]?
     public var files: [RunFile]?
     public var warnings: [RunWarning]?
+    /// Only of a run that has ended with signals that it never received: their numbers by name.
+    public var unreceivedSignals: [String: Int]?
     /// Of the workers that execute it: given, or derived from their source.
     @Nullable public var version: String?
     /// These two are nil only in the answer of an older node.
@@ -46,6 +48,8 @@ public struct RunView: Codable, Sendable {
     public var retriedAs: String?
     public var continuedAs: String?
     public var continuedFrom: String?
+    /// Only of the first run of those that continue one another: the latest of them.
+    public var latest: String?
     /// Only while it undoes its steps.
     public var undoing: Bool?
     /// Only in the answer to a retry: the keys of the completed steps that it does not keep.
@@ -54,8 +58,8 @@ public struct RunView: Codable, Sendable {
     private enum CodingKeys: String, CodingKey {
         case id, agent, session, status, input, output, error, usage, attempts, parent, question, steps, created, ended
         case questions, owner, truncated, sources, files, version, labels, priority, user, stalled, undoing
-        case warnings
-        case discards
+        case warnings, discards, latest
+        case unreceivedSignals = "unreceived_signals"
         case forkedFrom = "forked_from"
         case retriedAs = "retried_as"
         case continuedAs = "continued_as"
@@ -76,15 +80,6 @@ public struct RunView: Codable, Sendable {
         (view.labels, view.priority, view.user) = (self.labels, self.priority, self.user)
         return view
     }
-}
-
-/// Why the code cannot continue from a run's journal.
-public struct RunStall: Codable, Sendable {
-    /// The key of the recorded step that differs. Nil if it is the input.
-    @Nullable public var step: String?
-    public var reason: String
-
-    init(at step: String?, _ reason: String) { (self._step, self.reason) = (Nullable(wrappedValue: step), reason) }
 }
 
 extension KeyedDecodingContainer {

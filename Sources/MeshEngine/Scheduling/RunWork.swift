@@ -27,8 +27,15 @@ package struct RunWork: Codable, Equatable, Sendable {
         /// No other version will do.
         var waits: Bool?
         var suspicion: Int?
+        /// Its parent's worker serves this version, so no other will do while it is attached.
+        var isInherited: Bool?
 
-        private enum CodingKeys: String, CodingKey { case version, source, hasBegun, waits, suspicion }
+        private enum CodingKeys: String, CodingKey { case version, source, hasBegun, waits, suspicion, isInherited }
+
+        static func first(_ code: WorkerVersion?, isInherited: Bool?) -> Need? {
+            guard let code, isInherited == true else { return code?.version.map { Need(version: $0) } }
+            return Need(version: code.name, source: code.version == nil ? nil : code.source, isInherited: true)
+        }
     }
 
     /// Runs that wait for the same thing.
@@ -83,7 +90,7 @@ extension RunRecord {
     /// A run whose attempts keep ending without a step may be crashing its workers, so it gets less and less company.
     private func need(_ open: OpenRun) -> RunWork.Need? {
         guard self.attempts > 0 || open.undoing != nil else {
-            return self.code?.version.map { RunWork.Need(version: $0) }
+            return RunWork.Need.first(self.code, isInherited: self.inheritsCode)
         }
         let code = open.stall?.trial ?? self.code
         return RunWork.Need(
@@ -95,5 +102,5 @@ extension RunRecord {
 
 extension RunRequest {
     /// That of its first attempt.
-    var need: RunWork.Need? { self.code?.version.map { RunWork.Need(version: $0) } }
+    var need: RunWork.Need? { RunWork.Need.first(self.code, isInherited: self.inheritsCode) }
 }

@@ -71,7 +71,7 @@ extension RunMachine {
         let kind = isQuestion ? "question" : "sleep"
         guard var span = Span(run: run, self.record, step: step.key, name: kind, start: start, end: now) else { return }
         span.set("meshnode.step.kind", kind)
-        span.set(step.error, withContent: false)
+        span.set(ofStep: step.error, withContent: false)
         self.report(.span(span))
     }
 

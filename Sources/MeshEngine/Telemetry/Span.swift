@@ -42,6 +42,15 @@ package struct Span: Codable, Sendable {
         self.attributes[name] = text.map { .string($0.clipped(to: Self.textMax)) }
     }
 
+    /// A branch that has lost a race has not failed, nor has a wait whose time is up.
+    mutating func set(ofStep error: AgentError?, withContent: Bool) {
+        self.set(error, withContent: withContent)
+        guard let error, error.has(.canceled) || error.has(.signalTimeout) || error.has(.questionExpired) else {
+            return
+        }
+        self.failure = nil
+    }
+
     /// An error's message may quote a prompt or a result, so it counts as content.
     mutating func set(_ error: AgentError?, withContent: Bool) {
         guard let error else { return }
@@ -65,7 +74,7 @@ package struct Span: Codable, Sendable {
     mutating func describeStep(_ start: StepStart, _ end: StepEnd, _ notes: StepActivity.Notes, withContent: Bool) {
         self.set("meshnode.step.kind", start.kind.rawValue)
         self.set("meshnode.worker.node", start.node)
-        self.set(end.error, withContent: withContent)
+        self.set(ofStep: end.error, withContent: withContent)
         self.set("gen_ai.request.model", notes.model)
         self.set("gen_ai.provider.name", notes.provider)
         if let usage = end.usage?.bounded {

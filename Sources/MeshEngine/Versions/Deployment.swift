@@ -34,7 +34,7 @@ extension Engine {
             attached.contains(where: { $0.name == version }) || need.waits == true
                 || need.hasBegun == true && self.deployment(of: agent)?.waits == true
         {
-            (route.version, route.isShared) = (version, need.hasBegun != true)
+            (route.version, route.isShared) = (version, need.hasBegun != true && need.isInherited != true)
             if attached.contains(WorkerVersion(version: version, source: need.source)) { route.source = need.source }
         } else if attached.contains(where: { $0.version != nil }) {
             (route.version, route.isShared) = (self.deployment(of: agent)?.current(among: attached), true)

@@ -38,6 +38,7 @@ package final class WorkerExecution: Sendable {
         self.attempt = attempt
         self.contract = contract
         self.channel = channel
+        attempt.state.withLock { $0.worker = channel }
     }
 
     private var isEphemeral: Bool { self.attempt.service.settings.isEphemeral }
@@ -187,7 +188,7 @@ package final class WorkerExecution: Sendable {
         case .readID: self.attempt.state.withLock { $0.copied.hasReadID = true }
         case .cancel(let key): await self.cancel(key)
         case .warn(let key, let message): await self.attempt.warn(message, at: key)
-        case .described: break
+        case .described(_, let description): self.attempt.change { $0.description = description }
         case .skip(let key): self.attempt.change { $0.replay?.skip(prefix: key) }
         case .stall(let key, let reason):
             self.attempt.note(RunStall(at: key, String(reason.prefix(1_024))), stopping: key)

@@ -93,18 +93,18 @@ private struct AgentSocket: Sendable {
     private func follow(_ id: String) async throws {
         try await self.send("status", ["status": "processing", "agent": .string(self.agent), "run": .string(id)])
         var announced: Set<String> = []
-        try await self.service.events(of: id).read { events in
+        try await self.service.continuations.events(of: id).read { events in
             for event in events {
                 if event.kind == .inputRequired { try await self.send("input_required", ["question": event.body.data]) }
-                guard event.body.run == id, let key = event.body.step else { continue }
+                guard event.isOwn(of: id), let key = event.body.step else { continue }
                 if event.kind == .chunk {
                     try await self.send("token", ["content": .string(event.body.data.text), "step": .string(key)])
                 }
                 if event.kind == .reset { try await self.send("reset", ["step": .string(key)]) }
                 guard event.kind == .step, ["tool", "agent"].contains(event.body.data["kind"]) else { continue }
                 let step = event.body.data
-                if announced.insert(key).inserted {
-                    let arguments = try await self.arguments(of: step, key: key, in: id)
+                if announced.insert(event.body.run + key).inserted {
+                    let arguments = try await self.arguments(of: step, key: key, in: event.body.run)
                     try await self.send(
                         "tool_call", ["id": .string(key), "name": step["name"] ?? .null, "arguments": arguments])
                 }

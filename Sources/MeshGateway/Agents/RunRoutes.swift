@@ -23,8 +23,10 @@ public struct RunRoutes: RouteGroup {
         ) {
             try await self.list($0)
         }
-        routes.add(.get, "/v1/runs/{id}", label: "runs", teams: .scoped, access: .answer, on: self.engine) {
-            .json(try await $0.agents(self.engine).questions.view(ofRun: $0["id"]))
+        routes.add(
+            .get, "/v1/runs/{id}", label: "runs", teams: .scoped, access: .answer, query: ["follow"], on: self.engine
+        ) {
+            .json(try await $0.agents(self.engine).questions.view(ofRun: $0["id"], follows: $0.flag("follow")))
         }
         routes.add(
             .delete, "/v1/runs/{id}", label: "runs", teams: .scoped, access: .invoke, options: .uninterrupted,
@@ -33,27 +35,38 @@ public struct RunRoutes: RouteGroup {
             try await $0.agents(self.engine).delete($0.runID(self.engine))
             return Response(status: .noContent)
         }
-        routes.add(.get, "/v1/runs/{id}/files/{index}", label: "files", teams: .scoped, access: .read, on: self.engine)
-        {
+        routes.add(
+            .get, "/v1/runs/{id}/files/{index}", label: "files", teams: .scoped, access: .read, query: ["follow"],
+            on: self.engine
+        ) {
             let bytes = try await $0.agents(self.engine).files.file(
-                at: Int($0["index"]) ?? -1, ofRun: $0.runID(self.engine))
+                at: Int($0["index"]) ?? -1, ofRun: self.runToRead($0))
             return Response(
                 status: .ok, headers: [.contentType: "application/octet-stream"],
                 body: ResponseBody(byteBuffer: ByteBuffer(bytes: bytes)))
         }
         routes.add(
-            .get, "/v1/runs/{id}/steps", label: "steps", teams: .scoped, access: .read, query: ["after"],
+            .get, "/v1/runs/{id}/steps", label: "steps", teams: .scoped, access: .read, query: ["after", "follow"],
             on: self.engine
         ) {
             let cursor = $0.query["after"].map(String.init)
             return .json(
-                try await $0.agents(self.engine).guardedSteps.steps(ofRun: $0.runID(self.engine), after: cursor))
+                try await $0.agents(self.engine).guardedSteps.steps(ofRun: self.runToRead($0), after: cursor))
         }
-        routes.add(.get, "/v1/runs/{id}/steps/**", label: "steps", teams: .scoped, access: .read, on: self.engine) {
-            .json(try await $0.agents(self.engine).guardedSteps.step($0.name(), ofRun: $0.runID(self.engine)))
+        routes.add(
+            .get, "/v1/runs/{id}/steps/**", label: "steps", teams: .scoped, access: .read, query: ["follow"],
+            on: self.engine
+        ) {
+            .json(try await $0.agents(self.engine).guardedSteps.step($0.name(), ofRun: self.runToRead($0)))
         }
-        routes.add(.get, "/v1/runs/{id}/events", label: "run_events", teams: .scoped, access: .read, on: self.engine) {
-            let events = try await $0.agents(self.engine).events(of: $0.runID(self.engine), after: $0.lastEventID)
+        routes.add(
+            .get, "/v1/runs/{id}/events", label: "run_events", teams: .scoped, access: .read, query: ["follow"],
+            on: self.engine
+        ) {
+            let (service, id, cursor) = ($0.agents(self.engine), try await $0.runID(self.engine), $0.lastEventID)
+            let events =
+                try await $0.flag("follow")
+                ? service.continuations.events(of: id, after: cursor) : service.events(of: id, after: cursor)
             return .eventStream { try await $0.send(events) }
         }
         routes.add(
@@ -71,6 +84,12 @@ public struct RunRoutes: RouteGroup {
             try await self.resume($0)
         }
         self.registerOperating(in: &routes)
+    }
+
+    private func runToRead(_ request: RoutedRequest) async throws -> String {
+        let (id, service) = (try await request.runID(self.engine), request.agents(self.engine))
+        guard try request.flag("follow"), try await service.record(of: id) != nil else { return id }
+        return try await service.continuations.currentID(of: id)
     }
 
     private func resume(_ request: RoutedRequest) async throws -> Response {

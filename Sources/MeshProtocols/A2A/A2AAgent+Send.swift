@@ -73,7 +73,7 @@ extension A2AAgent {
             guard let context = message.context,
                 let id = try? await self.service.sessions.session(context, of: self.name, after: String(Int.max))
                     .running,
-                let run = try? await self.service.run(id).view, run.question != nil
+                let run = try? await self.service.continuations.current(of: id).view, run.question != nil
             else { throw error }
             waiting = run
         }

@@ -90,7 +90,7 @@ struct A2ATaskStream: Sendable {
             if event.kind == .step, data.member("ended") != nil, let answered = data["question"]?["id"]?.string {
                 task.run.questions.removeAll { $0.id == answered }
             }
-            if isOwn, event.kind == .inputRequired { return false }
+            if isOwn, event.kind == .inputRequired || event.isHandover { return false }
             let isActive = event.kind == .step || event.kind == .chunk
             if isActive, task.run.status != .running, task.run.questions.isEmpty {
                 task.run.status = .running

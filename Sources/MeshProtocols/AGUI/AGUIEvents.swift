@@ -28,6 +28,8 @@ struct AGUIEvents: Sendable {
     /// How many steps of a function have each key, without its number.
     private var counts: [String: Int] = [:]
     private var callsClient = false
+    /// The successor whose events are being read. Its step keys begin anew.
+    private var successor: String?
     private var usage = Usage()
     /// The event is from before the part, so the client gets nothing of it.
     private var isMuted = false
@@ -75,6 +77,9 @@ struct AGUIEvents: Sendable {
     private mutating func add(_ event: RunEvent) async throws {
         let (key, data) = (event.body.step ?? "", event.body.data)
         switch event.kind {
+        case .started where event.isOfSuccessor:
+            self.successor = event.body.run
+            (self.announced, self.unanswered, self.shown, self.counts) = ([], [], [], [:])
         case .chunk where self.call.hasTextOutput && !self.isMuted: self.add(text: data.text, of: key)
         case .reset:
             guard let withdrawn = self.open.removeValue(forKey: key) else { return }
@@ -111,7 +116,9 @@ struct AGUIEvents: Sendable {
 
     // MARK: Tools
 
-    private func callID(ofStep key: String) -> String { Self.ownCallPrefix + digest(self.part.run, key) }
+    private func callID(ofStep key: String) -> String {
+        Self.ownCallPrefix + digest(self.successor ?? self.part.run, key)
+    }
 
     private mutating func add(step: JSONValue, key: String) async throws {
         let (kind, hasEnded) = (step["kind"]?.string, step["ended"]?.string != nil)
@@ -129,7 +136,7 @@ struct AGUIEvents: Sendable {
             self.usage = self.usage + ((try? JSON.decode(from: JSON.encode(step["usage"] ?? .null))) ?? Usage())
         }
         if kind == "model" {
-            let run = try await self.call.service.run(self.part.run)
+            let run = try await self.call.service.run(self.successor ?? self.part.run)
             let (reply, tools) = (run.outcome(of: key).result, ClientRequest(in: run.context)?.tools.map(\.name) ?? [])
             for (index, call) in (reply?["calls"]?.array ?? []).enumerated() {
                 guard let name = call["name"]?.string, !tools.contains(name) else { continue }
@@ -138,7 +145,9 @@ struct AGUIEvents: Sendable {
                 self.announce(name, isShown ? call["arguments"]?.text ?? "{}" : "{}", at: step)
             }
         } else if self.unanswered.contains(key) {
-            let (run, isShown) = (try await self.call.service.run(self.part.run), self.shown.contains(key))
+            let (run, isShown) = (
+                try await self.call.service.run(self.successor ?? self.part.run), self.shown.contains(key)
+            )
             let error = step["error"]?[isShown ? "message" : "code"]?.string.map { "Error: \($0)" }
             // The Python package records a tool's result as JSON text in `typed`.
             let result = isShown ? run.outcome(of: key).result : nil

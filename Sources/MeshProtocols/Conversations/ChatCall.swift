@@ -207,7 +207,7 @@ struct ChatCall: Sendable {
         let again = RunPart(run: view.id, after: index == 0 ? nil : questions[index - 1].id, isRepeated: true)
         guard isSeen else { return again }
         let decision = question.schema["type"] == "boolean" ? QuestionName.yesOrNo(reply) : nil
-        guard view.questions.contains(where: { $0.id == id }) else {
+        guard try await self.service.continuations.current(run).questions.contains(where: { $0.id == id }) else {
             // Someone else has answered, or this request is a repeat. The client has not seen what followed.
             guard try await self.service.questions.answer(to: question) != nil else { return nil }
             if let decision { _ = try await self.service.questions.settle(question, of: run, with: .bool(decision)) }

@@ -9,7 +9,7 @@ internal import MeshServices
 struct QuestionName: Equatable, Sendable {
     private static let opening = "[question "
 
-    /// The run that the client has started. A descendant may be the one that asks.
+    /// The run that the client has started, or its successor. A descendant may be the one that asks.
     let run: String
     let question: String
 

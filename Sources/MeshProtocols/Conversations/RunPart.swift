@@ -12,7 +12,7 @@ struct RunPart: Sendable {
     /// The caller has had it before, and gets only its question again.
     var isRepeated = false
 
-    /// Passes on the events of the run itself, from its start. Those before the part are not new.
+    /// Passes on the events of the run itself and of its successors, from its start. Those before the part are not new.
     ///
     /// - Parameter skipsAnswered: the part continues past a question that is no longer open.
     func read(
@@ -23,8 +23,12 @@ struct RunPart: Sendable {
         // all of it so far, since the chunks that precede a question here may have followed it.
         var yielded: [RunEvent] = []
         do {
-            try await service.events(of: self.run).read { batch in
-                for event in batch where event.body.run == self.run {
+            try await service.continuations.events(of: self.run).read { batch in
+                for event in batch where event.isOwn(of: self.run) {
+                    guard !event.isHandover else {
+                        yielded = []
+                        continue
+                    }
                     let isYield = event.body.step == WorkerFrame.body
                     if isYield, event.kind == .reset { yielded = [] }
                     if isYield, event.kind == .chunk, !isNew { yielded.append(event) }
@@ -41,7 +45,9 @@ struct RunPart: Sendable {
                         isNew = id == self.after
                         continue
                     }
-                    if skipsAnswered, try await !service.run(self.run).view.questions.contains(where: { $0.id == id }) {
+                    if skipsAnswered,
+                        try await !service.run(event.body.run).view.questions.contains(where: { $0.id == id })
+                    {
                         continue
                     }
                     try await body(event, true)

@@ -61,7 +61,8 @@ struct MCPSession: Sendable {
         let snapshot: RunHistory
         do {
             let run = try await call.begin()
-            snapshot = try await streams ? self.service.run(run) : self.service.endOrQuestion(of: run)
+            snapshot =
+                try await streams ? self.service.continuations.current(of: run) : self.service.endOrQuestion(of: run)
         } catch let error as MeshError where error.code == .conflict { throw reused }
         guard snapshot.agent == call.start.agent else { throw reused }
         guard streams else {
@@ -76,7 +77,7 @@ struct MCPSession: Sendable {
             let position = try? JSON.decode(Position.self, from: JSON.encode(json)),
             (0..<1 << 40).contains(position.progress.count)
         else { throw RPCError(.invalidRequest, "Last-Event-ID is not the id of an event") }
-        let snapshot = try await self.service.run(self.run(of: position.request))
+        let snapshot = try await self.service.continuations.current(of: self.run(of: position.request))
         return self.stream(snapshot, try MCPTool(named: snapshot.agent, of: self.service), from: position)
     }
 
@@ -98,7 +99,7 @@ struct MCPSession: Sendable {
             parts.count >= 3, let tries = parts.count == 3 ? 0 : Int(parts[3]), 0..<Self.triesMax ~= tries,
             id == self.elicitationID(run: parts[0], question: parts[1], tries: tries)
         else { throw RPCError(.invalidRequest, "this session has sent no request with this id") }
-        let run = try await self.service.run(parts[0]).view
+        let run = try await self.service.continuations.current(of: parts[0]).view
         guard let question = run.questions.first(where: { $0.id == parts[1] }) else { return }
         var (problem, isLast): (String?, Bool) = ("the client could not show the form", true)
         if let result = response.result {
@@ -168,7 +169,9 @@ struct MCPSession: Sendable {
         }
         func askAgain() async throws -> Bool {
             guard !open.isEmpty else { return true }
-            let questions = try await self.service.lookUp(run.id, isWhole: false)?.view.questions ?? []
+            let questions =
+                try await self.service.lookUp(self.service.continuations.currentID(of: run.id), isWhole: false)?.view
+                .questions ?? []
             open = open.filter { entry in questions.contains { $0.id == entry.key } }
             for question in questions {
                 guard let tries = open[question.id],
@@ -187,7 +190,7 @@ struct MCPSession: Sendable {
         if self.canElicit || start.progress.token != nil {
             try await self.service.follow(run.id, after: snapshot.eventCursor, idle: askAgain) { event in
                 if let message = position.progress.notification(of: event, in: run.id) { try await send(message) }
-                guard event.kind == .inputRequired, event.body.run == run.id else { return true }
+                guard event.kind == .inputRequired, event.isOwn(of: run.id) else { return true }
                 let question = try JSON.decode(Question.self, from: JSON.encode(event.body.data))
                 if canAsk(question) { try await ask(question) }
                 return canAsk(question)

@@ -67,7 +67,7 @@ struct MCPStatelessCall: Sendable {
         let round = String(state.dropFirst(id.count + 1).drop { $0 != "." })
         do {
             if state == self.state(of: id, round: round) {
-                let run = try await self.service.run(id).view
+                let run = try await self.service.continuations.current(of: id).view
                 if run.agent == self.call.start.agent { return run }
             }
         } catch let error as MeshError where error.code == .notFound {}
@@ -77,10 +77,10 @@ struct MCPStatelessCall: Sendable {
     /// Until the run has ended or needs input.
     private func sendProgress(of id: String, to stream: inout EventStream) async throws {
         var progress = self.call.progress
-        let snapshot = try await self.service.run(id)
+        let snapshot = try await self.service.continuations.current(of: id)
         guard snapshot.status == .pending || snapshot.status == .running else { return }
-        try await self.service.follow(snapshot, id: id) { event in
-            if let message = progress.notification(of: event, in: id) { try await stream.send(data: message) }
+        try await self.service.follow(snapshot, id: snapshot.id) { event in
+            if let message = progress.notification(of: event, in: snapshot.id) { try await stream.send(data: message) }
             return event.kind != .inputRequired
         }
     }

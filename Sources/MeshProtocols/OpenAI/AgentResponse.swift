@@ -73,7 +73,8 @@ struct AgentResponse: Sendable {
             part.after.map(questions.contains) ?? true
         else { throw missing }
         let response = AgentResponse(service: service, part: part, settings: settings, created: run.createdAt)
-        return (response, run, run.status.isFinal || questions.last != part.after)
+        let current = try await service.continuations.current(run)
+        return (response, run, current.status.isFinal || questions.last != part.after)
     }
 
     /// Waits for the end, and passes on the text as it comes. The run's own failure is an outcome.

@@ -37,7 +37,9 @@ extension OpenAIRoutes {
             .delete, path, label: label, teams: .scoped, access: .invoke, options: .uninterrupted, on: self.engine
         ) { request in
             let (response, run, _) = try await AgentResponse.find(request["id"], request.agents(self.engine))
-            if !run.status.isFinal { _ = try await response.service.cancel(response.part.run) }
+            if !run.status.isFinal || run.record.continuation != nil {
+                _ = try await response.service.cancel(response.part.run)
+            }
             try await response.service.delete(response.part.run)
             return .json(["id": .string(request["id"]), "object": "response", "deleted": true] as JSONValue)
         }

@@ -57,8 +57,9 @@ struct RunAnswer {
     /// Returns the text to send now. Throws if the request cannot get an answer.
     mutating func add(_ event: RunEvent) throws(HTTPFailure) -> String? {
         let (step, data) = (event.body.step ?? "", event.body.data)
-        guard event.body.run == self.run else { return nil }
+        guard event.isOwn(of: self.run) else { return nil }
         switch event.kind {
+        case .started: self.skipped = []
         case .chunk where self.streams: return self.forward(data.text, of: step)
         case .reset where self.forwarded.contains(step): throw .streamReset(run: self.run)
         case .reset: self.skipped.remove(step)
@@ -69,7 +70,7 @@ struct RunAnswer {
         case .inputRequired:
             self.needsCancel = false
             guard self.asksInProse else { throw .inputRequired(run: self.run, prompt: data["prompt"]?.string) }
-            let name = QuestionName(run: self.run, question: data["id"]?.text ?? "")
+            let name = QuestionName(run: event.body.run, question: data["id"]?.text ?? "")
             self.end = End(text: self.separator + name.message(asking: data), question: name)
         case .completed:
             self.needsCancel = false

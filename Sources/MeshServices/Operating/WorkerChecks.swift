@@ -41,7 +41,8 @@ package struct WorkerChecks: CallerService {
         else { return nil }
         guard let lease = worker.open(history.agent) else { throw CancellationError() }
         defer { withExtendedLifetime(lease) {} }
-        let stall = try await WorkerExecution.dryRun(history, on: lease.channel, in: self.engine)
+        var stall = try await WorkerExecution.dryRun(history, on: lease.channel, in: self.engine)
+        if StepAudience(self.service, reading: history.record) != .operators { stall = stall?.withoutValues }
         let version = history.record.code?.name
         let isAttached =
             version != lease.channel.versions[history.agent]?.name

@@ -5,15 +5,22 @@ package import MeshRuns
 // Who may answer a question, and what a caller sees of a run that it may only answer.
 extension Questions {
     /// The run, or only its questions if the caller may do no more than answer them. `text` may be a prefix of the id.
-    package func view(ofRun text: String) async throws -> RunView {
-        let (run, isWhole) = try await self.runToAnswer(text)
-        return isWhole ? run.view : self.questionsOnly(of: run.view)
+    package func view(ofRun text: String, follows: Bool = false) async throws -> RunView {
+        let (run, isWhole) = try await self.runToAnswer(text) {
+            follows ? try await self.service.continuations.currentID(of: $0) : $0
+        }
+        guard isWhole else { return self.questionsOnly(of: run.view) }
+        var view = run.view
+        if view.stalled != nil, StepAudience(self.service, reading: run.record) == .operators {
+            view.stalled = run.record.stall
+        }
+        return view
     }
 
     /// Like `resume`, also for a caller that may only answer.
     package func answer(_ text: String, with answer: Answer, to questionID: String?) async throws -> RunView {
         try self.caller.checkMayAnswer()
-        let (run, isWhole) = try await self.runToAnswer(text)
+        let (run, isWhole) = try await self.runToAnswer(text) { try await self.asker(of: questionID, from: $0) }
         let view = try await self.record(answer, to: questionID, of: run, isOutsider: !isWhole).view
         return isWhole ? view : self.questionsOnly(of: view)
     }
@@ -65,12 +72,16 @@ extension Questions {
         return service
     }
 
-    private func runToAnswer(_ text: String) async throws -> (run: RunHistory, isWhole: Bool) {
-        if self.caller.role != .approver, let run = try await self.service.find(self.service.search.runID(for: text)) {
+    private func runToAnswer(_ text: String, _ resolve: (String) async throws -> String) async throws -> (
+        run: RunHistory, isWhole: Bool
+    ) {
+        if self.caller.role != .approver,
+            let run = try await self.service.find(resolve(self.service.search.runID(for: text)))
+        {
             return (run, true)
         }
         let service = self.observing
-        guard let id = try? await service.search.runID(for: text), let run = try await service.find(id),
+        guard let id = try? await service.search.runID(for: text), let run = try await service.find(resolve(id)),
             run.asked.values.contains(where: { self.mayAnswerAsOutsider($0, owner: run.record.owner) })
         else { throw MeshError.noRun(text) }
         return (run, false)

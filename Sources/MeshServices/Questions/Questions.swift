@@ -16,7 +16,15 @@ package struct Questions: CallerService {
     /// - Parameter questionID: may be nil while only one question is open.
     package func resume(_ id: String, with answer: Answer, to questionID: String? = nil) async throws -> RunHistory {
         try self.caller.checkMayChange()
-        return try await self.record(answer, to: questionID, of: try await self.service.run(id), isOutsider: false)
+        let run = try await self.service.run(self.asker(of: questionID, from: id))
+        return try await self.record(answer, to: questionID, of: run, isOutsider: false)
+    }
+
+    /// The run that an answer goes to: the one that continues `id`, unless `id` itself has had the question.
+    func asker(of question: String?, from id: String) async throws -> String {
+        let current = try await self.service.continuations.currentID(of: id)
+        guard current != id, let question else { return current }
+        return try await self.actors.history(of: id, detail: .none)?.asked[question] == nil ? current : id
     }
 
     func record(_ answer: Answer, to questionID: String?, of run: RunHistory, isOutsider: Bool) async throws
@@ -117,8 +125,19 @@ package struct Questions: CallerService {
             .conflict, "question \(id) \(outcome ?? "is no longer open")", hint: "this answer has changed nothing")
     }
 
-    /// All questions that the run and its descendants have asked, in order.
+    /// All questions that the run, its successors and their descendants have asked, in order.
     package func questionsAsked(by run: RunHistory) async throws -> [Question] {
+        var (run, questions) = (run, try await self.ownQuestions(of: run))
+        for hop in 1...Lineage.hopsMax {
+            guard var next = try await self.service.continuations.successor(of: run) else { break }
+            if hop == Lineage.hopsMax { next = try await self.service.latest(of: next) }
+            run = try await self.service.run(next)
+            questions += try await self.ownQuestions(of: run)
+        }
+        return questions
+    }
+
+    private func ownQuestions(of run: RunHistory) async throws -> [Question] {
         guard run.asked.count > 1 else { return Array(run.asked.values) }
         let entries = try await self.actors.journal(of: run.id, from: 0, detail: .none)?.entries ?? []
         return entries.compactMap { if case .asked(let question) = $0 { question } else { nil } }

@@ -28,9 +28,16 @@ package struct StepReader: Sendable {
         (self.service, self.history) = (service, RunHistory(id: id, record: record))
         self.audience = StepAudience(service, reading: record)
         var rules: Set<RawJSON> = []
+        // The journal indexes of the steps that were waiting when the run parked. They were not tried in vain.
+        var parked: Set<Int> = []
         for entry in entries {
+            if case .attempt(let attempt) = entry, attempt.wasParked == true {
+                parked.formUnion(self.history.openSteps.compactMap { self.history.steps[$0]?.index })
+            }
             if case .began(let start) = entry {
-                if let earlier = self.history.steps[start.key], earlier.end == nil { self.add(earlier) }
+                if let earlier = self.history.steps[start.key], earlier.end == nil, !parked.contains(earlier.index) {
+                    self.add(earlier)
+                }
                 if let own = start.guardrails, rules.insert(own).inserted { self.guardrails.append(own.value) }
             }
             self.history.apply(entry)

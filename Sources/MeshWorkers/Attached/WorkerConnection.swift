@@ -20,6 +20,7 @@ final class WorkerConnection: Sendable {
         var wasSentAway = false
         var isOrdered = false
         var hasDiagnostics = false
+        var contracts: [JSONValue] = []
     }
 
     private static let version = 1
@@ -54,6 +55,7 @@ final class WorkerConnection: Sendable {
     var versions: [String: WorkerVersion] { self.state.withLock { $0.versions } }
     var isOrdered: Bool { self.state.withLock { $0.isOrdered } }
     var hasDiagnostics: Bool { self.state.withLock { $0.hasDiagnostics } }
+    var contracts: [JSONValue] { self.state.withLock { $0.contracts } }
 
     func run(_ purpose: Purpose) async {
         await withTaskGroup(of: Bool.self) { group in
@@ -245,6 +247,7 @@ final class WorkerConnection: Sendable {
             throw MeshError(.unavailable, "\(self.node) is draining", hint: "connect to another node")
         }
         try await register(hello)
+        self.state.withLock { $0.contracts = hello.agents ?? [] }
         let (agents, actors) = (Self.names(of: hello.agents), Self.names(of: hello.actors))
         var view = WorkerView(
             instance: hello.instance, worker: hello.worker.map { String($0.prefix(64)) }, node: self.node,

@@ -81,6 +81,12 @@ public final class WorkerHub: Sendable {
         self.state.withLock { $0.table.all }.filter { $0.serves(.agent(agent)) }.compactMap { $0.versions?[agent] }
     }
 
+    /// As a worker of this node has sent it.
+    public func localContract(of agent: String, at code: WorkerVersion) -> JSONValue? {
+        let worker = self.state.withLock { Array($0.connections.values) }.first { $0.versions[agent] == code }
+        return worker?.contracts.first { $0["name"]?.string == agent }
+    }
+
     /// Counts further executions that this node has queued, and that do not wait here yet.
     public func countQueued(by count: @escaping @Sendable () -> [WorkerTarget: Int]) {
         self.state.withLock { $0.queued = count }

@@ -11,6 +11,7 @@ extension RunClient {
     /// Returns the run when it has ended, or when it needs input and there is no line. A run that continues as a new
     /// one is followed there.
     func converse(in id: String, streams: Bool, prints: Bool, readAnswer: () -> String?) async throws -> RunView {
+        let first = id
         var (id, printer, cursor) = (id, AnswerPrinter(run: id, streams: streams), "")
         while true {
             let run = try await self.cancelingOnInterrupt(id) {
@@ -20,7 +21,7 @@ extension RunClient {
                     }
                 }
             }
-            if let next = run.continuedAs {
+            if let next = try await self.successor(of: run, first: first) {
                 (id, printer, cursor) = (next, AnswerPrinter(run: next, streams: streams), "")
                 continue
             }

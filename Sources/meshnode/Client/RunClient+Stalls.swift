@@ -25,7 +25,7 @@ extension RunClient {
         var wanted = [id][...]
         for _ in 0...Self.descendantsMax {
             guard let next = wanted.popFirst() else { break }
-            let run = try await self.run(next)
+            let run = try await self.current(next)
             if run.stalled != nil { return run }
             wanted += run.steps.filter { $0.ended == nil }.compactMap(\.child)
         }
@@ -34,16 +34,21 @@ extension RunClient {
 }
 
 extension RunView {
-    /// What differs, and on a second line what resolves it. Nil unless the run is stalled.
+    /// What differs, and on further lines where, and what resolves it. Nil unless the run is stalled.
     var stallNotice: String? {
         self.stalled.map {
-            printable("run \(self.id) of \(self.agent) is stalled: \($0.reason)") + "\n  " + self.stallRemedy
+            printable("run \(self.id) of \(self.agent) is stalled: \($0.reason)")
+                + self.stallLines.map { "\n  " + $0 }.joined()
         }
     }
 
-    var stallRemedy: String {
+    var stallLines: [String] {
         let other =
             self.undoing == true ? "cancel \(self.id), which skips the undo" : "retry \(self.id) [--accept-changes]"
-        return printable("it continues when code that fits attaches; otherwise: meshnode runs " + other)
+        let stall = self.stalled
+        let remedy = stall?.hint.map { $0 + "; then" } ?? "it continues when code that fits attaches; otherwise"
+        let facts = [("line:     ", stall?.location), ("recorded: ", stall?.recorded), ("now:      ", stall?.asked)]
+        let lines = facts.compactMap { name, value in value.map { name + $0 } }
+        return (lines + ["\(remedy): meshnode runs \(other)"]).map { printable($0) }
     }
 }

@@ -60,6 +60,25 @@ struct RunClient: Sendable {
         try await self.ask { try await $0.decoded(RunView.self, Self.path(ofRun: id)).value }
     }
 
+    /// The run, or the latest that continues it. An older node refuses the parameter, and gives the run itself.
+    func current(_ id: String) async throws -> RunView {
+        let path = Self.path(ofRun: id) + "?follow=true"
+        do { return try await self.ask { try await $0.decoded(RunView.self, path).value } } catch let failure
+            as CommandFailure where failure.code == .invalidArgument
+        {
+            return try await self.run(id)
+        }
+    }
+
+    /// The run that continues `run`, or the latest that continues `first` if that one has expired.
+    func successor(of run: RunView, first: String) async throws -> String? {
+        guard let next = run.continuedAs else { return nil }
+        do { return try await self.run(next).id } catch let failure as CommandFailure where failure.code == .notFound {
+            guard let latest = try await self.run(first).latest, latest != run.id else { throw failure }
+            return latest
+        }
+    }
+
     func resume(_ id: String, _ input: JSONValue, to question: String?, by: String? = nil, comment: String? = nil)
         async throws -> (run: RunView, json: [UInt8])
     {

@@ -73,25 +73,32 @@ struct RunsShowCommand: DataDirectoryCommand {
                 let (step, bytes) = try await node.decoded(StepDetail.self, path)
                 return try self.output.show(bytes) { printLine(StepText.details(step)) }
             }
-            let (run, bytes) = try await node.decoded(RunView.self, RunClient.path(ofRun: self.id))
-            var children: [String: RunView] = [:]
-            // Open children first: the run may wait for one that is stalled.
-            let steps = run.steps.filter { $0.ended == nil } + run.steps.filter { $0.ended != nil }
-            var wanted = self.output.isText ? steps.compactMap(\.child)[...] : []
-            while children.count < Self.childrenMax, let id = wanted.popFirst() {
-                // A child may have expired.
-                guard let child = try? await node.decoded(RunView.self, RunClient.path(ofRun: id)).value else {
-                    continue
-                }
-                children[id] = child
-                wanted += child.steps.compactMap(\.child)
-            }
-            let details = self.output.isText && !run.steps.isEmpty ? await Self.steps(of: run.id, node) : []
-            try self.output.show(bytes) {
-                printLine(RunText().details(run, children: children, models: Set(details.compactMap(\.model)).sorted()))
-                if let summary = StepText.summary(of: details, run: run.id) { printLine("\n" + summary) }
-            }
+            guard let latest = try await self.show(self.id, node).latest, self.output.isText else { return }
+            printLine("\nThe latest run that continues it:\n")
+            _ = try await self.show(latest, node)
         }
+    }
+
+    private func show(_ id: String, _ node: NodeAPI) async throws -> RunView {
+        let (run, bytes) = try await node.decoded(RunView.self, RunClient.path(ofRun: id))
+        var children: [String: RunView] = [:]
+        // Open children first: the run may wait for one that is stalled.
+        let steps = run.steps.filter { $0.ended == nil } + run.steps.filter { $0.ended != nil }
+        var wanted = self.output.isText ? steps.compactMap(\.child)[...] : []
+        while children.count < Self.childrenMax, let id = wanted.popFirst() {
+            // A child may have expired.
+            guard let child = try? await node.decoded(RunView.self, RunClient.path(ofRun: id)).value else {
+                continue
+            }
+            children[id] = child
+            wanted += child.steps.compactMap(\.child)
+        }
+        let details = self.output.isText && !run.steps.isEmpty ? await Self.steps(of: run.id, node) : []
+        try self.output.show(bytes) {
+            printLine(RunText().details(run, children: children, models: Set(details.compactMap(\.model)).sorted()))
+            if let summary = StepText.summary(of: details, run: run.id) { printLine("\n" + summary) }
+        }
+        return run
     }
 
     /// None from an older node, or for a caller that may only answer questions.
@@ -123,7 +130,9 @@ struct RunsWatchCommand: DataDirectoryCommand {
         let runs = RunClient(addresses: try self.addresses())
         // Events name a run by its whole id.
         var ended = try await self.follow(runs.run(self.id).id, runs)
-        while let next = ended.continuedAs { ended = try await self.follow(next, runs) }
+        while let next = try await runs.successor(of: ended, first: self.id) {
+            ended = try await self.follow(next, runs)
+        }
         if let failure = ended.failure { throw failure }
     }
 

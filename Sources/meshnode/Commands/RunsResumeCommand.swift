@@ -29,7 +29,7 @@ struct RunsResumeCommand: DataDirectoryCommand {
     func run() async throws {
         let runs = RunClient(addresses: try self.addresses())
         var input = JSONValue.bool(self.approve)
-        let open = try await runs.run(self.id).questions.filter { $0.id == self.question ?? $0.id }
+        let open = try await runs.current(self.id).questions.filter { $0.id == self.question ?? $0.id }
         let question = open.first
         if let text = self.text {
             input = question?.input(from: text) ?? .string(text)

@@ -38,7 +38,7 @@ struct AnswerPrinter {
         case .inputRequired where isOwn:
             self.endLine()
             self.say("question \(event.data["id"]?.text ?? ""): \(event.data["prompt"]?.text ?? "")")
-        case .step where event.data["kind"] == "question": break
+        case .step where event.data["kind"] == "question" || event.data["kind"] == "timeout": break
         case .reset where isOwn && event.step == self.step: self.confirmed = 0
         case .step where ["model", "body", "answer"].contains(event.data["kind"]?.string ?? ""):
             if isOwn, event.step == self.step, event.data["ended"] != .null { self.dropWithdrawn() }
@@ -46,7 +46,8 @@ struct AnswerPrinter {
             let name = "\(prefix)\(event.data["kind"]?.text ?? "") \(event.data["name"]?.string ?? event.step ?? "")"
             if event.data["ended"] == .null { self.say(name) }
             if let error = event.data["error"], let message = error["message"]?.string {
-                self.say(error["code"] == "canceled" ? "\(name) was canceled" : "\(name) failed: \(message)")
+                let outcome = StepOutcome(errorCode: error["code"]?.text ?? "")
+                self.say(outcome == .canceled ? "\(name) was canceled" : "\(name) \(outcome.rawValue): \(message)")
             }
         case .progress where event.data.string != nil: self.say(prefix + event.data.text)
         case .progress:

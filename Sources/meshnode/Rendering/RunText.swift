@@ -54,6 +54,10 @@ struct RunText {
         fields.insert(contentsOf: Self.provenance(of: run), at: 1)
         fields.insert(contentsOf: Self.stalls(of: run, children: children), at: 0)
         if run.truncated == true { fields.append(("warning", "the answer was cut at the model's token limit")) }
+        fields += (run.warnings ?? []).map { ("warning", $0.message) }
+        for child in children.values.sorted(by: { $0.id < $1.id }) {
+            fields += (child.warnings ?? []).map { ("warning", "child \(child.id.prefix(12)): \($0.message)") }
+        }
         fields += Set(run.steps.flatMap { $0.warnings ?? [] }).sorted().map { ("warning", $0) }
         let files = run.files?.map { "\($0.name) (\($0.mediaType), \(Human.bytes($0.size)))" }
         fields.append(("files", files?.joined(separator: "\n")))
@@ -75,7 +79,7 @@ struct RunText {
             let indented = printableText(String(shown)).replacing("\n", with: "\n" + String(repeating: " ", count: 11))
             lines.append(name + String(repeating: " ", count: 11 - name.count) + indented)
         }
-        guard !run.steps.isEmpty else { return lines.joined(separator: "\n") }
+        guard run.steps.contains(where: Self.isShown) else { return lines.joined(separator: "\n") }
         let hasChildren = run.steps.contains { $0.child != nil }
         let columns: [Table.Column] = [
             .flexible("STEP", min: 16), .flexible("NODE", min: 5), .right("START"), .right("TIME"), .right("TOKENS"),
@@ -84,7 +88,8 @@ struct RunText {
         var table = Table(columns + (hasChildren ? [.left("CHILD")] : []))
         var errors: [String] = []
         func add(_ steps: [StepView], depth: Int) {
-            for step in steps {
+            for step in steps where Self.isShown(step) {
+                let outcome = step.error.map { StepOutcome(errorCode: $0.code) }
                 let own = self.span(step.started, step.ended)
                 let name =
                     String(repeating: "  ", count: depth) + step.key
@@ -97,14 +102,21 @@ struct RunText {
                         name, step.node, "+" + Self.length(of: min(span.lowerBound, own.lowerBound)...own.lowerBound),
                         Self.length(of: own) + (step.ended == nil ? "…" : ""), Self.tokens(step.usage),
                         Self.bar(own, in: span),
-                    ] + childID, styles: [5: step.error != nil ? .bad : step.ended == nil ? .warning : .good])
-                if let error = step.error, error != run.error { errors.append(printable("\(step.key): \(error)")) }
+                    ] + childID, styles: [5: outcome?.style ?? (step.ended == nil ? .warning : .good)])
+                if let error = step.error, error != run.error {
+                    errors.append(printable("\(step.key): " + (error.code == "canceled" ? "canceled" : "\(error)")))
+                }
                 if let child = step.child.flatMap({ children[$0] }) { add(child.steps, depth: depth + 1) }
             }
         }
         add(run.steps, depth: 0)
         lines += ["", table.text(width: self.width, color: self.color)] + (errors.isEmpty ? [] : [""] + errors)
         return lines.joined(separator: "\n")
+    }
+
+    /// The code has not taken the steps that note a timeout, or that carry its chunks and progress.
+    private static func isShown(_ step: StepView) -> Bool {
+        !["timeout", "body"].contains(step.kind) || step.usage != Usage()
     }
 
     /// What its status does not say.
@@ -122,7 +134,9 @@ struct RunText {
     }
 
     private static func stalls(of run: RunView, children: [String: RunView]) -> [(String, String?)] {
-        let own = run.stalled.map { ($0.step.map { "at \($0): " } ?? "") + $0.reason + "\n" + run.stallRemedy }
+        let own = run.stalled.map {
+            ($0.step.map { "at \($0): " } ?? "") + ([$0.reason] + run.stallLines).joined(separator: "\n")
+        }
         let others = children.values.sorted { $0.id < $1.id }.compactMap(\.stallNotice)
         return [("stalled", own)] + others.map { ("child", $0) }
     }

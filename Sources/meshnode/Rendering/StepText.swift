@@ -29,7 +29,9 @@ enum StepText {
             }
             let own = detail.tries.filter { $0.step == step.key }
             if own.count > 1 {
-                fields += own.suffix(5).compactMap { $0.error.map { ("failed", $0.message) } }
+                fields += own.suffix(5).compactMap {
+                    $0.error.map { (StepOutcome(errorCode: $0.code).rawValue, $0.message) }
+                }
                 if let model = detail.model { fields.append(("answered", model)) }
             }
             guard !fields.isEmpty else { return nil }

@@ -147,13 +147,20 @@ export function chat(agent, pageSignal, draft) {
     setBusy(true);
     stop.onclick = () => api(url`/v1/runs/${run.id}/cancel`, { body: {} }).catch(report);
     addEventListener("answered", refreshSoon, { signal: current });
-    await follow(run.id, current, (name, event) => {
+    const receive = (name, event) => {
       trace.receive(name, event);
       reasoning.receive(name, event);
       if (event.run === run.id && hasEnded(name)) run = event.data;
       else if (name !== "chunk" && name !== "reasoning") refreshSoon();
       renderSoon();
-    }, report);
+    };
+    await follow(run.id, current, receive, report);
+    while (run.continued_as && !current.aborted) {
+      const next = await api(url`/v1/runs/${run.id}?follow=true`, { signal: current }).catch((error) => void report(error));
+      if (!next) break;
+      run = next;
+      await follow(run.id, current, receive, report);
+    }
     removeEventListener("answered", refreshSoon);
     if (current.aborted) return;
     setBusy(false);

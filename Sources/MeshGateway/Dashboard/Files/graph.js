@@ -88,7 +88,7 @@ const layouts = new WeakMap();
 export function drawGraph(graph, states = new Map()) {
   if (!layouts.has(graph)) layouts.set(graph, layout(graph));
   const plan = layouts.get(graph);
-  const isTaken = ({ from, to }) => to > from && states.has(to) && ["completed", "failed"].includes(states.get(from)?.status);
+  const isTaken = ({ from, to }) => to > from && states.has(to) && ["completed", "failed", "timed out"].includes(states.get(from)?.status);
   return h("div.scroll", { tabindex: 0, role: "group", "aria-label": "Graph of the flow" },
     svg("svg.graph", {
       viewBox: `0 0 ${plan.width} ${plan.height}`, style: { maxWidth: `${plan.width}px`, minWidth: `${plan.width * 0.7}px` },

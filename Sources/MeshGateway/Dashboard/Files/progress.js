@@ -49,7 +49,7 @@ export function progress({ nodes, edges }, run, steps) {
     }
     const scope = scopeOf(step);
     const earlier = (other) => other.ended && other.ended <= step.started;
-    const isRetried = (node) => candidates.includes(node) && states.get(node).status === "failed";
+    const isRetried = (node) => candidates.includes(node) && ["failed", "timed out"].includes(states.get(node).status);
     // A step follows one of another branch only through a join.
     const leadsHere = (other) => isRetried(other.node)
       || candidates.some((node) => onward(other.node).get(node) > (areSiblings(other.scope, scope) ? 1 : 0));

@@ -32,9 +32,12 @@ const runLink = (id) => id && h("a.mono", { href: url`#/runs/${id}` }, id);
 
 function stallNotice({ id, stalled, undoing }) {
   return notice("bad", stalled.step ? `Stalled at ${stalled.step}` : "Stalled", [
-    format.sentence(stalled.reason), h("br"), "It continues when code that fits attaches. ",
+    format.sentence(stalled.reason), h("br"),
+    [["Line", stalled.location], ["Recorded", stalled.recorded], ["Now", stalled.asked]]
+      .map(([name, text]) => text && [`${name}: `, h("code", text), h("br")]),
+    stalled.hint ? `${format.sentence(stalled.hint)}. ` : "It continues when code that fits attaches. ",
     undoing ? "Cancel it again to end it without undoing its steps." : [
-      "Otherwise retry it, here or with ", h("code", `meshnode runs retry ${id}`),
+      stalled.hint ? "Then" : "Otherwise", " retry it, here or with ", h("code", `meshnode runs retry ${id}`),
       ". Add ", h("code", "--accept-changes"), " to keep all recorded results.",
     ],
   ]);
@@ -55,6 +58,7 @@ function provenance(run, downloadFile) {
     ["Retried as", runLink(run.retried_as)],
     ["Continues", runLink(run.continued_from)],
     ["Continued as", runLink(run.continued_as)],
+    ["Latest run", run.latest !== run.continued_as && runLink(run.latest)],
   ];
   return entries.some(([, fact]) => fact) && h("section.card.padded", facts(entries));
 }
@@ -82,6 +86,7 @@ function summary(run, agent, act, caller) {
     run.stalled && stallNotice(run),
     (run.status === "failed" || run.error?.code === "undo_failed") && problem(run.error),
     actions.discardsNotice(actions.discardsOf([run.id])),
+    run.warnings?.map(({ message }) => notice("warn", "Warning", format.sentence(message))),
     run.truncated && notice("warn", "The answer ended at the model's token limit"),
     stats([
       ["Duration", format.elapsed(run.created, run.ended)],

@@ -5,6 +5,7 @@ import { h } from "./dom.js";
 import { download } from "./download.js";
 import * as format from "./format.js";
 import { readAnswer, readRequest } from "./prompt.js";
+import { statusOfError } from "./trace.js";
 import { badge, facts, icon, loading, notice, problem, tabs, value } from "./widgets.js";
 
 const MESSAGES_SHOWN = 12;
@@ -69,7 +70,7 @@ function readableOutput({ kind, output }) {
 }
 
 const tryList = (tries) => h("ol.tries", tries.map((each, index) => h("li",
-  h("div.row", badge(each.error ? "failed" : each.ended ? "completed" : "running"),
+  h("div.row", badge(each.error ? statusOfError(each.error) : each.ended ? "completed" : "running"),
     h("strong", each.model ?? each.step ?? `Try ${index + 1}`), each.provider && h("span.muted", each.provider),
     (each.model !== tries[0].model || each.provider !== tries[0].provider) && h("span.tag", "fallback"),
     each.started && each.ended && h("span.muted", format.elapsed(each.started, each.ended))),
@@ -130,7 +131,7 @@ export class StepViews {
         h("div.row", tabs([[false, "Readable"], [true, "Raw"]], this.#isRaw, change((choice) => { this.#isRaw = choice; })),
           fork && h("button", { onclick: fork }, "Fork from here"),
           detail && h("button.download", { onclick: save, title: "Download", "aria-label": "Download" }, icon("download")))),
-      step.status === "failed" && !(showsTries && tries.at(-1).error) && problem(step.error),
+      ["failed", "timed out"].includes(step.status) && !(showsTries && tries.at(-1).error) && problem(step.error),
       [...step.warnings ?? [], step.truncated && "The answer ended at the model's token limit"].filter(Boolean)
         .map((warning) => notice("warn", format.sentence(warning))),
       showsTries && section("Tries", tryList(tries)),

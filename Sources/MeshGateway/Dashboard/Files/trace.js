@@ -3,7 +3,12 @@
 import { hasEnded } from "./api.js";
 import * as format from "./format.js";
 
-const STATUS_OF_ERROR = new Map([["canceled", "canceled"], ["guardrail_warning", "warned"]]);
+const STATUS_OF_ERROR = new Map([
+  ["canceled", "canceled"], ["guardrail_warning", "warned"], ["interrupted", "interrupted"],
+  ...["signal_timeout", "question_expired", "step_timeout", "timeout"].map((code) => [code, "timed out"]),
+]);
+
+export const statusOfError = (error) => STATUS_OF_ERROR.get(error.code) ?? "failed";
 
 export class Trace {
   /** Views of runs by id. */
@@ -32,12 +37,17 @@ export class Trace {
   /** A run's steps in the order of their start, each with `run` and `status`. */
   steps(run) {
     const ended = this.runs.get(run)?.ended;
-    return [...this.#steps.get(run)?.values() ?? []]
+    return [...this.#steps.get(run)?.values() ?? []].filter((step) => !this.#isBookkeeping(run, step))
       .map((step) => ({ ...step, run, status: this.#status(step, ended), ended: step.ended ?? ended }));
   }
 
+  /** The code has not taken the steps that note a timeout, or that only carry its progress. */
+  #isBookkeeping(run, { key, kind, usage }) {
+    return kind === "timeout" || kind === "body" && !this.text(run, key) && !Object.values(usage ?? {}).some(Boolean);
+  }
+
   #status(step, runEnded) {
-    if (step.error) return STATUS_OF_ERROR.get(step.error.code) ?? "failed";
+    if (step.error) return statusOfError(step.error);
     if (step.ended) return "completed";
     if (runEnded) return "canceled";
     const isAsking = step.kind === "question" || this.steps(step.child).some((each) => each.status === "input_required");

@@ -30,7 +30,7 @@ const ICONS = {
 const TONES = {
   good: ["alive", "healthy", "ready", "completed"],
   busy: ["running", "starting", "joining"],
-  warn: ["suspect", "degraded", "input_required", "waiting", "draining", "undoing", "warned"],
+  warn: ["suspect", "degraded", "input_required", "waiting", "draining", "undoing", "warned", "timed out", "interrupted"],
   bad: ["dead", "failed", "unplaceable", "unreachable", "stalled"],
 };
 
