@@ -130,6 +130,30 @@ async def released(manual: bool, ctx: Context) -> list:
 mesh.run()
 """
 
+ASKING = """
+from langgraph.graph import START, StateGraph
+from langgraph.types import interrupt
+from meshnode import AgentMesh, Context
+from meshnode.langgraph import MeshSaver
+
+mesh = AgentMesh(drain_timeout=0)
+saver = MeshSaver(mesh)
+REVIEW = {"action_requests": [{"name": "pay", "args": {}}], "review_configs": [{"allowed_decisions": ["approve"]}]}
+
+def pay():
+    with open("asking.payments", "a") as file:
+        file.write("x")
+
+@mesh.agent
+async def asking(text: str, ctx: Context) -> list:
+    async def review(state):
+        await ctx.with_options(undo=print).step("pay", pay)
+        return {"answers": [interrupt(text), interrupt(REVIEW), interrupt(REVIEW)]}
+    return (await StateGraph(dict).add_node(review).add_edge(START, "review").compile(saver).ainvoke({}))["answers"]
+
+mesh.run()
+"""
+
 
 class IdentifyingHandler(ModelHandler):
     """Gives each call an id of its own, which the frameworks need."""
@@ -221,3 +245,21 @@ class Frameworks(AgentCase):
                 info = self.node.wait_until("the run ends", settled)
                 self.assertEqual((info.output, info.stalled), (["paid", "yes"], None), info)
         self.assertEqual((self.mesh.folder / "payments").read_text(), "xxx")
+
+    def test_questions_that_the_released_sdk_has_asked_keep_their_answers(self):
+        old = self.python(ASKING, **released_sdk(self.mesh, FIXTURES / "fb4f305"))
+        self.wait_workers("asking", 1)
+        with SyncClient(data=self.node.data) as client:
+            run = client.start("asking", "First?")
+            run.wait(PATIENCE)
+            run.resume("one")
+            self.assertIn("action_requests", run.wait(PATIENCE).questions[0].prompt)
+            old.process.terminate()
+            self.wait_workers("asking", 0)
+            self.python(ASKING)
+            self.wait_workers("asking", 1)
+            run.resume("two")
+            self.assertEqual(run.wait(PATIENCE).questions[0].prompt, "Allow pay with {}?")
+            run.resume(True)
+            self.assertEqual(run.result(PATIENCE), ["one", "two", {"decisions": [{"type": "approve"}]}])
+        self.assertEqual((self.mesh.folder / "asking.payments").read_text(), "x")

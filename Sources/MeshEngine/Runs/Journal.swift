@@ -48,6 +48,7 @@ package struct StepStart: Codable, Sendable {
     package var digest: String?
     /// Of a `client` tool.
     package var arguments: JSONValue?
+    package var purpose: StepPurpose?
     /// The id of the run that is this step.
     package var child: String?
     /// The child is left out of this run's events.
@@ -92,7 +93,7 @@ package struct StepStart: Codable, Sendable {
 
     private enum CodingKeys: String, CodingKey {
         case key, kind, name, digest, arguments, child, isHidden, isWait, node, values, of, undo, isBeside, copy, at
-        case once, isUnrecorded, guardrails, ranOn, isOrdered
+        case once, isUnrecorded, guardrails, ranOn, isOrdered, purpose
     }
 }
 

@@ -259,6 +259,9 @@ package final class WorkerExecution: Sendable {
     private func beginStep(_ frame: WorkerFrame.Step, key: String) {
         var start = StepStart(frame, key: key)
         start.node = self.channel.node
+        if let purpose = frame.purpose, self.attempt.actors.mesh.supports(.toolCalls) {
+            start.purpose = purpose.stored { self.contract.recordsSteps == false ? nil : Secrets.redactor.redact($0) }
+        }
         if frame.parks == true { self.attempt.change { $0.parkingKeys.insert(key) } }
         let (frames, continuation) = AsyncStream.makeStream(of: StepFrame.self)
         self.spawn(key, frames: continuation) { [start] in

@@ -39,6 +39,7 @@ package enum WorkerFrame: Sendable {
         package var parks: Bool?
         /// Its start is recorded before it executes, since a replay takes its key from the journal.
         package var eager: Bool?
+        package var purpose: StepPurpose?
 
         package init(_ step: StepIdentity, once: Bool) {
             (self.kind, self.name, self.digest, self.once) = (step.kind.rawValue, step.name, step.inputDigest, once)

@@ -67,7 +67,7 @@ package final class CaseInterceptor: StepInterceptor {
         let (evaluation, input) = (self.evaluation, step?.input)
         if !evaluation.isLive, let result = Self.skipped(start) { return result }
         // The history may lack the model's step that has asked for the tool.
-        if [.tool, .agent].contains(start.kind) || start.isPydanticTool, !evaluation.isLive { await attempt.refresh() }
+        if [.tool, .agent].contains(start.purposeKind ?? start.kind), !evaluation.isLive { await attempt.refresh() }
         guard let call = attempt.history.call(of: start, prompt: prompt, below: evaluation.path)
         else { return nil }
         // Nobody approves a tool that would execute.

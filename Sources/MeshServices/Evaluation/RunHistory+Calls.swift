@@ -22,13 +22,15 @@ extension RunHistory {
         case let kind:
             // A refused call and a client's tool have no digest.
             let isDaemonsTool = [.tool, .agent].contains(kind) && start.digest != nil && !start.isClassifier
-            let isHarmless = Self.harmlessKinds.contains(kind) || start.isPydanticModel
+            let isHarmless = Self.harmlessKinds.contains(start.purposeKind ?? kind)
             guard start.node == nil ? isDaemonsTool : !isHarmless else { return nil }
-            let asked = self.request(for: start) ?? self.frameworkRequest(for: start)
-            (call.alias, call.digest) = (asked?["name"]?.string, start.digest)
+            let stated = start.purpose?.arguments
+            let asked = stated == nil ? self.request(for: start) ?? self.frameworkRequest(for: start) : nil
+            (call.alias, call.digest) = (start.purpose?.name ?? asked?["name"]?.string, start.digest)
             // Neither the name nor the digest of such a step is the tool's.
-            if start.isPydanticTool { (call.name, call.digest) = (call.alias ?? call.name, nil) }
-            let arguments = asked?["arguments"]?.string.flatMap { try? JSON.decode(JSONValue.self, from: $0.utf8) }
+            if start.purposeKind == .tool { (call.name, call.digest) = (call.alias ?? call.name, nil) }
+            let text = stated ?? asked?["arguments"]?.string
+            let arguments = text.flatMap { try? JSON.decode(JSONValue.self, from: $0.utf8) }
             call.arguments = start.arguments ?? (kind == .agent ? nil : arguments)
         }
         return call

@@ -6,6 +6,7 @@ import asyncio
 import base64
 import builtins
 import contextlib
+import contextvars
 import hashlib
 import secrets
 import weakref
@@ -43,7 +44,7 @@ _CONCURRENCY = 16
 class MeshSaver(BaseCheckpointSaver[str]):
     """Stores checkpoints in the mesh, for `invoke` and `ainvoke` alike.
 
-        with MeshSaver(mesh) as saver:
+        with MeshSaver(mesh, ask=True) as saver:
             graph = builder.compile(checkpointer=saver)
 
     Inside a run, a call of the graph continues from its last checkpoint after a crash.
@@ -154,6 +155,12 @@ class MeshSaver(BaseCheckpointSaver[str]):
     async def adelete_thread(self, thread_id: str) -> None:
         await self._await(lambda: self._delete(thread_id))
 
+    def _delete_soon(self, thread: str) -> None:
+        """Deletes a thread in the background, unless the saver is closed first."""
+        with contextlib.suppress(RuntimeError):
+            loop = self._thread.loop
+            contextvars.Context().run(asyncio.run_coroutine_threadsafe, self._delete(thread), loop)
+
     def _block(self, start: Callable[[], Awaitable[T]]) -> T:
         return block(self._thread.loop, start)
 
@@ -218,7 +225,7 @@ class MeshSaver(BaseCheckpointSaver[str]):
             if _hook_failure is not None:
                 raise RuntimeError(
                     f"with this version of LangGraph a graph would start over after a crash ({_hook_failure!r}); "
-                    "run: pip install 'langgraph>=1.2,<1.4'"
+                    "run: pip install 'langgraph>=1.2.25,<1.4'"
                 )
             steps = self._steps[thread] = steps_of(context)
             if newest is not None:
@@ -336,7 +343,7 @@ def _install_hooks() -> Exception | None:
         from ._run._graph_hooks import install
 
         install(MeshSaver)
-    except (ImportError, KeyError, AttributeError) as error:
+    except (ImportError, KeyError, AttributeError, TypeError) as error:
         return None if getattr(error, "name", None) == "langgraph.pregel" else error  # There are no graphs then.
     return None
 

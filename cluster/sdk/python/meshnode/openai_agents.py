@@ -31,18 +31,27 @@ from ._values._typed import Packer, Unpackable, Unpacker
 if TYPE_CHECKING:
     from agents.run_state import RunState
 
+
+def _check_shape(hook: Callable[..., Any], required: set[str], *optional: str) -> None:
+    """An unknown parameter is refused too, since a replay would not do what it asks for."""
+    if differing := set(inspect.signature(hook).parameters).difference(optional) ^ required:
+        raise TypeError(f"{hook.__name__} differs in {sorted(differing)}")
+
+
 # The SDK has no public hook that reaches every agent of a run, including handoffs, guardrails and MCP tools.
 try:
     from agents.run_internal import run_loop, tool_execution
-    from agents.tool import _FunctionToolInvocationResult
+    from agents.tool import FunctionTool, _FunctionToolInvocationResult
 
     _original_get_model = vars(run_loop)["get_model"]
     _original_invoke = vars(tool_execution)["_invoke_function_tool_with_metadata"]
-    inspect.signature(_original_get_model).bind(None, None)
-    inspect.signature(_original_invoke).bind(function_tool=None, context=None, arguments=None)
+    _check_shape(_original_get_model, {"agent", "run_config"})
+    _check_shape(_original_invoke, {"function_tool", "context", "arguments"}, "producer", "on_timed_return")
+    _check_shape(_FunctionToolInvocationResult, {"output", "is_sdk_generated_error"})
+    FunctionTool.__dataclass_fields__["_is_agent_tool"]
 except (ImportError, KeyError, TypeError) as error:
     raise ImportError(
-        f"MeshRunner cannot record this version of the SDK ({error!r}); run: pip install 'openai-agents==0.28.*'"
+        f"MeshRunner cannot record this version of the SDK ({error!r}); run: pip install 'openai-agents>=0.28,<0.31'"
     ) from error
 
 __all__ = ["MeshRunner"]
@@ -281,13 +290,16 @@ def _dump(model: Any) -> Any:
     return model.model_dump(mode="json", by_alias=True, exclude_unset=True, warnings=False)
 
 
-def _get_model(agent: Agent[Any], config: RunConfig) -> Any:
-    model, recording = _original_get_model(agent, config), _current.get()
-    return model if recording is None else _Model(model, recording, agent, config)
+@functools.wraps(_original_get_model)
+def _get_model(agent: Agent[Any], run_config: RunConfig) -> Any:
+    model, recording = _original_get_model(agent, run_config), _current.get()
+    return model if recording is None else _Model(model, recording, agent, run_config)
 
 
-async def _invoke_tool(*, function_tool: Any, context: Any, arguments: str) -> Any:
-    invoke = functools.partial(_original_invoke, function_tool=function_tool, context=context, arguments=arguments)
+@functools.wraps(_original_invoke)
+async def _invoke_tool(**given: Any) -> Any:
+    function_tool, context, arguments = given["function_tool"], given["context"], given["arguments"]
+    invoke = functools.partial(_original_invoke, **given)
     if (recording := _current.get()) is None:
         return await invoke()
     scope, name = recording.scope, function_tool.name

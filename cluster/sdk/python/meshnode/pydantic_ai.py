@@ -5,41 +5,47 @@ from __future__ import annotations
 import asyncio
 import contextlib
 from collections.abc import AsyncIterable, AsyncIterator, Awaitable, Callable, Iterator, Mapping
-from contextvars import ContextVar
+from contextvars import ContextVar, copy_context
 from typing import Any, ClassVar
-
-from pydantic_ai import AgentRunResult, DeferredToolRequests, DeferredToolResults, RunContext, ToolDenied
-from pydantic_ai.agent import EventStreamHandler
-from pydantic_ai.capabilities import WrapRunHandler
-from pydantic_ai.durable_exec import (
-    JSON_CODEC,
-    BaseDurabilityCapability,
-    DurabilityEngineSpec,
-    DurableOperationId,
-    EventStreamHandlerId,
-    JournalCallableOperationBackend,
-    ModelCompactMessagesId,
-    ModelRequestId,
-    RoleBasedOperationConfig,
-    record_durable_unit,
-    replay_scope,
-)
-from pydantic_ai.messages import (
-    AgentStreamEvent,
-    ModelResponse,
-    PartDeltaEvent,
-    PartStartEvent,
-    TextPart,
-    TextPartDelta,
-    ToolCallPart,
-)
-from pydantic_ai.models import Model
 
 from ._run._context import Context, current_context
 from ._run._scope import current_scope
-from ._run._steps import note_input
-from ._threads import on_loop
+from ._run._steps import current_step, note_input, tool_fields
+from ._threads import is_async, on_loop
 from ._values import _shown
+
+try:
+    from pydantic_ai import AgentRunResult, DeferredToolRequests, DeferredToolResults, RunContext, ToolDenied
+    from pydantic_ai.agent import EventStreamHandler
+    from pydantic_ai.capabilities import WrapRunHandler
+    from pydantic_ai.durable_exec import (
+        JSON_CODEC,
+        BaseDurabilityCapability,
+        DurabilityEngineSpec,
+        DurableOperationId,
+        EventStreamHandlerId,
+        JournalCallableOperationBackend,
+        ModelCompactMessagesId,
+        ModelRequestId,
+        RoleBasedOperationConfig,
+        ToolsetCallToolId,
+        record_durable_unit,
+        replay_scope,
+    )
+    from pydantic_ai.messages import (
+        AgentStreamEvent,
+        ModelResponse,
+        PartDeltaEvent,
+        PartStartEvent,
+        TextPart,
+        TextPartDelta,
+        ToolCallPart,
+    )
+    from pydantic_ai.models import Model
+except ImportError as error:
+    raise type(error)(
+        f"MeshDurability needs pydantic-ai 2.82 or later ({error}); run: pip install 'pydantic-ai-slim>=2.82,<3'"
+    ) from error
 
 __all__ = ["MeshDurability", "ask_for_approval"]
 
@@ -151,9 +157,7 @@ class _Steps(JournalCallableOperationBackend[None]):
         if ctx is None or (isinstance(operation_id, EventStreamHandlerId) and not self._records_events):
             return await body()
         has_executed = False
-        # `run_sync` has a loop of its own. Steps execute on the worker's, but an MCP session belongs to its loop.
-        is_mcp = getattr(operation_id, "toolset_kind", None) == "mcp"
-        loop = asyncio.get_running_loop() if is_mcp else ctx._execution.loop
+        loop = _loop_for(ctx, getattr(operation_id, "toolset_kind", None))
         call = _current_call.get() if hasattr(operation_id, "toolset_kind") else None
 
         async def step() -> object:
@@ -169,9 +173,41 @@ class _Steps(JournalCallableOperationBackend[None]):
                 _report_usage(ctx, JSON_CODEC.load(ModelResponse, result.get("response", result)))
             return result
 
-        result = await on_loop(ctx._execution.loop, lambda: ctx.step(name.removeprefix(f"{self._agent}__"), step))
+        name, fields = name.removeprefix(f"{self._agent}__"), {}
+        if call is not None and isinstance(operation_id, ToolsetCallToolId):
+            fields = tool_fields(ctx._execution, call.tool_name, call.args_as_json_str())
+        elif name.startswith(("model.request", "model.compact_messages", "model.count_tokens")):
+            fields = {"purpose": {"kind": "model"}}
+        result = await on_loop(
+            ctx._execution.loop, lambda: ctx._take_step(name, step, (), {}, None, False, None, None, fields)
+        )
         record_durable_unit(executed=has_executed)
         return result
+
+
+def _loop_for(ctx: Context, toolset_kind: str | None) -> asyncio.AbstractEventLoop:
+    """Where a step's body executes. `run_sync` has a loop of its own, in the caller's thread.
+
+    An MCP session belongs to that loop, and a tool's `deps` may belong to the handler's thread. A model's client is
+    shared by all runs, so it stays on the worker's loop.
+    """
+    own, workers = asyncio.get_running_loop(), ctx._execution.loop
+    if toolset_kind == "mcp":
+        return own
+    if toolset_kind is None or is_async(ctx._execution.handler.function):
+        return workers
+    if own.get_task_factory() is None:
+        own.set_task_factory(_scoped_task)
+    return own
+
+
+def _scoped_task(loop: asyncio.AbstractEventLoop, coroutine: Any, **options: Any) -> asyncio.Task[Any]:
+    """Gives the tasks inside a tool the keys that they would have on the worker's loop."""
+    context = options.pop("context", None) or copy_context()
+    if _current_call.get() and current_step.get() and (scope := current_scope.get()):
+        context = context.copy()
+        context.run(current_scope.set, scope.for_task(coroutine))
+    return asyncio.Task(coroutine, loop=loop, **{**options, "context": context})
 
 
 def _report_usage(ctx: Context, response: ModelResponse) -> None:

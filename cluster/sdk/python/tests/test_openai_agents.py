@@ -166,8 +166,12 @@ async def test_tokens_stream_usage_counts_and_a_rejection_reaches_the_model(mesh
         assert (await MeshRunner.run(billing, "Hi")).interruptions
 
 
-def test_another_version_of_the_sdk_is_refused(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.delattr("agents.run_internal.run_loop.get_model")
+@pytest.mark.parametrize("hook", [None, lambda function_tool, context, arguments, unknown=None: None])
+def test_another_version_of_the_sdk_is_refused(monkeypatch: pytest.MonkeyPatch, hook: Any) -> None:
+    run_loop = importlib.import_module("agents.run_internal.run_loop")
+    get_model = run_loop.get_model
+    monkeypatch.setattr("agents.run_internal.tool_execution._invoke_function_tool_with_metadata", hook)
     monkeypatch.delitem(sys.modules, "meshnode.openai_agents")
-    with pytest.raises(ImportError, match="pip install 'openai-agents=="):
+    with pytest.raises(ImportError, match="pip install 'openai-agents>="):
         importlib.import_module("meshnode.openai_agents")
+    assert run_loop.get_model is get_model

@@ -1,7 +1,9 @@
 """The pydantic-ai adapter, with the real package and its test models."""
 
 import asyncio
+import contextlib
 import json
+import sqlite3
 from collections.abc import AsyncIterable, AsyncIterator
 from typing import Any
 
@@ -207,3 +209,39 @@ async def test_run_sync_records_streams_and_asks(mesh: AgentMesh) -> None:
         while questions := (await run.wait()).questions:
             await run.resume(True, question=questions[0])
         assert "".join([chunk async for chunk in run.stream()]) == "Oslo is dry. Rome is dry. "
+
+
+async def test_run_sync_keeps_async_tools_on_the_handlers_thread(mesh: AgentMesh) -> None:
+    inner = Agent(TestModel(), name="inner", capabilities=[MeshDurability()])
+
+    async def balance(run: RunContext[sqlite3.Connection]) -> Any:
+        await asyncio.gather(inner.run("a"), inner.run("b"))
+        return run.deps.execute("SELECT 123").fetchone()[0]
+
+    agent = Agent(
+        TestModel(), name="bank", deps_type=sqlite3.Connection, tools=[balance], capabilities=[MeshDurability()]
+    )
+
+    @mesh.agent
+    def job() -> str:
+        with contextlib.closing(sqlite3.connect(":memory:")) as connection:
+            return agent.run_sync("Hi", deps=connection).output
+
+    async with FakeNode(mesh):
+        assert await mesh.call(job) == '{"balance":123}'
+
+
+@pytest.mark.parametrize("records", [True, False])
+async def test_steps_state_their_purpose(mesh: AgentMesh, records: bool) -> None:
+    def refund(order: int) -> str:
+        return "refunded"
+
+    @mesh.agent(record_steps=records)
+    async def job() -> Any:
+        await Agent(TestModel(), name="clerk", tools=[refund], capabilities=[MeshDurability()]).run("Hi")
+
+    async with FakeNode(mesh) as node:
+        await mesh.call(job)
+        purposes = [frame["purpose"] for _, frame in node.frames if frame["type"] == "step"]
+    tool = {"kind": "tool", "name": "refund", **({"arguments": '{"order":0}'} if records else {})}
+    assert purposes == [{"kind": "model"}, tool, {"kind": "model"}]

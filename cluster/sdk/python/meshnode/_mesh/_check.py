@@ -91,7 +91,7 @@ async def _connect(transport: Transport) -> Connection:
     failure: MeshError = ConnectionFailed("there is no node to connect to")
     for node in transport.nodes:
         try:
-            return Connection(await transport.websocket(node, "/v1/workers/check"))
+            return Connection(await transport.websocket(node, "/v1/workers/check"), is_check=True)
         except aiohttp.WSServerHandshakeError as error:
             if error.status in (401, 403):
                 hint = "set MESHNODE_API_KEY to a key that may read all runs, or set MESHNODE_ADMIN_TOKEN"

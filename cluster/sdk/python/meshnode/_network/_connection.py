@@ -22,8 +22,8 @@ _BACKLOG_BYTES = 1 << 20
 
 
 class Connection:
-    def __init__(self, websocket: aiohttp.ClientWebSocketResponse) -> None:
-        self._socket = websocket
+    def __init__(self, websocket: aiohttp.ClientWebSocketResponse, *, is_check: bool = False) -> None:
+        self._socket, self.is_check = websocket, is_check
         self.features: list[str] = []
         """What the node has announced in its `welcome`."""
         self.messages = 0

@@ -9,7 +9,7 @@ import copy
 import threading
 import weakref
 from collections import deque
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Coroutine, Iterator
 from typing import Any, NamedTuple, NoReturn, Protocol
 
 from .._errors import ConnectionDenied, NotFound, from_wire, node_too_old
@@ -20,6 +20,7 @@ from .._state._files import Files
 from .._values import _exceptions, _json
 from .._values._usage import Usage
 from ._awaits import Awaits
+from ._open_keys import OpenKeys
 from ._options import Body, Options
 from ._scope import Scope, TimeoutWatch, current_scope
 
@@ -58,6 +59,8 @@ class Undoing(Protocol):
 
     def suspends(self, scope: Scope | None) -> bool: ...
     def keep(self, task: asyncio.Task[Any]) -> None: ...
+    def missing_below(self, prefix: str) -> list[str]: ...
+    async def collect(self, prefix: str, replay: Callable[[], Coroutine[Any, Any, Any]]) -> None: ...
     async def note(self, key: str, name: str, body: Body, options: Options) -> None: ...
 
 
@@ -92,10 +95,13 @@ class Execution(abc.ABC):
         """Other code than this has written the journal."""
         self.continuation: Frame | None = None
         """The `continue` of the `finish` frame."""
+        self.cleanups: list[Callable[[], object]] = []
+        """Called once the run has completed."""
         self.requests: dict[str, Request] = {}
         self.repeatable: tuple[str, ...] = ()
         """The prefixes of keys that the handler may ask for again, which the node allows only in another execution."""
         self._failures: deque[tuple[BaseException, str]] = deque(maxlen=64)
+        self._open_keys = OpenKeys()
         self._results: dict[str, Frame] = {}
         self._suspended: list[asyncio.Future[NoReturn]] = []
         self._is_stalled = False
@@ -131,6 +137,8 @@ class Execution(abc.ABC):
         scope = current_scope.get()
         if (self._is_stalled and kind != "end") or (self.undo is not None and self.undo.suspends(scope)):
             await self.suspend()
+        if is_shared := key.startswith(self.repeatable) and kind not in ("end", "peek"):
+            await self._open_keys.wait(key)
         if key in self._results:
             return copy.deepcopy(self._results[key])
         self.send(kind, key, fields, field, value)
@@ -139,6 +147,8 @@ class Execution(abc.ABC):
         self.timeouts.note_activity(scope)
         task = asyncio.current_task()
         assert task is not None
+        if is_shared:
+            self._open_keys.hold(key, task)
         if kind == "receive":
             self.last_receives[task] = key
         else:
@@ -156,6 +166,7 @@ class Execution(abc.ABC):
             outcome = fields if frame["type"] == "recorded" else frame
             kept: Frame = {name: outcome[name] for name in ("value", "error") if name in outcome}
             self._results[key] = {"type": "result", **copy.deepcopy(kept)}
+            self._open_keys.release(key)
         return frame
 
     def failed(self, key: str, error: BaseException) -> BaseException:
@@ -237,6 +248,7 @@ class Execution(abc.ABC):
         return any(step["key"] == key for step in run["steps"])
 
     def cancel(self, key: str) -> None:
+        self._open_keys.release(key)
         if not self.is_stopped:
             self.send("cancel", key, {})
             self.timeouts.note_cancel(key)

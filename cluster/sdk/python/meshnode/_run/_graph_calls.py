@@ -9,9 +9,10 @@ import dataclasses
 import functools
 import json
 import linecache
+import logging
 import re
 import sys
-from collections.abc import Iterator, Sequence
+from collections.abc import Awaitable, Iterator, Sequence
 from types import CodeType, FrameType
 from typing import Any
 
@@ -23,7 +24,11 @@ from .._errors import MeshError, TooLarge
 from .._threads import invoke
 from .._values import _results
 from ._context import Context
-from ._graph_steps import managed_scope
+from ._graph_approvals import approval_in
+from ._graph_notes import GraphNotes
+from ._graph_questions import Breakpoint, breakpoints, has_breakpoints
+from ._graph_steps import Managed, managed_scope
+from ._graph_undo import PastSaver, Route
 from ._scope import current_scope
 from ._steps import run_step
 
@@ -63,9 +68,14 @@ class GraphCall:
         self.options = options if is_given else {**options, "durability": "sync"}
         self._modes = options.get("stream_mode") or graph.stream_mode
         asks = self._saver.ask
+        self._has_guessed = asks is None and not self._owns_thread and not context.ephemeral
         if asks is None:
             asks = self._owns_thread or not _handles_interrupts(context, input)
         self.asks = asks and not context.ephemeral
+        self._has_breakpoints = self.asks and self._owns_thread and has_breakpoints(graph, options)
+        self._passed: set[str] = set()
+        """The breakpoints at which a person has let the graph continue."""
+        self._notes: GraphNotes | None = None
         self._is_replay = context.attempt > 1
         self.held: list[Any] = []
         """The chunks from the first interrupt on. A caller may stop reading there, so they wait for the record."""
@@ -79,8 +89,14 @@ class GraphCall:
         return {**self.config, "configurable": configurable}
 
     @property
+    def _routes(self) -> dict[str, Route]:
+        """The nodes that have steps with `undo`, by the prefix of their keys."""
+        return self._notes.topics["undo"] if self._notes else {}
+
+    @property
     def may_have_questions(self) -> bool:
-        return self.asks and (self._is_interrupted or not (self._shows("values") or self._shows("updates")))
+        shows_interrupts = self._shows("values") or self._shows("updates")
+        return self.asks and (self._is_interrupted or self._has_breakpoints or not shows_interrupts)
 
     @property
     def has_bare_answer(self) -> bool:
@@ -103,16 +119,17 @@ class GraphCall:
             self.input = dataclasses.replace(self.input, resume={ids[0]: self.input.resume})
 
     @contextlib.contextmanager
-    def entered(self) -> Iterator[None]:
+    def entered(self, allowed: list[str] | None = None) -> Iterator[None]:
         """Around each advance of the graph's stream, since its reader shares the context."""
-        scope, managed = current_scope.set(self._scope), managed_scope.set((self._scope, ""))
+        scope = current_scope.set(self._scope)
+        managed = managed_scope.set(Managed(self._scope, self._notes, self.asks, allowed))
         try:
             yield
         finally:
             managed_scope.reset(managed)
             current_scope.reset(scope)
 
-    async def begin(self) -> list[Any] | None:
+    async def begin(self, *, is_async: bool) -> list[Any] | None:
         """The final chunks if the call has ended in an earlier execution. It raises that call's error."""
         self._execution.skip(self._scope.prefix)
         self._execution.repeatable += (self._scope.prefix,)
@@ -121,6 +138,15 @@ class GraphCall:
             if not found.get("error"):
                 start = _results.restore(found["value"], None, key, has_changed=False)
         self._is_replay = start is not None
+        if not self._context.ephemeral:
+            self._notes = GraphNotes(self._execution, self._scope)
+            if self._is_replay:
+                await self._notes.load()
+        if (undo := self._execution.undo) is not None and self._routes:
+            for prefix, route in self._routes.items():
+                await undo.collect(prefix, functools.partial(self._revisit, route, is_async))
+            if not self._has_ended and not undo.missing_below(self._scope.prefix):
+                await self._execution.suspend()
         # A retry has another run id, and a handler may make up a new thread id in each execution.
         if start is None or start[:2] != [self._context.run_id, self._thread]:
             body = functools.partial(invoke, self._take_over, start)
@@ -133,10 +159,12 @@ class GraphCall:
             return None
         if (record := await self._step(None)) is None:
             return None
+        if self._routes and self._owns_thread:
+            await self._delete_thread()
         stored = self._saver.serde.loads_typed((record[0], base64.b64decode(record[1])))
         return [tuple(chunk) if is_tuple else chunk for is_tuple, chunk in stored]
 
-    def find_progress(self) -> Sequence[Interrupt]:
+    def find_progress(self) -> Sequence[Interrupt | Breakpoint]:
         """Continues where an earlier execution of this call has stopped. Returns what it waits for."""
         if not self._is_replay:
             return ()
@@ -149,17 +177,23 @@ class GraphCall:
         if position is None:
             return ()
         self.input, self.config = None, position
-        return self._graph.get_state(position).interrupts if self.asks else ()
+        return [*self._graph.get_state(position).interrupts, *self._breakpoints()] if self.asks else ()
 
-    def interrupts(self) -> Sequence[Interrupt]:
-        return self._graph.get_state(self._position() or self._head).interrupts  # type: ignore[no-any-return]
+    def interrupts(self) -> Sequence[Interrupt | Breakpoint]:
+        state = self._graph.get_state(self._position() or self._head)
+        if not (found := [*state.interrupts, *self._breakpoints()]) and state.next and self._owns_thread:
+            raise RuntimeError(
+                f"a graph inside the node '{state.next[0]}' has stopped at a breakpoint that a replay could not find; "
+                "call interrupt() there instead, or add that graph as a node"
+            )
+        return found
 
     def passes(self, chunk: Any) -> bool:
         """Notes a chunk of the graph, and tells whether the caller gets it now."""
         mode, data, is_root = self._parts(chunk)
         interrupts = chunk.get("interrupts") if self.options.get("version") == "v2" else None
         if mode in ("values", "updates") and isinstance(data, dict):
-            interrupts = interrupts or data.get(_INTERRUPT)
+            interrupts = interrupts or data.get(_INTERRUPT) or (self.asks and self._owns_thread and _INTERRUPT in data)
         if interrupts and self.asks:
             self._is_interrupted = True
             return False
@@ -168,32 +202,77 @@ class GraphCall:
         elif is_root and mode == "updates" and (interrupts or not self._shows("values")):
             self._kept.append(chunk)
         if interrupts or self.held:
+            self._report_guess()
             self.held.append(chunk)
         return not self.held
 
-    async def ask(self, interrupts: Sequence[Interrupt]) -> None:
+    async def ask(self, interrupts: Sequence[Interrupt | Breakpoint]) -> None:
         """Asks all at once. Each question has its key from its interrupt, which a replay finds in the checkpoint."""
+        self._report_guess()
         questions = {}
         for each in interrupts:
-            value = to_jsonable_python(each.value, fallback=str)
-            prompt = value if isinstance(value, str) else json.dumps(value, ensure_ascii=False)
             token = current_scope.set(self._scope.below(self._scope.key(f"interrupt.{each.id}")))
             try:
-                questions[each.id] = self._context.ask_human(prompt, getattr(each, "response_schema", None) or {})
+                questions[each.id] = self._question(each)
             finally:
                 current_scope.reset(token)
-        answers = await asyncio.gather(*questions.values())
-        self.input = Command(resume=dict(zip(questions, answers, strict=True)))
+        answers = dict(zip(questions, await asyncio.gather(*questions.values()), strict=True))
+        for each in interrupts:
+            if isinstance(each, Breakpoint):
+                if not answers.pop(each.id):
+                    raise MeshError("rejected", f"the graph has stopped, since the answer to '{each.value}' was no")
+                self._passed.add(each.id)
+        self.input = Command(resume=answers) if answers else None
         self.config = await invoke(self._position) or self._head
         self._is_interrupted = False
+
+    def _question(self, interrupt: Interrupt | Breakpoint) -> Awaitable[Any]:
+        if isinstance(interrupt, Breakpoint):
+            return self._context.ask_human(interrupt.value, bool)
+        value = to_jsonable_python(interrupt.value, fallback=str)
+        schema = getattr(interrupt, "response_schema", None) or {}
+        # The SDK 0.2.0 noted no asker, and a replay must repeat its questions word for word.
+        is_noted = self._notes and any(id == interrupt.id for _, id in self._notes.topics["asker"].values())
+        if is_noted and (approval := approval_in(value, schema)):
+            respond = approval.response
+            return self._context._ask(
+                approval.prompt, approval.schema, None, {}, lambda answer: respond(answer.value, answer.comment)
+            )
+        prompt = value if isinstance(value, str) else json.dumps(value, ensure_ascii=False)
+        return self._context.ask_human(prompt, schema)
+
+    def _report_guess(self) -> None:
+        if self._has_guessed:
+            _warn_of_guess(self._execution.handler.name, self.asks)
 
     async def end(self, error: Exception | None = None) -> None:
         """Records the final chunks, or records and raises the error."""
         if not self._has_ended:
             self._has_ended = True
             if await self._step(error) is not None and self._owns_thread:
-                with contextlib.suppress(MeshError):
-                    await self._saver.adelete_thread(self._thread)
+                await self._delete_thread()
+
+    async def _delete_thread(self) -> None:
+        if self._routes:  # An undo needs the checkpoints for as long as the run is open.
+            self._execution.cleanups.append(functools.partial(self._saver._delete_soon, self._thread))
+        else:
+            with contextlib.suppress(MeshError):
+                await self._saver.adelete_thread(self._thread)
+
+    def _breakpoints(self) -> list[Breakpoint]:
+        found = breakpoints(self._graph, self.options, self._head) if self._has_breakpoints else ()
+        return [each for each in found if each.id not in self._passed]
+
+    async def _revisit(self, route: Route, is_async: bool) -> None:
+        """Executes one node again. The keys of its steps depend on whether the call is asynchronous."""
+        graph = self._graph.copy({"checkpointer": PastSaver(self._saver, route)})
+        config = {**self._head, "configurable": {**self._head["configurable"], "thread_id": route["thread"]}}
+        with self.entered(route["tasks"]):
+            if is_async:
+                async for _ in graph.astream(None, config, **self.options):
+                    pass
+            else:
+                await invoke(lambda: list(graph.stream(None, config, **self.options)))
 
     async def _peek(self, key: str) -> dict[str, Any] | None:
         answer = None if self._context.ephemeral else await self._execution.request("peek", key, {})
@@ -260,6 +339,16 @@ class GraphCall:
         if not isinstance(self._modes, str):
             return chunk[-2], chunk[-1], not (has_namespace and chunk[0])
         return (self._modes, chunk[1], not chunk[0]) if has_namespace else (self._modes, chunk, True)
+
+
+@functools.lru_cache(maxsize=256)
+def _warn_of_guess(agent: str, asks: bool) -> None:
+    logging.getLogger("meshnode").warning(
+        "meshnode guesses from the source of '%s' that a graph's interrupts should %s; "
+        "use MeshSaver(mesh, ask=True) for questions, or ask=False to handle them yourself",
+        agent,
+        "become questions" if asks else "be returned to it",
+    )
 
 
 def _handles_interrupts(context: Context, input: Any) -> bool:

@@ -8,20 +8,28 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import functools
+import inspect
 import re
 import sys
 from collections.abc import AsyncGenerator, Callable, Generator, Iterator
-from typing import Any
+from typing import Any, NamedTuple
 
 from langchain_core.runnables.config import var_child_runnable_config
+from langgraph.errors import GraphInterrupt
 from langgraph.pregel import Pregel, _runner
+from langgraph.types import PregelExecutableTask
 
 from .._threads import block, invoke, on_loop
 from .._values import _json
 from ._context import Context, current_context
+from ._execution import Execution
 from ._graph_calls import GraphCall
-from ._graph_steps import managed_scope
+from ._graph_notes import GraphNotes
+from ._graph_questions import Answers, check_interrupts, limit_interrupts
+from ._graph_steps import Managed, managed_scope
+from ._graph_undo import Route
 from ._scope import current_scope, escaped
+from ._step_options import before_undoable
 
 _PATCH = "patch:meshnode.langgraph"
 """False in a run that an earlier SDK has taken past this call. Its steps keep their keys."""
@@ -29,11 +37,20 @@ _END: Any = object()
 
 
 def install(saver: type) -> None:
+    """Raises, and changes nothing, if LangGraph's private parts do not have the expected shape."""
     stream, astream = Pregel.stream, Pregel.astream
     run, arun = vars(_runner)["run_with_retry"], vars(_runner)["arun_with_retry"]
+    for each in (run, arun):
+        if list(inspect.signature(each).parameters)[:1] != ["task"]:
+            raise TypeError(f"{each.__name__} does not take a task")
+    if missing := {"id", "name", "path", "config", "writes"} - set(PregelExecutableTask.__dataclass_fields__):
+        raise TypeError(f"a task lacks {sorted(missing)}")
+    check_interrupts()
 
     @functools.wraps(stream)
     def wrapped_stream(self: Any, input: Any, config: Any = None, **options: Any) -> Any:
+        if (managed := managed_scope.get()) and (outer := current_context.get()) and _runs_here(outer._execution.loop):
+            return _without_notes(managed, stream(self, input, config, **options))
         if (context := _managing(self, config, saver)) is None:
             return stream(self, input, config, **options)
         return _stream(context, self, functools.partial(stream, self), input, config, options)
@@ -45,12 +62,22 @@ def install(saver: type) -> None:
         return _astream(context, self, functools.partial(astream, self), input, config, options)
 
     def run_task(task: Any, *arguments: Any, **options: Any) -> Any:
-        with _scope_of(task):
-            return run(task, *arguments, **options)
+        with _scope_of(task) as asking:
+            try:
+                return run(task, *arguments, **options)
+            except GraphInterrupt as interrupt:
+                if asking is not None:
+                    block(asking.execution.loop, functools.partial(asking.note, interrupt))
+                raise
 
     async def arun_managed(task: Any, *arguments: Any, **options: Any) -> Any:
-        with _scope_of(task):
-            return await arun(task, *arguments, **options)
+        with _scope_of(task) as asking:
+            try:
+                return await arun(task, *arguments, **options)
+            except GraphInterrupt as interrupt:
+                if asking is not None:
+                    await on_loop(asking.execution.loop, functools.partial(asking.note, interrupt))
+                raise
 
     def arun_task(*arguments: Any, **options: Any) -> Any:
         # Elsewhere, keys depend on the function that an asyncio task runs.
@@ -80,7 +107,7 @@ async def _astream(
                 yield chunk
         return
     call = GraphCall(context, graph, input, config, options)
-    if (recorded := await on_loop(loop, call.begin)) is not None:
+    if (recorded := await on_loop(loop, lambda: call.begin(is_async=True))) is not None:
         for chunk in recorded:
             yield chunk
         return
@@ -119,7 +146,7 @@ def _stream(
         yield from start(input, config, **options)
         return
     call = GraphCall(context, graph, input, config, options)
-    if records and (recorded := block(loop, call.begin)) is not None:
+    if records and (recorded := block(loop, lambda: call.begin(is_async=False))) is not None:
         yield from recorded
         return
     interrupts = call.find_progress()
@@ -150,6 +177,20 @@ def _stream(
     yield from call.held
 
 
+def _without_notes(managed: Managed, chunks: Any) -> Generator[Any]:
+    """For a subgraph that an `async def` node calls with `invoke`. It blocks the loop, so nothing can be recorded."""
+    with contextlib.closing(chunks):
+        while True:
+            token = managed_scope.set(managed._replace(notes=None))
+            try:
+                chunk = next(chunks, _END)
+            finally:
+                managed_scope.reset(token)
+            if chunk is _END:
+                return
+            yield chunk
+
+
 async def _is_new(context: Context, prefix: str) -> bool:
     """In a run of an earlier SDK, keys come from LangGraph's tasks, which differ after a checkpoint."""
     if not (is_new := await context._patched(_PATCH)):
@@ -165,25 +206,53 @@ def _runs_here(loop: asyncio.AbstractEventLoop) -> bool:
         return False
 
 
+class _Asking(NamedTuple):
+    """A node whose interrupts become questions."""
+
+    execution: Execution
+    answers: Answers
+    notes: GraphNotes
+
+    async def note(self, interrupt: GraphInterrupt) -> None:
+        self.answers.close()
+        if asker := self.answers.asker_of(interrupt):
+            await self.notes.add("asker", *asker)
+
+
 @contextlib.contextmanager
-def _scope_of(task: Any) -> Iterator[None]:
+def _scope_of(task: Any) -> Iterator[_Asking | None]:
     """Names a node's steps by its place in the graph, which is the same wherever an execution has begun."""
     managed, context = managed_scope.get(), current_context.get()
     if managed is None or context is None:
-        yield
+        yield None
         return
     if context._execution.is_stopped:  # A thread cannot be canceled, and another execution may have the graph by now.
         raise asyncio.CancelledError
-    (call, outer), metadata = managed, task.config.get("metadata") or {}
+    if managed.allowed is not None and task.id not in managed.allowed:
+        raise GraphInterrupt
+    metadata = task.config.get("metadata") or {}
     namespace = re.sub(r":[^|]*", "", metadata.get("langgraph_checkpoint_ns", ""))
-    place = _json.digest((outer, namespace, task.path), {})[:8]
+    place = _json.digest((managed.node, namespace, task.path), {})[:8]
     name = f"{escaped(task.name[:40])}.{metadata.get('langgraph_step')}.{place}"
-    scope, inner = current_scope.set(call.below(call.prefix + name)), managed_scope.set((call, name))
+    own, tasks = managed.call.below(managed.call.prefix + name), (*managed.tasks, task.id)
+    asking = record_route = None
+    if (notes := managed.notes) is not None:
+        given = task.config["configurable"]
+        route = Route(thread=str(given.get("thread_id")), checkpoints=dict(given["checkpoint_map"]), tasks=list(tasks))
+        record_route = functools.partial(notes.add, "undo", own.prefix, route)
+        if managed.asks:
+            asking = _Asking(context._execution, Answers(task, name, own, notes.topics["asker"]), notes)
+    limit_interrupts(task)
+    scope, inner = current_scope.set(own), managed_scope.set(managed._replace(node=name, tasks=tasks))
+    undoable = before_undoable.set(record_route)
     # On Python 3.10, LangGraph gives the nodes of `ainvoke` no configuration, and `interrupt` needs that.
     config = var_child_runnable_config.set(task.config) if sys.version_info < (3, 11) else None
     try:
-        yield
+        yield asking
+        if asking is not None:
+            asking.answers.close()
     finally:
+        before_undoable.reset(undoable)
         if config is not None:
             var_child_runnable_config.reset(config)
         managed_scope.reset(inner)

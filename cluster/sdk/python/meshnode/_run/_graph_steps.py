@@ -4,17 +4,34 @@ from __future__ import annotations
 
 import weakref
 from contextvars import ContextVar
+from typing import NamedTuple
 
 from langchain_core.runnables.config import var_child_runnable_config
 
 from ._context import Context, current_context
+from ._graph_notes import GraphNotes
 from ._scope import Scope, key_observers
 
 _FRAMEWORKS = ("langgraph", "langchain")
 _PREFIXES_MAX = 1000
 
-managed_scope: ContextVar[tuple[Scope, str] | None] = ContextVar("meshnode_graph", default=None)
-"""Inside a `GraphCall`: its scope, and the name of the current node. `GraphSteps` serve runs of earlier SDKs."""
+
+class Managed(NamedTuple):
+    """A place inside a `GraphCall`."""
+
+    call: Scope
+    notes: GraphNotes | None
+    """None if the call cannot record."""
+    asks: bool
+    allowed: list[str] | None = None
+    """During an undo, the ids of the only tasks that may be executed."""
+    node: str = ""
+    tasks: tuple[str, ...] = ()
+    """The ids of the tasks around the current one, and its own."""
+
+
+managed_scope: ContextVar[Managed | None] = ContextVar("meshnode_graph", default=None)
+"""Where it is None, `GraphSteps` serve runs of earlier SDKs."""
 
 
 class GraphSteps:

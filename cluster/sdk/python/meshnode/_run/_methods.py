@@ -146,6 +146,7 @@ class Methods(Steps):
         once: bool,
         returns: Any,
         options: Options | None,
+        more_fields: dict[str, Any] | None = None,
     ) -> Pending[Any]:
         if not isinstance(name, str) or not name or not callable(function):
             raise TypeError('a step takes a name, a function and its arguments: ctx.step("fetch", fetch, url)')
@@ -156,7 +157,7 @@ class Methods(Steps):
             raise ValueError(f"the step '{name}' cannot have `undo` {place}, since no replay would reach it")
         name = self._identity.step_name(name)
         digest = _arguments.digest(args, kwargs, detailed=self._execution.has_deploys)
-        fields: dict[str, Any] = {"kind": "step", "name": name[:128], "digest": digest}
+        fields: dict[str, Any] = {"kind": "step", "name": name[:128], "digest": digest, **(more_fields or {})}
         fields |= self._identity.earlier_digests(
             digest, lambda old: _arguments.digest(args, kwargs, detailed=True, rewrite=old)
         )

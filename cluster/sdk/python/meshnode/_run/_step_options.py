@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import asyncio
 import functools
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
+from contextvars import ContextVar
 from typing import Any
 
 from .. import _threads
@@ -18,6 +19,9 @@ from ._steps import run_step
 # How long a function may clean up after its timeout. After that it runs on, and its result is dropped.
 _CLEANUP_SECONDS = 5
 
+before_undoable: ContextVar[Callable[[], Awaitable[None]] | None] = ContextVar("meshnode_undoable", default=None)
+"""For an adapter whose replay passes over code: records how an undo can get back to the current place."""
+
 
 async def run_tries(
     execution: Execution, scope: Scope, key: str, fields: dict[str, Any], body: Body, options: Options, **rest: Any
@@ -27,6 +31,8 @@ async def run_tries(
         body = functools.partial(_limited, execution, body, options.timeout, key)
     if options.undo is not None:
         fields = {**fields, "undo": True}
+        if execution.undo is None and (record_place := before_undoable.get()) is not None:
+            await record_place()
     policy, number, current = options.retry or Retry(1), 1, key
 
     def is_retried(error: Exception) -> bool:

@@ -23,6 +23,7 @@ from ._execution import Execution
 from ._options import Retry
 from ._scope import Scope, current_scope
 
+_ARGUMENT_CHARACTERS_MAX = 16 << 10
 _TRIES_MAX = 63
 _TRACEBACKS_MAX = 3
 
@@ -116,11 +117,18 @@ async def run_step(
     return value
 
 
+def tool_fields(execution: Execution, name: str, arguments: str) -> dict[str, Any]:
+    """Tells an evaluation which call of a model a step executes."""
+    is_sent = execution.handler.records_steps and len(arguments) <= _ARGUMENT_CHARACTERS_MAX
+    sent = {"arguments": arguments.encode(errors="replace").decode()} if is_sent else {}
+    return {"purpose": {"kind": "tool", "name": name[:128], **sent}}
+
+
 def run_tool(
     execution: Execution, scope: Scope, key: str, name: str, arguments: str, body: Callable[[], Awaitable[Any]]
 ) -> Awaitable[Any]:
     """A model's call of a tool, as a step that keeps its result's type. The run parks while the tool only waits."""
-    fields = {"kind": "tool", "name": name[:128], "parks": True}
+    fields = {"kind": "tool", "name": name[:128], "parks": True, **tool_fields(execution, name, arguments)}
     if not execution.handler.has_text_chunks:
         fields["values"] = True
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Coroutine
+from collections.abc import Callable, Coroutine
 from typing import Any
 
 from ._execution import Execution
@@ -25,6 +25,7 @@ class Undo:
         self._is_complete: asyncio.Future[None] = execution.loop.create_future()
         self._scope = Scope(execution.handler.package, execution.timeouts)
         self._tasks: list[asyncio.Task[Any]] = []
+        self._parts: dict[str, asyncio.Task[Any]] = {}
 
     def suspends(self, scope: Scope | None) -> bool:
         """Whether code in this scope is the handler's, and must go no further."""
@@ -35,6 +36,23 @@ class Undo:
         self._tasks.append(task)
         task.add_done_callback(lambda _: task.cancelled() or task.exception())
 
+    async def collect(self, prefix: str, replay: Callable[[], Coroutine[Any, Any, Any]]) -> None:
+        """Replays a part that the handler passes over, as far as its last undo function below `prefix`."""
+        if not self.missing_below(prefix):
+            return
+        task = self._parts[prefix] = asyncio.create_task(replay())
+        self.keep(task)
+        await asyncio.wait([task])
+        del self._parts[prefix]
+        if missing := self.missing_below(prefix):
+            cause = f": {error!r}" if not task.cancelled() and (error := task.exception()) else ""
+            await self._execution.stall(
+                missing[0], f"the replay did not reach the undo of the step {missing[0]}{cause}"
+            )
+
+    def missing_below(self, prefix: str) -> list[str]:
+        return [key for key in self._keys if key in self._missing and key.startswith(prefix)]
+
     async def note(self, key: str, name: str, body: Body, options: Options) -> None:
         """The handler has passed a step that can be undone. After the last one, this does not return."""
         if key in self._missing:
@@ -43,6 +61,10 @@ class Undo:
             if not self._missing:
                 self._is_complete.set_result(None)
                 await self._execution.suspend()
+            for prefix, task in self._parts.items():
+                if key.startswith(prefix) and not self.missing_below(prefix):
+                    task.cancel()  # Suspended parts could occupy every thread of the loop's pool.
+                    raise asyncio.CancelledError
 
     async def run(self, handler: Coroutine[Any, Any, Any]) -> None:
         """Raises the first error of an undo function, after all have been executed."""

@@ -114,6 +114,10 @@ class Runner(Execution):
         self._has_finished = True
         self.connection.send({"type": "finish", "id": self.id, **fields, **self.usage.fields()}, field, value)
         self._abandon_steps()
+        for cleanup in (
+            self.cleanups if "error" not in fields and self.undo is None and not self.connection.is_check else ()
+        ):
+            cleanup()
 
     def _abandon_steps(self) -> None:
         """Cancels what the handler started and did not wait for."""

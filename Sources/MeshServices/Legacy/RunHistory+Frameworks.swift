@@ -2,7 +2,8 @@ internal import MeshAPI
 internal import MeshEngine
 internal import MeshRuns
 
-// The SDK's adapters take their steps under names of their own, and a tool's arguments are in the model's reply.
+// Steps of 0.2.0 have no `purpose`, so it is read from their names and from the model's reply. The reply also has the
+// arguments that a newer step has left out.
 extension RunHistory {
     /// The `name` and the `arguments` with which a framework's model has asked for the tool of this step.
     func frameworkRequest(for start: StepStart) -> JSONValue? {
@@ -31,12 +32,17 @@ extension RunHistory {
 }
 
 extension StepStart {
+    /// The kind of its `purpose`, stated or inferred.
+    var purposeKind: StepKind? {
+        self.purpose?.kind ?? (self.isPydanticModel ? .model : self.isPydanticTool ? .tool : nil)
+    }
+
     /// pydantic-ai's requests to a model.
-    var isPydanticModel: Bool {
+    private var isPydanticModel: Bool {
         ["model.request", "model.compact_messages", "model.count_tokens"].contains { self.name?.hasPrefix($0) == true }
     }
 
-    var isPydanticTool: Bool {
+    fileprivate var isPydanticTool: Bool {
         self.kind == .step && self.name?.contains(".call_tool") == true
             && self.key.split(separator: "/").dropLast().last?.hasPrefix("tool.") == true
     }

@@ -1,0 +1,49 @@
+"""What a call of a LangGraph must remember beside its checkpoints."""
+
+from __future__ import annotations
+
+import asyncio
+import contextvars
+from typing import Any, Literal
+
+from .._values import _json
+from ._execution import Execution
+from ._scope import Scope
+from ._steps import run_step
+
+Topic = Literal["asker", "undo"]
+
+
+class GraphNotes:
+    """Each note is a step, `note#0`, `note#1` and so on. A later one replaces that of the same topic and subject."""
+
+    def __init__(self, execution: Execution, scope: Scope) -> None:
+        self._execution, self._scope = execution, scope
+        self.topics: dict[Topic, dict[str, Any]] = {"asker": {}, "undo": {}}
+        self._count = 0
+        self._lock = asyncio.Lock()
+
+    @property
+    def _next_key(self) -> str:
+        return f"{self._scope.prefix}note#{self._count}"
+
+    async def load(self) -> None:
+        while note := (await self._execution.request("peek", self._next_key, {})).get("value"):
+            self._keep(*_json.decode(note))
+
+    async def add(self, topic: Topic, subject: str, value: Any) -> None:
+        async def body() -> list[Any]:
+            return [topic, subject, value]
+
+        async def record() -> None:
+            async with self._lock:
+                # A retry may have kept another note under the next key.
+                while self.topics[topic].get(subject) != value:
+                    self._keep(*await run_step(self._execution, self._scope, self._next_key, {"kind": "graph"}, body))
+
+        # A canceled step would leave a gap, at which `load` stops.
+        await asyncio.shield(contextvars.Context().run(asyncio.create_task, record()))
+
+    def _keep(self, topic: Topic, subject: str, value: Any) -> None:
+        self.topics[topic][subject] = value
+        self._count += 1
