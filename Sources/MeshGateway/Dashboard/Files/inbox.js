@@ -25,6 +25,7 @@ export async function openQuestions(signal) {
 
 function questionForm({ question, run }, linksToRun) {
   const isApproval = simplified(question.schema).type === "boolean";
+  const takesApproval = isApproval || question.schema?.anyOf?.some((choice) => choice.type === "boolean");
   const answer = isApproval ? null : field(question.schema, "Answer");
   const [by, comment] = [h("input", { value: localStorage.by, autocomplete: "name" }), h("input")];
   const [problems, report] = problemArea();
@@ -64,10 +65,10 @@ function questionForm({ question, run }, linksToRun) {
       h("label.field", h("span", "Your name", h("span.muted", " (optional)")), by),
       h("label.field", h("span", "Comment", h("span.muted", " (optional)")), comment),
       // These two do not submit the form, so that Enter in a field never approves.
-      h("div.row", isApproval ? [
+      h("div.row", takesApproval && [
         h("button.primary", { type: "button", onclick: () => send(true) }, "Approve"),
         h("button", { type: "button", onclick: () => send(false) }, "Reject"),
-      ] : h("button.primary", "Send answer"))));
+      ], answer && h(takesApproval ? "button" : "button.primary", "Send answer"))));
 }
 
 /** Keeps a form in `parent` for each open question of a run. */
