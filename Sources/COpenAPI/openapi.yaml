@@ -353,6 +353,7 @@ paths:
       operationId: getRun
       tags: [Runs]
       summary: Read a run.
+      parameters: [{$ref: '#/components/parameters/Follow'}]
       responses: {'200': {description: OK, content: {application/json: {schema: {$ref: '#/components/schemas/Run'}}}}, default: *error}
     delete:
       operationId: deleteRun
@@ -365,7 +366,7 @@ paths:
       operationId: streamRunEvents
       tags: [Runs]
       summary: Stream the events of a run until it ends.
-      parameters: [{$ref: '#/components/parameters/LastEventID'}]
+      parameters: [{$ref: '#/components/parameters/Follow'}, {$ref: '#/components/parameters/LastEventID'}]
       responses: {'200': {description: OK, content: {text/event-stream: {}}}, default: *error}
   /v1/runs/{id}/files/{index}:
     parameters:
@@ -375,6 +376,7 @@ paths:
       operationId: getRunFile
       tags: [Runs]
       summary: Read a file of a run's input or of a tool's result.
+      parameters: [{$ref: '#/components/parameters/Follow'}]
       responses: {'200': {description: OK, content: {application/octet-stream: {}}}, default: *error}
   /v1/runs/{id}/steps:
     parameters: [{$ref: '#/components/parameters/Id'}]
@@ -382,7 +384,8 @@ paths:
       operationId: listSteps
       tags: [Runs]
       summary: 'List the steps of a run with their inputs and outputs, without the requests to models.'
-      parameters: [{name: after, in: query, schema: {type: string}, description: The `next` of the previous page.}]
+      parameters: [{$ref: '#/components/parameters/Follow'},
+                   {name: after, in: query, schema: {type: string}, description: The `next` of the previous page.}]
       responses:
         '200':
           description: OK
@@ -401,6 +404,7 @@ paths:
       operationId: getStep
       tags: [Runs]
       summary: 'Read a step with its input, its output and its tries.'
+      parameters: [{$ref: '#/components/parameters/Follow'}]
       responses:
         '200': {description: OK, content: {application/json: {schema: {$ref: '#/components/schemas/StepDetail'}}}}
         default: *error
@@ -2631,6 +2635,7 @@ components:
       content: {application/json: {schema: {$ref: '#/components/schemas/A2AError'}}}
     RPCError: {description: A JSON-RPC error., content: {application/json: {schema: {$ref: '#/components/schemas/RPCResponse'}}}}
   parameters:
+    Follow: {name: follow, in: query, schema: {type: boolean}, description: Follow a run that has continued as a new one.}
     Owner:
       name: owner
       in: query
@@ -2804,7 +2809,10 @@ components:
          user: {type: [string, 'null']}, forked_from: {type: [string, 'null']}, retried_as: {type: string},
          continued_as: {type: string}, continued_from: {type: string}, undoing: {type: boolean},
          discards: {type: array, items: {type: string}, description: The completed steps that a retry does not keep. Only in its answer.},
-         stalled: {type: [object, 'null'], required: [step, reason], properties: {step: {type: [string, 'null']}, reason: {type: string}}},
+         stalled: {type: [object, 'null'], required: [step, reason], properties: {step: {type: [string, 'null']}, reason: {type: string},
+           location: {type: string}, recorded: {type: string}, asked: {type: string}, hint: {type: string}}},
+         warnings: {type: array, items: {type: object, properties: {step: {type: [string, 'null']}, message: {type: string}}}},
+         latest: {type: string}, unreceived_signals: {type: object, additionalProperties: {type: integer}},
          truncated: {type: boolean, description: The answer ended at the model's token limit.},
          sources: {type: array, items: {$ref: '#/components/schemas/RunSource'}},
          files: {type: array, items: {$ref: '#/components/schemas/RunFile'}}}

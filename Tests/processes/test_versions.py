@@ -22,6 +22,19 @@ async def handle(ticket: Ticket, ctx: Context) -> str:
         await ctx.receive("go")
     return CODE
 """
+FAMILY = """
+from pydantic import create_model
+
+Parcel = create_model("Parcel", **{FIELD: (str, ...)})
+
+@mesh.agent(f"{NAME}.ship", version=VERSION)
+async def ship(parcel: Parcel) -> str:
+    return FIELD
+
+@mesh.agent(NAME, version=VERSION)
+async def order(ticket: dict, ctx: Context) -> str:
+    return await ctx.call(ship, await ctx.receive("go") or {FIELD: "Oslo"})
+"""
 CRASHING = """
 async def think() -> str:
     await asyncio.sleep(0.3)
@@ -113,6 +126,18 @@ class Versions(EngineCase):
         self.retire("given", canary)
         wait_until("the contract has left", lambda: self.get("/v1/agents/given")["version"] == "9")
         self.assertEqual(self.ask("given", {"text": "now"})["output"], "old")
+
+    def test_a_child_gets_the_version_of_its_parents_worker_unless_another_is_pinned(self):
+        for name, old, new in (("digested", None, None), ("family", "1", "2")):
+            self.addCleanup(self.end, self.worker(f"NAME, FIELD, VERSION = {(name, 'city', old)!r}\n{FAMILY}"))
+            *runs, last = (self.park(name) for _ in range(4))
+            self.addCleanup(self.end, self.worker(f"NAME, FIELD, VERSION = {(name, 'town', new)!r}\n{FAMILY}"))
+            for run in runs:
+                self.go(run)
+                self.assertEqual(self.wait_run(run)["output"], "city")
+        self.request("PUT", "/v1/agents/family.ship/version", {"version": "2"})
+        self.request("POST", f"/v1/runs/{last}/signals/go", {"input": {"town": "Oslo"}}, status=202)
+        self.assertEqual(self.wait_run(last)["output"], "town")
 
     def test_workers_without_a_given_version_share_new_runs(self):
         self.deploy("derived", "old")

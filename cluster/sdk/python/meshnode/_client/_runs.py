@@ -40,6 +40,17 @@ class Stall(BaseModel):
 
     step: str | None = None
     reason: str
+    location: str | None = None
+    recorded: str | None = None
+    asked: str | None = None
+    hint: str | None = None
+
+
+class RunWarning(BaseModel):
+    """Something that may have gone wrong in a run, and has not stopped it."""
+
+    step: str | None = None
+    message: str
 
 
 class RunInfo(BaseModel):
@@ -73,6 +84,9 @@ class RunInfo(BaseModel):
     retried_as: str | None = None
     continued_from: str | None = None
     continued_as: str | None = None
+    latest: str | None = None
+    warnings: list[RunWarning] = Field(default_factory=list)
+    unreceived_signals: dict[str, int] = Field(default_factory=dict)
     undoing: bool = False
 
 
@@ -106,14 +120,16 @@ class Run:
         self.discards: list[str] = []
         """Of a handle that `retry` has returned: the keys of the completed steps that the new run does not keep."""
         self._path = f"/v1/runs/{segment(id)}"
-        self._successor: Run | None = None
+        self._known: str | None = None
         """The latest run that is known to continue this one."""
 
     def __repr__(self) -> str:
         return f"Run({self.id!r})"
 
-    async def get(self) -> RunInfo:
-        """The run as it is now."""
+    async def get(self, *, follow: bool = False) -> RunInfo:
+        """The run as it is now. With `follow`, the latest run that continues it."""
+        if follow:
+            return await self._latest()
         return RunInfo.model_validate(await self._transport.get(self._path))
 
     async def step(self, key: str) -> dict[str, Any]:
@@ -133,13 +149,20 @@ class Run:
         """Waits until the run has ended, also while it needs input. Returns its output, or raises its error."""
         return outcome(await self._follow(timeout, stops_at_question=False), self._returns)
 
-    async def events(self, *, after: str | None = None, timeout: float | None = None) -> AsyncGenerator[RunEvent]:
-        """The events of the run and its children, until it ends. The stream survives the loss of a node."""
-        async with contextlib.aclosing(self._events(after, timeout)) as events:
+    async def events(
+        self, *, after: str | None = None, timeout: float | None = None, follow: bool = False
+    ) -> AsyncGenerator[RunEvent]:
+        """The events of the run and its children, until it ends. The stream survives the loss of a node.
+
+        With `follow`, it goes on with the runs that continue this one.
+        """
+        parent = (await self.get()).parent if follow else None
+        async with contextlib.aclosing(self._events(after, timeout, follow)) as events:
             async for name, cursor, data in events:
                 fields = (data.get(field) for field in ("run", "agent", "parent_run", "attempt", "step", "data"))
                 yield RunEvent(name, cursor, *fields)
-                if name in FINAL and _names(self.id, data["run"]):
+                is_own = data.get("parent_run") == parent if follow else _names(self.id, data["run"])
+                if name in FINAL and is_own and not (follow and data["data"].get("continued_as")):
                     return
 
     def stream(self, timeout: float | None = None) -> AsyncGenerator[Any]:
@@ -153,17 +176,18 @@ class Run:
         fields = {"question": question.id if isinstance(question, Question) else question, "by": by, "comment": comment}
         body = {"input": input, **{name: value for name, value in fields.items() if value is not None}}
         encoded = _json.encode_input(body, "the answer")
+        run = self
         while True:
-            run = self._successor or self
             try:
                 # Sent twice without a question's id, it could answer the next question too.
                 path, is_named = f"{run._path}/resume", question is not None
                 response = await self._transport.request("POST", path, encoded, repeatable=is_named)
                 return RunInfo.model_validate(response.json())
-            except Conflict:
-                await self._latest()
-                if (self._successor or self) is run:
+            except (Conflict, NotFound):
+                # A node of 0.2.0 does not pass an answer on to the run's successor.
+                if _names(run.id, latest := (await self._latest()).id):
                     raise
+                run = Run(self._transport, latest)
 
     async def signal(self, name: str, input: Any = None, *, idempotency_key: str | None = None) -> None:
         """Sends a signal, which is kept until the run calls `ctx.receive(name)`. Raises `Conflict` if it has ended."""
@@ -172,9 +196,9 @@ class Run:
         body = _json.encode_input({"input": input}, f"the signal '{name}'")
         headers = {"Idempotency-Key": idempotency_key or os.urandom(16).hex()}
         route = f"/signals/{segment(name)}"
-        if self._successor is not None:
+        if self._known is not None:
             with contextlib.suppress(NotFound):  # It has expired. The first run is kept while the chain is open.
-                await self._transport.request("POST", self._successor._path + route, body, headers=headers)
+                await self._transport.request("POST", f"/v1/runs/{self._known}{route}", body, headers=headers)
                 return
         await self._transport.request("POST", self._path + route, body, headers=headers)
 
@@ -199,15 +223,25 @@ class Run:
         await self._transport.request("DELETE", self._path)
 
     async def _latest(self) -> RunInfo:
-        while (info := await (self._successor or self).get()).continued_as:
-            self._successor = Run(self._transport, info.continued_as)
+        """The runs between the first and the latest may have expired. The first is kept, and knows the latest."""
+        info = None
+        if self._known is not None:
+            with contextlib.suppress(NotFound):
+                info = await self._last_from(self._known)
+        info = info or await self._last_from(self.id)
+        self._known = None if _names(self.id, info.id) else info.id
+        return info
+
+    async def _last_from(self, id: str) -> RunInfo:
+        while (info := await Run(self._transport, id).get()).continued_as:
+            id = info.latest or info.continued_as
         return info
 
     async def _follow(self, timeout: float | None, stops_at_question: bool) -> Any:
         """The JSON of the last run of the chain, once that has ended."""
         deadline = Deadline(timeout, f"the run {self.id}")
         while True:
-            run = self._successor or self
+            run = self if self._known is None else Run(self._transport, (await self._latest()).id)
             async with contextlib.aclosing(run.events(timeout=timeout)) as events:
                 async for event in events:
                     # The stream also has the questions that are already answered.
@@ -217,10 +251,11 @@ class Run:
                             return view
             if not (successor := event.data.get("continued_as")):
                 return event.data
-            self._successor, timeout = Run(self._transport, successor), deadline.remaining()
+            self._known, timeout = event.data.get("latest") or successor, deadline.remaining()
 
-    def _events(self, after: str | None, timeout: float | None) -> AsyncGenerator[ServerEvent]:
-        return self._transport.events(f"{self._path}/events", after=after, timeout=timeout)
+    def _events(self, after: str | None, timeout: float | None, follow: bool = False) -> AsyncGenerator[ServerEvent]:
+        path = f"{self._path}/events" + ("?follow=true" if follow else "")
+        return self._transport.events(path, after=after, timeout=timeout)
 
 
 def outcome(run: Mapping[str, Any], returns: Any = None) -> Any:
@@ -257,6 +292,7 @@ async def chunks_of(
     An empty `root` gets the id from the first event. With `or_output`, a run without chunks yields its output.
     """
     deadline = Deadline(timeout, "the stream")
+    first = None
     while True:
         chunks = None
         async with contextlib.aclosing(events):
@@ -291,6 +327,11 @@ async def chunks_of(
             if or_output and event["data"].get("output") is not None:
                 yield event["data"]["output"]
             return
+        first = first or Run(transport, root[0])
+        try:
+            await Run(transport, successor).get()
+        except NotFound:  # It has expired, and its chunks with it.
+            successor = (await first._latest()).id
         root[0] = successor
         events = Run(transport, successor)._events(None, deadline.remaining())
 

@@ -44,6 +44,8 @@ def _describe(result: Frame) -> str:
     stall, version = result["stalled"], result.get("version")
     place = f" at {stall['step']}" if stall.get("step") else ""
     text = f"run {result['run']} of {result['agent']} would stall{place}: {stall['reason']}"
+    facts = {"location": "at ", "recorded": "recorded: ", "asked": "now: ", "hint": ""}
+    text += "".join(f"; {label}{stall[name]}" for name, label in facts.items() if stall.get(name))
     if result.get("attached"):
         own = f"its version {version}" if version else "its own code"
         text += f" (a worker of {own} is still attached; keep that until the run has ended)"
@@ -57,7 +59,16 @@ async def _check(
     prepare_loop(asyncio.get_running_loop())
     connection = await _connect(transport)
     contracts = [handler.declaration for handler in agents.values()]
-    connection.send({"type": "hello", "protocol": PROTOCOL, "instance": instance, "slots": slots, "agents": contracts})
+    connection.send(
+        {
+            "type": "hello",
+            "protocol": PROTOCOL,
+            "instance": instance,
+            "slots": slots,
+            "agents": contracts,
+            "features": ["diagnostics"],
+        }
+    )
     executions: dict[int, Runner] = {}
     # A check must not write.
     frames, file_system = connection.frames(), FileSystem(transport, state, may_share=False)

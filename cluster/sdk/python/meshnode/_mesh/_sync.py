@@ -172,8 +172,8 @@ class SyncRun:
         self._client, self._run, self.id = client, run, run.id
         self.discards: list[str] = run.discards
 
-    def get(self) -> RunInfo:
-        return self._client._block(self._run.get)
+    def get(self, *, follow: bool = False) -> RunInfo:
+        return self._client._block(lambda: self._run.get(follow=follow))
 
     def step(self, key: str) -> dict[str, Any]:
         return self._client._block(lambda: self._run.step(key))
@@ -187,8 +187,10 @@ class SyncRun:
     def result(self, timeout: float | None = None) -> Any:
         return self._client._block(lambda: self._run.result(timeout))
 
-    def events(self, *, after: str | None = None, timeout: float | None = None) -> Iterator[RunEvent]:
-        return self._client._iterate(lambda: self._run.events(after=after, timeout=timeout))
+    def events(
+        self, *, after: str | None = None, timeout: float | None = None, follow: bool = False
+    ) -> Iterator[RunEvent]:
+        return self._client._iterate(lambda: self._run.events(after=after, timeout=timeout, follow=follow))
 
     def stream(self, timeout: float | None = None) -> Iterator[Any]:
         return self._client._iterate(lambda: self._run.stream(timeout))

@@ -6,6 +6,7 @@ import abc
 import asyncio
 import contextlib
 import copy
+import logging
 import threading
 import weakref
 from collections import deque
@@ -24,6 +25,7 @@ from ._open_keys import OpenKeys
 from ._options import Body, Options
 from ._scope import Scope, TimeoutWatch, current_scope
 
+log = logging.getLogger("meshnode")
 _HANDOVER_POLL_SECONDS = 0.02
 
 
@@ -199,6 +201,12 @@ class Execution(abc.ABC):
             await asyncio.sleep(_HANDOVER_POLL_SECONDS)
         self.stop()
         raise asyncio.CancelledError
+
+    def warn(self, key: str, text: str) -> None:
+        """Logs the text, and makes it a warning of the run unless the node is too old for that."""
+        log.warning("run %s: %s", self.frame.get("run"), text)
+        if self.frame.get("diagnostics") and not self.is_stopped:
+            self.connection.send({"type": "warn", "id": self.id, "key": key, "message": text[:512]})
 
     async def stall(self, key: str, reason: str) -> NoReturn:
         """Reports that the journal does not fit this code. The node then stops the execution."""

@@ -27,6 +27,7 @@ from ._execution import Execution
 from ._identity import RunIdentity
 from ._options import Options, Retry
 from ._scope import Scope, current_scope, escaped
+from ._stalls import offer_input
 from ._step_method import Steps
 from ._step_options import run_tries
 from ._steps import ActiveStep, current_step, note_input, result_adapter, run_step
@@ -167,10 +168,14 @@ class Methods(Steps):
             fields["values"] = True
         adapter = result_adapter(function) if returns is None else _json.adapter_for(returns)
 
+        def shown() -> Any:
+            return _shown.of_call(function, args, kwargs)
+
         def body() -> Awaitable[Any]:
-            note_input(lambda: _shown.of_call(function, args, kwargs))
+            note_input(shown)
             return _threads.invoke(function, *args, **kwargs)
 
+        offer_input(body, shown)
         scope = self._scope()
         policy = Retry(retry) if isinstance(retry, int) else retry
         keeps = returns is not Any and self._execution.handler.keep_types

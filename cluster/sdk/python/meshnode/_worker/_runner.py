@@ -9,6 +9,7 @@ from collections.abc import Callable
 from .. import _tracing
 from .._errors import MeshError, from_wire
 from .._network._connection import Connection, Frame
+from .._run import _stalls
 from .._run._context import Context, current_context
 from .._run._execution import Execution
 from .._run._scope import Scope, current_scope
@@ -46,6 +47,14 @@ class Runner(Execution):
         if not self.is_stopped:
             self._task.cancel()
             self._abandon_steps()
+
+    def receive(self, frame: Frame) -> None:
+        if frame["type"] != "describe":
+            super().receive(frame)
+        elif not self.is_stopped:
+            handler, key = self.handler, frame["key"]
+            with_input = handler.records_steps and (handler.records_arguments or frame["input"])
+            self.send("described", key, _stalls.describe(self, key, handler.package, with_input))
 
     async def _run(self) -> None:
         output, failure = None, None

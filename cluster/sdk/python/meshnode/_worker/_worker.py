@@ -155,6 +155,7 @@ class Worker:
         hello = {
             "type": "hello",
             "protocol": PROTOCOL,
+            "features": ["diagnostics"],
             "instance": self._instance,
             "slots": self._slots,
             "agents": [handler.declaration for handler in self.agents.values()],

@@ -114,7 +114,8 @@ class _API:
         return web.json_response({"runs": matching, "next": None})
 
     async def run(self, request: web.Request) -> web.Response:
-        return web.json_response(self._run(request).view())
+        run = self._run(request)
+        return web.json_response((run.latest() if request.query.get("follow") == "true" else run).view())
 
     async def events(self, request: web.Request) -> web.StreamResponse:
         return await self._stream(request, self._run(request))
@@ -134,7 +135,7 @@ class _API:
         return web.json_response({"run": run.id, "name": name}, status=202)
 
     async def resume(self, request: web.Request) -> web.Response:
-        run, body = self._run(request), await request.json()
+        run, body = self._run(request).latest(), await request.json()
         questions = [each for each in run.questions() if body.get("question") in (None, each["id"])]
         if not questions:
             raise _refusal(web.HTTPConflict, "conflict", "the question is not open")
@@ -178,10 +179,14 @@ class _API:
         response = web.StreamResponse(headers={"Content-Type": "text/event-stream"})
         await response.prepare(request)
         sent = int(request.headers.get("Last-Event-ID", 0))
-        while run.outcome is None or sent < len(run.events):
-            if sent == len(run.events):
-                await run.changed.wait()
-            name, event = run.events[sent]
-            sent += 1
-            await response.write(f"event: {name}\nid: {sent}\ndata: {json.dumps(event)}\n\n".encode())
-        return response
+        earlier = 0
+        while True:
+            while run.outcome is None or sent - earlier < len(run.events):
+                if sent - earlier == len(run.events):
+                    await run.changed.wait()
+                name, event = run.events[sent - earlier]
+                sent += 1
+                await response.write(f"event: {name}\nid: {sent}\ndata: {json.dumps(event)}\n\n".encode())
+            if run.successor is None or request.query.get("follow") != "true":
+                return response
+            earlier, run = earlier + len(run.events), run.successor

@@ -17,6 +17,7 @@ from .._network._connection import Frame
 from ._model import FakeModel, as_text
 from ._peer import Peer
 from ._replay import differs, first_unasked
+from ._reports import Reports
 from ._undo import Undoing
 
 Moment = Literal["before", "unrecorded", "after"]
@@ -105,6 +106,7 @@ class FakeRun:
         """Those that it has not received yet, each with its name."""
         self.signal_keys: set[tuple[str, str]] = set()
         self.successor: FakeRun | None = None
+        self.reports = Reports()
         self.undoing: Undoing | None = None
         self.undoes_on_failure: bool = bool(
             node.contracts[agent].get("undo_on_failure") or (parent and parent.undoes_on_failure)
@@ -166,6 +168,8 @@ class FakeRun:
             "version": contract.get("version", contract.get("source")),
             **({"continued_from": self.request["continued_from"]} if "continued_from" in self.request else {}),
             **({"continued_as": self.successor.id} if self.successor else {}),
+            **({"latest": self.latest().id} if self.successor and "continued_from" not in self.request else {}),
+            **self.reports.view(name for name, _ in self.signals if self.outcome and not self.successor),
             **({"undoing": True} if self.undoing and not self.outcome else {}),
             **(self.outcome or {}),
         }
@@ -176,6 +180,7 @@ class FakeRun:
         self._asked, self._skipped = set(), []
         names = ("session", "context", "labels", "user")
         given = {name: self.request[name] for name in names if self.request.get(name) is not None}
+        given["diagnostics"], self.reports.difference = True, None
         if files := self.request.get("files"):
             given["files"] = [_describe(file) for file in files]
         if self.undoing:
@@ -279,7 +284,14 @@ class FakeRun:
     def receive(self, frame: Frame) -> None:
         kind, key = frame["type"], frame.get("key", "")
         self.active_at = time.monotonic()
-        if kind in _ANSWERED:
+        self.reports.receive(frame)
+        if kind == "described":
+            self._diverge(self.reports.reason(frame))
+        elif self.reports.difference and kind in ("finish", "stopped"):
+            self._diverge(self.reports.reason(self.reports.difference[1]))
+        elif self.reports.difference:
+            pass  # The run begins nothing more.
+        elif kind in _ANSWERED:
             self._request(key, frame)
         elif kind == "patch":
             # The code does not change in a test, so no run is older than a patch.
@@ -317,8 +329,11 @@ class FakeRun:
     def _request(self, key: str, frame: Frame) -> None:
         known = self.steps.get(key)
         self._asked.add(key)
+        if known and not differs(known.frame, frame):
+            self.reports.compare(known.frame, frame)
         if known and differs(known.frame, frame):
-            self._diverge(f"the step '{key}' differs from its record")
+            self.reports.difference = (known.frame, frame)
+            self._send("describe", key=key, input=False)
         elif known and known.result is not None:
             self._send("result", key=key, **known.result, replayed=True)
         elif known and known.is_canceled:

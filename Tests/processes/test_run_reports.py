@@ -1,0 +1,155 @@
+"""A run says what differs, what it has tolerated and what it has missed; the first id of a continued run stays good."""
+
+import asyncio
+import json
+import linecache
+import unittest
+from datetime import date
+
+from agent_support import AgentCase
+from meshnode import Context, SignalTimeout
+from sdk_support import eventually, with_mesh
+
+
+def keep(*values, password=None):
+    return None
+
+
+async def waits(run, words):
+    async def check():
+        return words in ((await run.get(follow=True)).waiting_for or "")
+
+    await eventually(check)
+
+
+class Reports(AgentCase):
+    async def cli(self, *arguments):
+        done = await asyncio.to_thread(self.node.cli, *arguments)
+        return done.stdout + done.stderr
+
+    async def replayed(self, mesh, agent, input):
+        """The run once it has stalled or completed in its second execution."""
+        run = await mesh.start(agent, input)
+        await waits(run, "parked")
+        await run.signal("go")
+
+        async def settled():
+            info = await run.get()
+            return info if info.stalled or info.status == "completed" else None
+
+        return await eventually(settled)
+
+    @with_mesh
+    async def test_a_replay_reports_its_differences(self, mesh):
+        @mesh.agent
+        async def echo(text: str) -> str:
+            return text
+
+        async def drift(way: str, ctx: Context) -> None:
+            text = "x" * 2000 + f"turn {ctx.attempt}"
+            if way == "step":
+                await ctx.step("keep", keep, text, password="hunter2")  # step
+            elif way == "gather":
+                call = ctx.with_options(timeout=30, retry=2).step("keep", keep, text)  # gather
+                await asyncio.gather(call)
+            elif way == "thread":
+                await asyncio.to_thread(lambda: ctx.blocking.step("keep", keep, text))  # thread
+            elif way == "child":
+                await ctx.call(echo, text)  # child
+            else:
+                for _ in range(20):
+                    await ctx.step("keep", keep, date(2026, 1, ctx.attempt if way == "dates" else 1))
+            await ctx.receive("go")
+
+        mesh.agent("shown", record_arguments=True)(drift)
+        mesh.agent("plain")(drift)
+        mesh.agent("unrecorded", record_steps=False)(drift)
+        starts = [("shown", way) for way in ("step", "gather", "thread", "child")]
+        starts += [("plain", "step"), ("unrecorded", "child"), ("plain", "dates"), ("plain", "same")]
+        async with mesh:
+            *stalled, warned, same = await asyncio.gather(*(self.replayed(mesh, *each) for each in starts))
+        for run in stalled:
+            with self.subTest(agent=run.agent, way=run.input):
+                file, _, line = run.stalled.location.rpartition(":")
+                self.assertIn(f"# {run.input}", linecache.getline(file, int(line)))
+                self.assertIn("has not changed", run.stalled.hint)
+                self.assertNotIn("hunter2", run.model_dump_json())
+                if run.agent == "shown":
+                    self.assertIn("turn 1", run.stalled.recorded)
+                    self.assertRegex(run.stalled.asked, "turn [2-9]")
+                else:
+                    self.assertEqual((run.stalled.recorded, run.stalled.asked), (None, None))
+        self.assertRegex(await self.cli("runs", "show", stalled[0].id), r"\.py:\d+\s+recorded: .*turn 1.*\s+now: ")
+        self.assertNotIn("turn 1", json.dumps(self.get("/v1/runs?agent=shown")))
+        self.assertEqual([each.step for each in warned.warnings], [f"keep#{number}" for number in range(8)])
+        self.assertEqual(same.warnings, [])
+
+    @with_mesh
+    async def test_a_run_shows_missed_signals_and_no_failure_for_a_wait(self, mesh):
+        @mesh.agent
+        async def cart(_: str, ctx: Context) -> None:
+            await ctx.progress("thinking")
+            with self.assertRaises(SignalTimeout):
+                await ctx.receive("never", timeout=0.01)
+            await ctx.race([ctx.receive("go"), ctx.sleep(600)])
+
+        async with mesh:
+            run = await mesh.start(cart, "")
+            for name in ("item", "item", "go"):
+                await run.signal(name)
+            self.assertEqual((await run.wait()).unreceived_signals, {"item": 2})
+        shown = await self.cli("runs", "show", run.id) + await self.cli("runs", "watch", run.id)
+        self.assertIn("never received: item (2)", shown)
+        self.assertNotRegex(shown, "failed|body")
+
+    @with_mesh
+    async def test_the_first_id_works_without_the_middle_run(self, mesh):
+        @mesh.agent
+        async def relay(left: int, ctx: Context) -> str:
+            answer = await ctx.ask_human(f"{left}?", str)
+            return await ctx.continue_as_new(left - 1) if left else answer
+
+        async with mesh:
+            run = await mesh.start(relay, 2)
+            await run.wait()
+            await run.resume("first")
+            middle = await run.wait()
+            await self.cli("runs", "resume", run.id, "second")
+            last = await mesh.get_run(run.id).wait()
+            await mesh.get_run(middle.id).delete()
+            self.assertEqual((await run.get()).latest, last.id)
+            self.assertEqual(self.get(f"/v1/runs/{run.id}?follow=true")["id"], last.id)
+            for handle in (run, mesh.get_run(run.id)):
+                self.assertEqual([each.prompt for each in (await handle.wait()).questions], ["0?"])
+            self.request("POST", f"/v1/runs/{run.id}/resume", {"input": "third"})
+            self.assertEqual(await mesh.get_run(run.id).result(), "third")
+            self.assertEqual([chunk async for chunk in run.stream()], [])
+            events = [each async for each in run.events(follow=True)]
+            self.assertEqual([each.run for each in events if each.name == "completed"], [run.id, last.id])
+            for index, event in enumerate(events[:-1]):
+                rest = [each.id async for each in run.events(follow=True, after=event.id)]
+                self.assertEqual(rest, [each.id for each in events[index + 1 :]])
+        for command in ("watch", "show"):
+            self.assertIn("third", await self.cli("runs", command, run.id))
+
+    @with_mesh
+    async def test_a_chat_follows_a_run_that_continues(self, mesh):
+        @mesh.agent
+        async def twice(text: str, ctx: Context) -> str:
+            return await (ctx.ask_human("Name?", str) if text == "again" else ctx.continue_as_new("again"))
+
+        def post(path, **body):
+            return asyncio.to_thread(self.request, "POST", path, {"model": "twice", **body})
+
+        async with mesh:
+            messages = [{"role": "user", "content": "hi"}]
+            messages.append((await post("/v1/chat/completions", messages=messages))["choices"][0]["message"])
+            answer = await post("/v1/chat/completions", messages=[*messages, {"role": "user", "content": "Ann"}])
+            self.assertEqual(answer["choices"][0]["message"]["content"], "Ann")
+            asked = await post("/v1/responses", input="hi")
+            answer = await post("/v1/responses", input="Ben", previous_response_id=asked["id"])
+            self.assertEqual(answer["output"][0]["content"][0]["text"], "Ben")
+
+
+if __name__ == "__main__":
+    unittest.main()
