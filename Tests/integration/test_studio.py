@@ -233,6 +233,7 @@ class Listing(StudioCase):
         self.button("Fork").click()
         page.get_by_label("From step").select_option(last)
         self.confirm("Fork runs")
+        expect(page.locator(".notice", has_text="2 retries have discarded completed steps")).to_contain_text(last)
         outputs = [self.get(f"/v1/runs/{run}")["output"] for run in self.runs(f"agent={agent}&status=completed", 4)]
         self.assertEqual((outputs, len(hook.requests)), (["new", "new", "old", "old"], 2))
 

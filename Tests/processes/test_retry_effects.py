@@ -142,6 +142,9 @@ class RetryEffects(EngineCase):
     def keys(self, tag, name):
         return {note for note in self.notes(tag) if note.split(".")[1] == name}
 
+    def cli(self, *arguments):
+        return self.succeed(self.node.command(*arguments))
+
     def delete_child(self, run, key):
         [child] = [step["child"] for step in self.view(run)["steps"] if step["key"] == key]
         self.cli("runs", "delete", child)
@@ -176,7 +179,7 @@ class RetryEffects(EngineCase):
 
     def test_inputs_with_the_id_of_the_run_match_on_other_code(self):
         old = self.worker(f"GATE = 'never'{SHARED}{REGISTERING}")
-        run = self.wait_run(self.start("registering", "id"), "input_required")
+        run = self.ask("registering", "id", status="input_required")
         self.request("POST", f"/v1/runs/{run['id']}/resume", {"input": True})
         run = self.wait_run(self.retry(self.wait_run(run["id"], "failed"))["id"], "failed")
         self.end(old)

@@ -71,3 +71,4 @@ async def test_a_canceled_run_names_the_step_that_it_has_interrupted(mesh: Agent
     assert ended.error is not None
     assert (ended.status, ended.error["code"]) == ("canceled", "undo_failed")
     assert "charge#0" in ended.error["message"]
+    assert "charge#0" in str(ended.warnings)

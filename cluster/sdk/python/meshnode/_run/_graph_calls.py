@@ -52,7 +52,7 @@ class GraphCall:
         self._outer = context._scope()
         self._key = self._outer.key("langgraph")
         self._scope = self._outer.below(self._key)
-        self._name = f"{context.run_id}/{self._key}"
+        self._name = f"{context._identity.id}/{self._key}"
         config = config or {}
         configurable = config.get("configurable") or {}
         thread = {**((graph.config or {}).get("configurable") or {}), **configurable}.get("thread_id")
@@ -148,7 +148,7 @@ class GraphCall:
             if not self._has_ended and not undo.missing_below(self._scope.prefix):
                 await self._execution.suspend()
         # A retry has another run id, and a handler may make up a new thread id in each execution.
-        if start is None or start[:2] != [self._context.run_id, self._thread]:
+        if start is None or start[:2] != [self._context._identity.id, self._thread]:
             body = functools.partial(invoke, self._take_over, start)
             if self._has_ended:  # The node takes a new step here for a sign of changed code.
                 start = await body()
@@ -280,9 +280,9 @@ class GraphCall:
 
     def _take_over(self, earlier: list[str] | None) -> list[str]:
         """The run, the thread and the name of the checkpoints. `earlier` are those of the call that this continues."""
-        own = [self._context.run_id, self._thread, self._name]
+        own = [self._context._identity.id, self._thread, self._name]
         run, thread, name = earlier or own
-        if run != self._context.run_id and not self._has_ended:
+        if run != self._context._identity.id and not self._has_ended:
             last = self._last_checkpoint(thread, name)
             if last is None or not self._graph.get_state(last.config).next:
                 return own  # A fork from inside a call that has finished executes the call again.

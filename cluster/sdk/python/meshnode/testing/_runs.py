@@ -18,7 +18,7 @@ from ._model import FakeModel, as_text
 from ._peer import Peer
 from ._replay import differs, first_unasked
 from ._reports import Reports
-from ._undo import Undoing
+from ._undo import Undoing, unsettled
 
 Moment = Literal["before", "unrecorded", "after"]
 _ANSWERED = ("step", "call", "chat", "sleep", "ask", "receive")
@@ -241,6 +241,8 @@ class FakeRun:
         elif not self.undoing.batch:
             failed = [child for child in children if child.undoing and child.undoing.problems]
             self.undoing.problems += [f"the child {child.key} has steps left" for child in failed]
+            for key in unsettled(self.steps):
+                self.reports.warn(key, f"step {key} was interrupted and not undone; it may have taken effect")
             self._close(self.undoing.conclude(self.steps), self.undoing.status)
             if self.parent and self.parent.undoes_on_failure and self.parent.undoing and not self.parent.outcome:
                 self.parent._continue_undo()
