@@ -6,9 +6,15 @@ import linecache
 import unittest
 from datetime import date
 
-from agent_support import AgentCase
-from meshnode import Context, SignalTimeout
+from mcp.types import ElicitResult
+
+from access_support import AccessCase
+from protocol_support import mcp_client
+from scripted import Call, echo
 from sdk_support import eventually, with_mesh
+
+# isort: split
+from meshnode import Context, SignalTimeout
 
 
 def keep(*values, password=None):
@@ -22,14 +28,18 @@ async def waits(run, words):
     await eventually(check)
 
 
-class Reports(AgentCase):
+class Reports(AccessCase):
+    @classmethod
+    def flags(cls):
+        return ["--push-host", "localhost"]
+
     async def cli(self, *arguments):
-        done = await asyncio.to_thread(self.node.cli, *arguments)
+        done = await asyncio.to_thread(self.node.command, *arguments)
         return done.stdout + done.stderr
 
-    async def replayed(self, mesh, agent, input):
+    async def replayed(self, mesh, key, agent, input):
         """The run once it has stalled or completed in its second execution."""
-        run = await mesh.start(agent, input)
+        run = mesh.get_run(self.run_as(key, agent, input, 202, {"Prefer": "respond-async"})["id"])
         await waits(run, "parked")
         await run.signal("go")
 
@@ -41,8 +51,14 @@ class Reports(AgentCase):
 
     @with_mesh
     async def test_a_replay_reports_its_differences(self, mesh):
+        key, model = self.key(), self.agent(self.model(echo))
+        caller = self.agent(self.model([Call("wait", {})], echo))
+
+        async def wait(ctx: Context) -> None:
+            await ctx.receive("go")
+
         @mesh.agent
-        async def echo(text: str) -> str:
+        async def repeat(text: str) -> str:
             return text
 
         async def drift(way: str, ctx: Context) -> None:
@@ -55,19 +71,24 @@ class Reports(AgentCase):
             elif way == "thread":
                 await asyncio.to_thread(lambda: ctx.blocking.step("keep", keep, text))  # thread
             elif way == "child":
-                await ctx.call(echo, text)  # child
+                await ctx.call(repeat, text)  # child
+            elif way == "chat":
+                await ctx.chat(model, text)
+            elif way == "tool":
+                await ctx.chat(caller, "Wait.", tools=[wait])
+                return
             else:
                 for _ in range(20):
-                    await ctx.step("keep", keep, date(2026, 1, ctx.attempt if way == "dates" else 1))
+                    await ctx.step("keep", keep, date(2026, 1, ctx.attempt))
             await ctx.receive("go")
 
         mesh.agent("shown", record_arguments=True)(drift)
         mesh.agent("plain")(drift)
         mesh.agent("unrecorded", record_steps=False)(drift)
         starts = [("shown", way) for way in ("step", "gather", "thread", "child")]
-        starts += [("plain", "step"), ("unrecorded", "child"), ("plain", "dates"), ("plain", "same")]
+        starts += [("plain", "step"), ("unrecorded", "child"), ("plain", "chat"), ("plain", "dates"), ("plain", "tool")]
         async with mesh:
-            *stalled, warned, same = await asyncio.gather(*(self.replayed(mesh, *each) for each in starts))
+            *stalled, chat, warned, parked = await asyncio.gather(*(self.replayed(mesh, key, *each) for each in starts))
         for run in stalled:
             with self.subTest(agent=run.agent, way=run.input):
                 file, _, line = run.stalled.location.rpartition(":")
@@ -81,8 +102,10 @@ class Reports(AgentCase):
                     self.assertEqual((run.stalled.recorded, run.stalled.asked), (None, None))
         self.assertRegex(await self.cli("runs", "show", stalled[0].id), r"\.py:\d+\s+recorded: .*turn 1.*\s+now: ")
         self.assertNotIn("turn 1", json.dumps(self.get("/v1/runs?agent=shown")))
+        self.assertIn("a different input", chat.warnings[0].message)
         self.assertEqual([each.step for each in warned.warnings], [f"keep#{number}" for number in range(8)])
-        self.assertEqual(same.warnings, [])
+        self.assertNotIn(b"turn 1", self.fetch(key, "GET", f"/v1/runs/{stalled[0].id}").body)
+        self.assertNotRegex(await self.cli("runs", "show", parked.id), "warning|failed|interrupted")
 
     @with_mesh
     async def test_a_run_shows_missed_signals_and_no_failure_for_a_wait(self, mesh):
@@ -133,10 +156,13 @@ class Reports(AgentCase):
             self.assertIn("third", await self.cli("runs", command, run.id))
 
     @with_mesh
-    async def test_a_chat_follows_a_run_that_continues(self, mesh):
-        @mesh.agent
+    async def test_the_protocols_follow_a_run_that_continues(self, mesh):
+        @mesh.agent(mcp=True)
         async def twice(text: str, ctx: Context) -> str:
             return await (ctx.ask_human("Name?", str) if text == "again" else ctx.continue_as_new("again"))
+
+        async def person(*_):
+            return ElicitResult(action="accept", content={"answer": "Cy"})
 
         def post(path, **body):
             return asyncio.to_thread(self.request, "POST", path, {"model": "twice", **body})
@@ -149,6 +175,17 @@ class Reports(AgentCase):
             asked = await post("/v1/responses", input="hi")
             answer = await post("/v1/responses", input="Ben", previous_response_id=asked["id"])
             self.assertEqual(answer["output"][0]["content"][0]["text"], "Ben")
+            for mode in ("auto", "legacy"):
+                async with mcp_client(self.node, mode, elicitation_callback=person) as client:
+                    self.assertEqual((await client.call_tool("twice", {"input": "hi"})).content[0].text, "Cy")
+            run, receiver = await mesh.start(twice, "hi"), self.webhook([""])
+            await run.wait()
+            url = f"http://localhost:{receiver.server_port}"
+            self.request("POST", f"/a2a/twice/tasks/{run.id}/pushNotificationConfigs", {"url": url})
+            receiver.wait_requests(1)
+            await run.resume("Di")
+            await run.result()
+        self.node.wait_until("the end is pushed", lambda: "COMPLETED" in json.dumps(receiver.requests[-1].body))
 
 
 if __name__ == "__main__":

@@ -6,12 +6,13 @@ It reads the stacks of the waiting tasks when the node asks, so that other steps
 from __future__ import annotations
 
 import asyncio
+import functools
 import gc
 import os
 import sys
 import sysconfig
 from collections.abc import Callable, Iterator
-from types import AsyncGeneratorType, CoroutineType, FrameType, GeneratorType
+from types import AsyncGeneratorType, CoroutineType, FrameType, FunctionType, GeneratorType
 from typing import Any
 
 from .. import _threads
@@ -41,7 +42,11 @@ def describe(execution: object, key: str, package: str, with_input: bool) -> dic
     for frame, stack in sorted(found, key=lambda each: -len(each[0].f_locals["key"])):
         if "location" not in fields and (location := next(_locations(stack, package), None)):
             fields["location"] = location
-        make = getattr(frame.f_locals.get("body"), _INPUT, None)
+        body = frame.f_locals.get("body")
+        bodies = body.args if isinstance(body, functools.partial) else (body,)  # A timeout wraps the body.
+        make = next(
+            (getattr(each, _INPUT) for each in bodies if type(each) is FunctionType and hasattr(each, _INPUT)), None
+        )
         if with_input and make and not key.startswith(frame.f_locals["key"] + "/"):
             fields["input"] = make()
     return fields
