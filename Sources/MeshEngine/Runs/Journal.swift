@@ -116,8 +116,8 @@ package struct StepEnd: Codable, Sendable {
     package var token: String?
     /// What the step wrote below `/state`.
     var files: [String: FileWrite]?
-    /// What a worker's step changed in its arguments. Only a replay gets it.
-    var changes: RawJSON?
+    /// What a worker's step changed in its arguments. Only a replay or an evaluation gets it.
+    package var changes: RawJSON?
     /// A `StepRecord`. Only those who show it or add to it parse it.
     package var record: RawJSON?
     /// Holds the result, the text, the files, the changes and the record if they are large.

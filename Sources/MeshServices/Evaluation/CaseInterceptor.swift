@@ -37,7 +37,12 @@ package final class CaseInterceptor: StepInterceptor {
             throw error
         }
         guard let outcome else { return nil }
-        return try await attempt.execute(start, mode: .lazy) { _ in try outcome.get() }
+        let place = (self.evaluation.path + [start.key]).joined(separator: " > ")
+        return try await attempt.execute(start, mode: .lazy) { step in
+            let changes = self.recording.withLock { $0?.entry(takenAt: place)?.changes }
+            step.changes.withLock { $0 = changes }
+            return try outcome.get()
+        }
     }
 
     /// A child has no session, since cases must not see each other.

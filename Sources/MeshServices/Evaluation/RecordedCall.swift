@@ -25,6 +25,8 @@ package struct RecordedCall: Sendable {
     package var result: JSONValue?
     /// In place of `result`: a worker's result that is not plain JSON, in the form of its SDK.
     package var encoded: JSONValue?
+    /// What a worker's step has changed in its arguments, in the form of its SDK.
+    package var changes: JSONValue?
     package var error: AgentError?
     /// The keys of the steps that lead to it. Nil in an entry that a person has written.
     package var step: String?
@@ -53,6 +55,7 @@ package struct RecordedCall: Sendable {
         fields["arguments"] = self.arguments
         fields["result"] = self.result
         fields["encoded"] = self.encoded
+        fields["changes"] = self.changes
         fields["error"] = self.error.map { JSONValue(encoding: $0) }
         fields["digest"] = self.digest == self.plainDigest ? nil : self.digest.map(JSONValue.string)
         fields["step"] = self.step.map(JSONValue.string)
@@ -63,7 +66,7 @@ package struct RecordedCall: Sendable {
 extension RecordedCall {
     init(_ json: JSONValue, at path: [String]) throws(CaseMistake) {
         let names = Kind.allCases.map(\.rawValue)
-        let known = names + ["arguments", "result", "encoded", "error", "digest", "step"]
+        let known = names + ["arguments", "result", "encoded", "changes", "error", "digest", "step"]
         let fields = try CaseFields(json, at: path, known: known)
         let kinds = Kind.allCases.filter { json[$0.rawValue] != nil }
         guard kinds.count == 1, let kind = kinds.first else {
@@ -74,6 +77,7 @@ extension RecordedCall {
         self.init(kind: kind, name: try fields.text(kind.rawValue) ?? "")
         (self.arguments, self.result, self.encoded) = (json["arguments"], json["result"], json["encoded"])
         (self.digest, self.step) = (try fields.text("digest"), try fields.text("step"))
+        self.changes = json["changes"]
         guard let error = fields["error"] else { return }
         guard let message = error.string ?? error["message"]?.string else {
             throw CaseMistake("'error' is a text, or an object with 'code' and 'message'", at: path + ["error"])
@@ -94,6 +98,8 @@ struct Recording: Sendable {
     init(_ calls: [RecordedCall]) { (self.calls, self.unused) = (calls, Array(calls.indices)) }
 
     var rest: [RecordedCall] { self.unused.map { self.calls[$0] } }
+
+    func entry(takenAt step: String) -> RecordedCall? { self.taken[step].map { self.calls[$0] } }
 
     /// An unused entry that `fits`: the one at the call's own step, or else the first.
     mutating func take(for call: RecordedCall, where fits: (RecordedCall) -> Bool) -> RecordedCall? {

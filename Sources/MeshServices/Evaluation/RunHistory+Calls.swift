@@ -62,6 +62,7 @@ extension RunHistory {
         if isRemote {
             end = self.orderedSteps.last { $0.start.kind == .remoteAgent && $0.start.isInside(step.start) }?.end ?? end
         }
+        call.changes = end?.changes?.value
         let value = end?.result?.value ?? .null
         if var error = end == nil ? .canceled : end?.error {
             error.details = error.details?.object.map { details in

@@ -33,6 +33,7 @@ from ._scope import current_scope
 from ._steps import run_step
 
 _MARKER = "meshnode_call"
+_UNDONE = "meshnode_undone"
 _INTERRUPT = "__interrupt__"
 _INTERRUPT_ID = re.compile(r"[0-9a-f]{32}")
 _RECORD_BYTES_MAX = 8 << 20
@@ -143,6 +144,8 @@ class GraphCall:
             if self._is_replay:
                 await self._notes.load()
         if (undo := self._execution.undo) is not None and self._routes:
+            if start is not None and undo.missing_below(self._scope.prefix):
+                await invoke(self._mark_undone, *start[1:])
             for prefix, route in self._routes.items():
                 await undo.collect(prefix, functools.partial(self._revisit, route, is_async))
             if not self._has_ended and not undo.missing_below(self._scope.prefix):
@@ -286,6 +289,8 @@ class GraphCall:
             last = self._last_checkpoint(thread, name)
             if last is None or not self._graph.get_state(last.config).next:
                 return own  # A fork from inside a call that has finished executes the call again.
+            if any(task == _UNDONE for task, _, _ in last.pending_writes or ()):
+                return own
         if thread != self._thread:
             newest: dict[str, CheckpointTuple] = {}
             for each in self._saver.list({"configurable": {"thread_id": thread}}, filter={_MARKER: name}):
@@ -293,6 +298,11 @@ class GraphCall:
             for namespace, each in newest.items():
                 self._copy(each, {"configurable": {"thread_id": self._thread, "checkpoint_ns": namespace}})
         return [*own[:2], name]
+
+    def _mark_undone(self, thread: str, name: str) -> None:
+        """A retry must not continue behind nodes whose steps were undone. LangGraph ignores an unknown task's write."""
+        if (last := self._last_checkpoint(thread, name)) is not None:
+            self._saver.put_writes(last.config, [(_UNDONE, True)], _UNDONE)
 
     def _copy(self, source: CheckpointTuple, target: Any) -> None:
         stored = self._saver.put(target, source.checkpoint, source.metadata, source.checkpoint["channel_versions"])
