@@ -94,3 +94,34 @@ class GraphRetries(AgentCase):
             self.refuse(self.node.command("runs", "resume", run.id, "no"), 2, "--reject")
             self.succeed(self.node.command("runs", "resume", run.id, "--reject"))
             self.assertEqual(await run.result(), ["kept"])
+
+    @with_mesh
+    async def test_a_retry_repeats_the_nodes_that_were_undone(self, mesh):
+        saver, effects = self.saver(mesh), []
+
+        def fail_once(is_here):
+            if is_here and "release" not in effects:
+                raise OSError("declined")
+
+        @mesh.agent(undo_on_failure=True)
+        async def book(place: str, ctx: Context) -> None:
+            async def reserve(_):
+                await ctx.with_options(undo=lambda _: effects.append("release")).step("seat", effects.append, "seat")
+
+            builder = StateGraph(Log).add_sequence([reserve, ("pay", lambda _: fail_once(place == "node"))])
+            await builder.add_edge(START, "reserve").compile(saver).ainvoke({"log": []})
+            await ctx.step("bill", fail_once, place == "handler")
+
+        @mesh.agent(undo_on_failure=True)
+        async def trip(place: str, ctx: Context) -> None:
+            await ctx.call(book, place)
+            await ctx.step("bill", fail_once, True)
+
+        async with mesh:
+            for agent, place in ((book, "node"), (book, "handler"), (trip, "parent")):
+                effects.clear()
+                run = await mesh.start(agent, place)
+                with self.assertRaisesRegex(MeshError, "declined"):
+                    await run.result()
+                await (await run.retry()).result()
+                self.assertEqual(effects, ["seat", "release", "seat"], place)

@@ -256,6 +256,8 @@ class GraphCall:
                 await self._delete_thread()
 
     async def _delete_thread(self) -> None:
+        if self._routes and self._execution.frame.get("parent"):
+            return  # The parent may undo this run after it has completed.
         if self._routes:  # An undo needs the checkpoints for as long as the run is open.
             self._execution.cleanups.append(functools.partial(self._saver._delete_soon, self._thread))
         else:
