@@ -40,7 +40,7 @@ async def payout(tag: str, ctx: Context) -> str:
 @mesh.agent
 async def compensating(tag: str, ctx: Context) -> None:
     try:
-        await ctx.step("charge", need, tag)
+        await ctx.step("charge", need, tag, once=True)
     except ConnectionError:
         await ctx.step("release", effect, ctx, tag, "release")
         await ctx.step("mail", effect, ctx, tag, "mail", once=True)

@@ -25,7 +25,7 @@ extension Attempt: RunHost {
     package func addBranches(_ count: Int) { self.change { $0.branches += count } }
 
     package func call(_ child: ChildCall, as step: StepIdentity) async throws -> JSONValue {
-        var start = self.state.withLock { $0.history.start(of: step) }
+        var start = self.state.withLock { StepStart(step, in: $0.history) }
         if self.state.withLock({ $0.hidesChildren }) { start.isHidden = true }
         if let end = try await self.substitute(for: start, step) { return try Self.recorded(end).value }
         let end = try await self.wait(start) {
@@ -67,7 +67,7 @@ extension Attempt: RunHost {
         if let end = try await self.substitute(for: StepStart(step), step, prompt: prompt) {
             return try Self.recorded(end).value
         }
-        let end = try await self.wait(self.history.start(of: step), prompt: prompt) {
+        let end = try await self.wait(StepStart(step, in: self.history), prompt: prompt) {
             guard !self.service.settings.isEphemeral else {
                 throw AgentError(
                     .notDurable, "an ephemeral run cannot wait for a person", hint: "make a durable call")

@@ -34,7 +34,15 @@ struct CopiedSteps: Sendable {
             start.digest = similar
         }
         let asked = history.question(at: start.key)?.prompt
-        return (start, prompt.map { history.earlierForms(of: $0).first { $0 == asked } ?? $0 })
+        return (start, prompt.map { Self.earlierForms(of: $0, in: history).first { $0 == asked } ?? $0 })
+    }
+
+    /// The text with the id of each earlier run in place of this run's, also where that is shortened.
+    fileprivate static func earlierForms(of text: @autoclosure () -> String, in history: RunHistory) -> [String] {
+        guard let earlier = history.record.lineage?.earlier else { return [] }
+        let (text, id) = (text(), history.record.undoneRun ?? history.id)
+        guard text.contains(id.prefix(8)) else { return [] }
+        return earlier.map { text.replacing(id, with: $0).replacing(id.prefix(8), with: $0.prefix(8)) }
     }
 }
 
@@ -44,21 +52,10 @@ extension RunHistory.Step {
     }
 }
 
-extension RunHistory {
-    /// The id that the function sees. A run that undoes another stands in for it.
-    var seenID: String { self.record.undoneRun ?? self.id }
-
-    /// The text with the id of each earlier run in place of this run's, also where that is shortened.
-    func earlierForms(of text: @autoclosure () -> String) -> [String] {
-        guard let earlier = self.record.lineage?.earlier else { return [] }
-        let (text, id) = (text(), self.seenID)
-        guard text.contains(id.prefix(8)) else { return [] }
-        return earlier.map { text.replacing(id, with: $0).replacing(id.prefix(8), with: $0.prefix(8)) }
-    }
-
-    func start(of step: StepIdentity) -> StepStart {
-        var start = StepStart(step)
-        start.earlierDigests = self.earlierForms(of: step.input?.canonical ?? "").map(step.inputDigest(of:))
-        return start
+extension StepStart {
+    init(_ step: StepIdentity, in history: RunHistory) {
+        self.init(step)
+        self.earlierDigests = CopiedSteps.earlierForms(of: step.input?.canonical ?? "", in: history)
+            .map(step.inputDigest(of:))
     }
 }

@@ -37,9 +37,11 @@ struct UnsettledSteps: Sendable {
 }
 
 extension StepEnd {
-    /// The step's function was not followed to its end.
+    /// The step's function was not followed to its end, or its result could not be recorded.
     package var isInterrupted: Bool {
-        self.error.map { $0 == .canceled || $0.has(.stepTimeout) || $0.has(.outcomeUnknown) } ?? false
+        self.error.map {
+            $0 == .canceled || [.stepTimeout, .outcomeUnknown, .invalidOutput, .tooLarge].contains(where: $0.has)
+        } ?? false
     }
 }
 

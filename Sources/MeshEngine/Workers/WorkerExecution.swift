@@ -116,8 +116,8 @@ package final class WorkerExecution: Sendable {
             var replay = ReplayCheck(state.history, for: self.channel.versions[self.run.agent])
             start.describe(state.history.record, isChanged: replay.isChanged)
             (start.undo, start.traceparent) = (state.history.undoKeys, state.history.record.trace?.traceparent())
-            start.run = state.history.seenID
-            if self.channel.isOrdered { start.earlier = state.history.record.lineage?.earlier }
+            start.run = state.history.record.undoneRun ?? start.run
+            if self.channel.hasDiagnostics { start.earlier = state.history.record.lineage?.earlier }
             // An undo replays only as far as its steps.
             if start.undo != nil { replay.skip(prefix: "") }
             (state.replay, state.awaitsUndo) = (replay, start.undo != nil)

@@ -35,7 +35,7 @@ struct RetryPlan {
     init(restarting history: RunHistory) {
         self.undoneKeys = Self.undoneKeys(in: history)
         self.unkept = Self.steps(of: history)
-        self.begun = self.unkept.filter(\.mayBeOnce).map(\.start)
+        self.begun = self.unkept.filter(\.mayForbidRepeat).map(\.start)
     }
 
     init(_ history: RunHistory, from name: String?, acceptsChanges: Bool) throws(MeshError) {
@@ -71,18 +71,12 @@ struct RetryPlan {
             if self.isFork, step.end?.error == .canceled, step.position ?? 0 > steps[steps.count - 1].index {
                 marks[index] = nil
             }
-            if !isRequested, marks[index] == nil, step.start.once == true, step.end?.isInterrupted == false,
-                index != redone?.last
-            {
+            if !isRequested, marks[index] == nil, step.start.once == true, step.hasSucceeded {
                 marks[index] = .optional
-            }
-            // The recorded end of a graph would answer for its nodes.
-            if step.start.kind == .graph, self.undoneKeys.contains(where: { $0.hasPrefix(step.start.key + "/") }) {
-                marks[index] = nil
             }
             guard let mark = marks[index], step.end != nil, !self.isUndone(step) else {
                 self.unkept.append(step)
-                if step.mayBeOnce, !isRequested { self.begun.append(step.start) }
+                if step.mayForbidRepeat, !isRequested { self.begun.append(step.start) }
                 // A child behind a step that is executed again may not be called at all.
                 let isDue =
                     index >= redone?.lowerBound ?? .max && (!isAfterGap || step.start.isBeside == true)
@@ -97,7 +91,7 @@ struct RetryPlan {
             let inherited = step.start.copy ?? .exact
             step.start.copy = isOptional ? .optional : acceptsChanges ? .loose : inherited
             self.kept.append(step)
-            if isOptional, step.start.once == true { self.begun.append(step.start) }
+            if isOptional, step.start.once == true, step.mayForbidRepeat { self.begun.append(step.start) }
         }
     }
 
@@ -190,8 +184,9 @@ struct RetryPlan {
 extension RunHistory.Step {
     var hasSucceeded: Bool { self.end != nil && self.end?.error == nil }
 
-    /// Journals of 0.2.0 do not have the mark.
-    fileprivate var mayBeOnce: Bool {
-        self.start.once ?? (self.start.isOrdered == nil && [.step, .tool].contains(self.start.kind))
+    /// A `once` step that has reported its own failure is tried again. Journals of 0.2.0 do not have the mark.
+    fileprivate var mayForbidRepeat: Bool {
+        guard self.end?.error == nil || self.end?.isInterrupted == true else { return false }
+        return self.start.once ?? (self.start.isOrdered == nil && [.step, .tool].contains(self.start.kind))
     }
 }

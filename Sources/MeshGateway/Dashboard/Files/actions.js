@@ -37,7 +37,7 @@ async function askToRetry(count, { hasStalled, note }) {
   const accepts = h("input", { type: "checkbox" });
   const consequence = `A new run keeps the steps before the one that ${hasStalled ? "stalled" : "did not complete"}. `
     + "That step and all later ones execute again, with their effects and the agent's current definition."
-    + " A step marked once is not repeated."
+    + " A step marked once is repeated only if it reported an error or was undone."
     + (hasStalled ? " A step that was renamed also executes again." : "");
   const option = h("label.option", accepts, "Keep recorded results even if the code now passes other arguments");
   return await confirmed(`Retry ${these(count)}?`, [consequence, note], `Retry ${runsOf(count)}`, option)

@@ -53,5 +53,5 @@ def unsettled(steps: Mapping[str, Step]) -> list[str]:
         key
         for key in last_tries.values()
         if (result := steps[key].result) is None
-        or result.get("error", {}).get("code") in ("step_timeout", "outcome_unknown")
+        or result.get("error", {}).get("code") in ("step_timeout", "outcome_unknown", "invalid_output", "too_large")
     ]
