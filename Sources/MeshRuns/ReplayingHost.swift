@@ -3,6 +3,9 @@ package protocol ReplayingHost: RunHost {
     /// Whether a step that the journal may lack can be added without stalling the run.
     var mayAddSteps: Bool { get }
 
+    /// Whether the outcomes up to this recorded step come in their first order. Branches that lost are then replayed too,
+    /// since they may have changed what others see.
+    func keepsOrder(until key: String) -> Bool
     /// Says that no further step whose key begins with `scope` will be asked for.
     func skip(_ scope: String)
     /// Runs `branch` until it has passed the steps below `scope` that must be undone. Usually there are none.

@@ -48,8 +48,6 @@ public final class RunContext: Sendable {
     /// The start of the keys of this branch's steps.
     private let scope: String
     private let counts = Mutex<[String: Int]>([:])
-    /// The key of this branch's latest step, if that waits for a signal.
-    private let lastReceive = Mutex<String?>(nil)
 
     package init(
         _ host: any RunHost, scope: String = "", input: JSONValue? = nil, variables: [String: JSONValue]? = nil
@@ -124,6 +122,8 @@ public final class RunContext: Sendable {
 
     // MARK: Branches
 
+    private typealias BranchEnd<Value> = (index: Int, result: Result<Value, any Error>)
+
     /// Runs one branch for each element, concurrently. The first error cancels the other branches.
     public func all<Element: Sendable, Value: Sendable>(
         _ elements: [Element], _ body: @escaping @Sendable (Element, RunContext) async throws -> Value
@@ -132,19 +132,25 @@ public final class RunContext: Sendable {
         // A worker's canceled branches stop at once, so a replay could see another error first unless that is recorded.
         let host = contexts.count > 1 ? self.host.replaying : nil
         // In a branch of its own, the step can be added to a journal that has gone past the failure without it.
-        var failure: String { "\(contexts[0].scope)failed/branch" }
-        if let host, let index = try await host.recordedResult(of: failure)?.integer {
-            if elements.indices.contains(index) { _ = try await self.replay(only: index, of: elements, contexts, body) }
+        var failure: StepIdentity { self.start("sequence", key: "\(contexts[0].scope)failed/branch") }
+        if let host, let index = try await host.recordedResult(of: failure.key)?.integer {
+            if elements.indices.contains(index) {
+                let result = try await self.replay(failure, for: index, of: elements, contexts, body) { $0.isFailure }
+                if !result.isCancellation || Task.isCancelled { _ = try result.get() }
+            }
             let reason = "branch \(index) was recorded as failed, and does not fail now"
-            try await host.stall(at: failure, because: reason)
+            try await host.stall(at: failure.key, because: reason)
             // The node cannot stall runs. Running the branch once more would repeat its steps under new keys.
             throw AgentError(.unsupported, reason, hint: "upgrade the node, which then stalls such a run")
         }
-        let results = await self.branches(elements, contexts, body) { $0.isFailure }.sorted { $0.index < $1.index }
+        let results = await self.branches(elements, contexts, body) { $0.result.isFailure }.sorted {
+            $0.index < $1.index
+        }
         // On a replay a canceled branch may end first, so the cause is looked for among all of them.
-        for case (let index, .failure(let error)) in results where !(error is CancellationError) {
+        let causes = results.filter { $0.result.isFailure && !$0.result.isCancellation }
+        if case (let index, .failure(let error))? = await self.earliest(of: causes, contexts) {
             if let host, host.mayAddSteps, results.count(where: \.result.isFailure) > 1 {
-                _ = try await host.step(self.start("sequence", key: failure), once: false) { _ in index }
+                _ = try await host.step(failure, once: false) { _ in index }
             }
             throw error
         }
@@ -169,47 +175,71 @@ public final class RunContext: Sendable {
 
     /// Runs one branch for each element, and returns or throws the winner's outcome once the others have been canceled.
     ///
-    /// The winner is recorded. A race without elements throws `invalid_argument`.
+    /// The winner is recorded, and the others give back the signals that they have received. A race
+    /// without elements throws `invalid_argument`.
     public func race<Element: Sendable, Value: Sendable>(
         _ elements: [Element], until end: RaceEnd = .firstSuccess,
+        _ body: @escaping @Sendable (Element, RunContext) async throws -> Value
+    ) async throws -> Value {
+        try await self.race(elements, until: end, keepsSignals: false, body)
+    }
+
+    /// - Parameter keepsSignals: a loser gives its signals back only if it has returned a value.
+    package func race<Element: Sendable, Value: Sendable>(
+        _ elements: [Element], until end: RaceEnd, keepsSignals: Bool,
         _ body: @escaping @Sendable (Element, RunContext) async throws -> Value
     ) async throws -> Value {
         guard !elements.isEmpty else { throw AgentError(.invalidArgument, "a race needs at least one branch") }
         let start = self.start("race")
         let contexts = elements.map { _ in self.branch() }
+        func wins(_ result: Result<Value, any Error>) -> Bool {
+            if case .success = result { true } else { end == .firstOutcome && !result.isCancellation }
+        }
         if let winner = try await self.host.recordedResult(of: start.key)?.integer {
             if elements.indices.contains(winner) {
-                return try await self.replay(only: winner, of: elements, contexts, body)
+                return try await self.replay(start, for: winner, of: elements, contexts, body, decides: wins).get()
             }
             try await self.host.replaying?
                 .stall(at: start.key, because: "branch \(winner) has won the race, and no longer exists")
         }
-        func wins(_ result: Result<Value, any Error>) -> Bool {
-            if case .success = result { true } else { end == .firstOutcome && !result.isCancellation }
-        }
-        let results = await self.branches(elements, contexts, body, cancelsOthers: wins)
-        guard
-            let first = results.first(where: { wins($0.result) }) ?? results.first(where: { !$0.result.isCancellation })
-        else { throw CancellationError() }
-        for loser in contexts.reversed() where loser !== contexts[first.index] {
-            if let key = loser.lastReceive.withLock({ $0 }) { await self.host.returnSignal(of: key) }
-        }
-        _ = try await self.host.step(start, once: false) { _ in JSONValue.integer(first.index) }
+        let results = await self.branches(elements, contexts, body) { wins($0.result) }
+        let winners = results.filter { wins($0.result) }
+        let candidates = winners.isEmpty ? results.filter { !$0.result.isCancellation } : winners
+        guard let first = await self.earliest(of: candidates, contexts) else { throw CancellationError() }
+        let losers = results.filter { $0.index != first.index && !(keepsSignals && $0.result.isFailure) }
+        await self.host.returnSignals(below: losers.map { contexts[$0.index].scope })
+        _ = try await self.host.step(start, once: false) { _ in first.index }
         return try first.result.get()
     }
 
-    /// Runs the one branch whose outcome has counted.
+    private func earliest<Value>(of ends: [BranchEnd<Value>], _ contexts: [RunContext]) async -> BranchEnd<Value>? {
+        ends.count > 1 ? ends[await self.host.earliest(of: ends.map { contexts[$0.index].scope })] : ends.first
+    }
+
+    /// The outcome of the branch that a recorded decision names.
     private func replay<Element: Sendable, Value: Sendable>(
-        only index: Int, of elements: [Element], _ contexts: [RunContext],
-        _ body: @escaping @Sendable (Element, RunContext) async throws -> Value
-    ) async throws -> Value {
-        if let host = self.host.replaying {
+        _ decision: StepIdentity, for index: Int, of elements: [Element], _ contexts: [RunContext],
+        _ body: @escaping @Sendable (Element, RunContext) async throws -> Value,
+        decides: (Result<Value, any Error>) -> Bool
+    ) async throws -> Result<Value, any Error> {
+        guard let host = self.host.replaying, host.keepsOrder(until: decision.key) else {
             for (element, context) in zip(elements, contexts) where context !== contexts[index] {
-                await host.collectUndos(below: context.scope) { _ = try? await body(element, context) }
+                await self.host.replaying?.collectUndos(below: context.scope) { _ = try? await body(element, context) }
                 context.skipRest()
             }
+            return .success(try await body(elements[index], contexts[index]))
         }
-        return try await body(elements[index], contexts[index])
+        var hasDecided = false
+        let results = await self.branches(elements, contexts, body) { ended in
+            guard ended.index == index else { return decision.kind == .sequence && decides(ended.result) }
+            // Either all branches fail, which they have by the decision's turn, or the code has changed.
+            if !decides(ended.result) {
+                hasDecided = (try? await host.step(decision, once: false) { _ in index }) != nil
+            }
+            return true
+        }
+        if !hasDecided { _ = try await host.step(decision, once: false) { _ in index } }
+        return results.first { $0.index == index }?.result ?? .failure(CancellationError())
     }
 
     /// Tells a host that checks replays that this branch takes no further steps.
@@ -219,9 +249,9 @@ public final class RunContext: Sendable {
     private func branches<Element: Sendable, Value: Sendable>(
         _ elements: [Element], _ contexts: [RunContext],
         _ body: @escaping @Sendable (Element, RunContext) async throws -> Value,
-        cancelsOthers: (Result<Value, any Error>) -> Bool
-    ) async -> [(index: Int, result: Result<Value, any Error>)] {
-        await withTaskGroup(of: (index: Int, result: Result<Value, any Error>).self) { group in
+        cancelsOthers: (BranchEnd<Value>) async -> Bool
+    ) async -> [BranchEnd<Value>] {
+        await withTaskGroup(of: BranchEnd<Value>.self) { group in
             // The new branches replace this one.
             var added = max(0, elements.count - 1)
             self.host.addBranches(added)
@@ -233,11 +263,11 @@ public final class RunContext: Sendable {
                     }
                 }
             }
-            var results: [(index: Int, result: Result<Value, any Error>)] = []
+            var results: [BranchEnd<Value>] = []
             for await ended in group {
                 results.append(ended)
                 if group.isCancelled { contexts[ended.index].skipRest() }
-                if cancelsOthers(ended.result) { group.cancelAll() }
+                if await cancelsOthers(ended) { group.cancelAll() }
                 // A branch that has canceled the others counts until they have ended, or the run could park on them.
                 guard !group.isCancelled, added > 0 else { continue }
                 added -= 1
@@ -268,15 +298,12 @@ public final class RunContext: Sendable {
 
     /// Each name has a count of its own, so a wait for another signal is another step.
     package func start(receiving name: String) -> StepIdentity {
-        let step = self.start("signal", name: name, key: self.key("receive:\(name)"))
-        self.lastReceive.withLock { $0 = step.key }
-        return step
+        self.start("signal", name: name, key: self.key("receive:\(name)"))
     }
 
     package func start(_ kind: String, name: String? = nil, key: String? = nil, input: JSONValue? = nil) -> StepIdentity
     {
-        self.lastReceive.withLock { $0 = nil }
-        return StepIdentity(
+        StepIdentity(
             key: key ?? "\(self.scope)\(kind)#\(self.count(kind))", kind: StepKind(kind), name: name, input: input)
     }
 }

@@ -25,8 +25,10 @@ package protocol RunHost: AnyObject, Sendable {
         async throws -> Answer
     /// Waits for the next signal with this name, and returns its input. After `timeout` it throws `signal_timeout`.
     func receive(_ name: String, timeout: Duration?, as step: StepIdentity) async throws -> JSONValue
-    /// The function does not use the signal that this step has received, so the next step that waits for it gets it.
-    func returnSignal(of key: String) async
+    /// These branches have lost a race, so their signals go to the next steps that wait for them, in the same order.
+    func returnSignals(below scopes: [String]) async
+    /// The index of the branch that has had its last outcome first. It is 0 if the host cannot tell.
+    func earliest(of scopes: [String]) async -> Int
     /// Starts a run without a parent, and returns its id. A repeat with the same `id` starts no second run.
     func detach(_ flow: FlowNode, _ input: JSONValue, variables: [String: JSONValue], id: String) async throws -> String
     /// The number of branches in progress has changed by `count`. A function begins as one branch.
@@ -39,7 +41,7 @@ extension RunHost {
     package var replaying: (any ReplayingHost)? { nil }
     package func addBranches(_ count: Int) {}
 
-    package func returnSignal(of key: String) async {}
+    package func earliest(of scopes: [String]) async -> Int { 0 }
 
     package func receive(_ name: String, timeout: Duration?, as step: StepIdentity) async throws -> JSONValue {
         throw AgentError(.unsupported, "only a run on a mesh can receive signals")

@@ -99,7 +99,9 @@ extension RunContext {
         let early = branch.start("stream", name: agent.name)
         let failed = branch.start("failed_stream", name: agent.name)
         let what = "a chunk of \(agent.name)"
-        if let recorded = try await host.recordedResult(of: early.key) {
+        if let recorded = try await host.recordedResult(of: early.key),
+            host.replaying?.keepsOrder(until: early.key) != true
+        {
             branch.skipRest()
             chunks.finish(with: try await host.decode(recorded, of: early.key, code: .invalidOutput, as: what))
             return try await body(ChunkSequence(inbox: chunks.inbox))

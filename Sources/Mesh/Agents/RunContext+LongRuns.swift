@@ -46,7 +46,7 @@ extension RunContext {
     public func withTimeout<Value: Sendable>(
         _ timeout: Duration, _ body: @escaping @Sendable (RunContext) async throws -> Value
     ) async throws -> Value {
-        try await self.race([true, false], until: .firstOutcome) { isBody, branch in
+        try await self.race([true, false], until: .firstOutcome, keepsSignals: true) { isBody, branch in
             if isBody { return try await body(branch) }
             try await branch.sleep(for: timeout)
             throw AgentError(.timeout, "the branch took longer than \(timeout)")

@@ -32,15 +32,27 @@ extension RunContext {
         try retry?.check()
         if let timeout, timeout <= .zero { throw AgentError(.invalidArgument, "a step's timeout must be above 0") }
         let options = StepOptions(once: once, isUndoable: undo != nil)
-        let done = try await host.tries(of: self.start(name), options, timeout: timeout, retry: retry, body)
-        guard let undo else { return done.value }
-        let undoing = StepIdentity(key: WorkerFrame.undoPrefix + done.key, kind: .undo, name: name, input: nil)
-        host.addUndo(of: done.key) { host in
-            _ = try await host.tries(of: undoing, StepOptions(), timeout: timeout, retry: retry) { step in
-                try await undo(done.value, step)
-                return ExactJSON.null
+        func addUndo(of key: String, value: @escaping @Sendable (any AgentHost) async throws -> Value) {
+            guard let undo else { return }
+            let undoing = StepIdentity(key: WorkerFrame.undoPrefix + key, kind: .undo, name: name, input: nil)
+            host.addUndo(of: key) { host in
+                let value = try await value(host)
+                _ = try await host.tries(of: undoing, StepOptions(), timeout: timeout, retry: retry) { step in
+                    try await undo(value, step)
+                    return ExactJSON.null
+                }
             }
         }
+        let done = try await host.tries(of: self.start(name), options, timeout: timeout, retry: retry, body) { key in
+            // The node may have recorded the step before its branch was canceled.
+            guard host.replaying != nil else { return }
+            addUndo(of: key) { host in
+                try await host.decode(
+                    host.recordedResult(of: key) ?? .null, of: key, code: .invalidOutput,
+                    as: "the result of step \(key)")
+            }
+        }
+        addUndo(of: done.key) { _ in done.value }
         return done.value
     }
 }
@@ -49,7 +61,7 @@ extension AgentHost {
     /// Each try is a step, and each pause a sleep.
     fileprivate func tries<Value: Codable & Sendable>(
         of first: StepIdentity, _ options: StepOptions, timeout: Duration?, retry: RetryPolicy?,
-        _ body: @escaping @Sendable (RunStep) async throws -> Value
+        _ body: @escaping @Sendable (RunStep) async throws -> Value, onCancel: (_ key: String) -> Void = { _ in }
     ) async throws -> RunContext.Recorded<Value> {
         var (step, options, number) = (first, options, 1)
         while true {
@@ -59,6 +71,9 @@ extension AgentHost {
                     let error = AgentError(.stepTimeout, "step \(running.key) took longer than \(timeout)")
                     return try await withTimeout(timeout, throwing: error) { try await body(running) }
                 }
+            } catch let error as CancellationError {
+                onCancel(step.key)
+                throw error
             } catch let error as AgentError {
                 guard !(options.once && error.has(.stepTimeout)), let pause = retry?.pause(after: number, error: error)
                 else { throw error }

@@ -10,6 +10,8 @@ final class LocalRun: AgentHost, StepOutput {
 
     private struct State {
         var undos: [(key: String, undo: Undo)] = []
+        /// The latest signals that it has received, since their branches may yet lose a race.
+        var received: [(key: String, letter: Mailbox.Letter)] = []
         var hasTimedOut = false
         /// How often the run has continued as new.
         var generation = 0
@@ -223,7 +225,21 @@ final class LocalRun: AgentHost, StepOutput {
                 .notDurable, "in one process, a child or a run started by `ask` cannot receive signals",
                 hint: "start the agent with `run`, and send them with `signal`")
         }
-        return try await tree.mailbox.take(name, timeout: timeout)
+        let letter = try await tree.mailbox.take(name, timeout: timeout)
+        self.state.withLock { state in
+            // A run in this process may be endless. No more signals could be put back than the mailbox holds.
+            if state.received.count == Mailbox.countMax { state.received.removeFirst() }
+            state.received.append((step.key, letter))
+        }
+        return letter.input
+    }
+
+    func returnSignals(below scopes: [String]) {
+        let lost = self.state.withLock { state in
+            defer { state.received.removeAll { scopes.contains(where: $0.key.hasPrefix) } }
+            return state.received.filter { scopes.contains(where: $0.key.hasPrefix) }.map(\.letter)
+        }
+        if !lost.isEmpty { self.tree?.mailbox.putBack(lost) }
     }
 
     func sleep(for duration: Duration, as step: StepIdentity) async throws {

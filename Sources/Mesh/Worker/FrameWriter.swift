@@ -1,4 +1,5 @@
 internal import MeshAPI
+internal import MeshRuns
 internal import NIOCore
 internal import NIOWebSocket
 internal import Synchronization
@@ -6,8 +7,20 @@ internal import Synchronization
 /// A frame of the worker protocol (docs/reference/worker-protocol.md).
 typealias Frame = [String: ExactJSON]
 
+/// Takes the frames of a run.
+protocol FrameSink: Sendable {
+    func send(encoded bytes: [UInt8]) throws(AgentError)
+    func waitForRoom() async throws
+}
+
+extension FrameSink {
+    func send(_ frame: WorkerFrame, id: Int) throws(AgentError) {
+        try self.send(encoded: Array("{\"id\":\(id),".utf8) + JSON.encode(frame).dropFirst())
+    }
+}
+
 /// Sends frames in order, and joins those that are waiting into one message.
-final class FrameWriter: Sendable {
+final class FrameWriter: FrameSink {
     private struct State {
         var messages: [ByteBuffer] = []
         /// Bytes that the socket has not taken.

@@ -5,9 +5,18 @@ internal import Synchronization
 // Replays on changed code, and the replay that undoes a canceled run.
 extension WorkerRun: ReplayingHost {
     var replaying: (any ReplayingHost)? { self }
-    var mayAddSteps: Bool { self.start.changed != true && self.start.undo == nil && self.setup.checks == nil }
+    var mayAddSteps: Bool {
+        // With an exact order, every execution adds the same steps.
+        self.sequencer?.isExact == true
+            || self.start.changed != true && self.start.undo == nil && self.setup.checks == nil
+    }
+
+    func keepsOrder(until key: String) -> Bool {
+        self.sequencer.map { $0.isExact && !$0.optional.contains(key) } ?? false
+    }
 
     func skip(_ scope: String) {
+        self.sequencer?.skip(scope)
         // The node would end the whole worker for a longer key, and no step can have one.
         if self.hasDeploys, scope.utf8.count <= WorkerFrame.keyBytesMax { try? self.send(.skip(key: scope)) }
     }
@@ -33,6 +42,10 @@ extension WorkerRun: ReplayingHost {
 
     func patched(_ name: String) async throws -> Bool {
         try self.requireDeploys(for: "patched")
+        return try await self.lookUp { try await self.answer(toPatch: name) }
+    }
+
+    private func answer(toPatch name: String) async throws -> Bool {
         self.state.withLock { state in
             guard state.patches[name] == nil else { return }
             // All branches share the answer, so the request must outlast the branch that makes it.

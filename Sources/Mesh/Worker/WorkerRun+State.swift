@@ -44,7 +44,9 @@ extension WorkerRun {
     }
 
     func statePaths() async throws -> [String] {
-        let stored = try await self.setup.client.send(.init("GET", self.stateRoute("")))["files"]?.array ?? []
+        let stored =
+            try await self.lookUp { try await self.setup.client.send(.init("GET", self.stateRoute(""))) }["files"]?
+            .array ?? []
         let changes = self.state.withLock { $0.changes.files }
         let kept = stored.compactMap { $0["path"]?.string }.filter { changes[$0] == nil }
         return (kept + changes.filter { $0.value.data != nil }.keys).filter { !$0.hasSuffix("/") }.sorted()
@@ -54,8 +56,10 @@ extension WorkerRun {
         if let change = self.state.withLock({ $0.changes.files[path] }) { return change.data.map(Array.init) }
         let request = NodeAPI.Request("GET", self.stateRoute("/" + percentEncoded(path)))
         do {
-            return try await self.setup.client.retrying {
-                try await $0.send(request, timeout: NodeAPI.silenceDefault).body
+            return try await self.lookUp {
+                try await self.setup.client.retrying {
+                    try await $0.send(request, timeout: NodeAPI.silenceDefault).body
+                }
             }
         } catch let error as AgentError where error.has(.notFound) { return nil }
     }

@@ -21,6 +21,10 @@ final class WorkerRun: AgentHost, StepOutput, Work {
         /// The steps to undo that the function has not passed yet.
         var unpassed: Set<String> = []
         var undos: [String: Undo] = [:]
+        /// The keys of the steps that have received a signal, in order.
+        var received: [String] = []
+        /// The keys of the journal's steps that the function has asked for, and canceled.
+        var abandoned: [String] = []
     }
 
     let start: NodeFrame.Run
@@ -30,12 +34,17 @@ final class WorkerRun: AgentHost, StepOutput, Work {
     let state = Mutex(State())
     /// Fires when a patch has its answer, or a step to undo has been passed.
     let progressed = Signal(period: .seconds(60))
+    /// Nil if the node gives no order: it is too old, or the run is ephemeral or has continued without one.
+    let sequencer: Sequencer?
     private let number: Int
-    private let writer: FrameWriter
+    private let writer: any FrameSink
 
-    init(_ number: Int, _ frame: NodeFrame.Run, features: [String], writer: FrameWriter, setup: WorkerSetup) {
+    init(_ number: Int, _ frame: NodeFrame.Run, features: [String], writer: any FrameSink, setup: WorkerSetup) {
         (self.start, self.number, self.features) = (frame, number, features)
         (self.writer, self.setup) = (writer, setup)
+        // Unchanged code only waits for something outside its steps. Changed code may never ask for the step.
+        let seconds = frame.changed == true || setup.checks != nil ? 2 : 8
+        self.sequencer = frame.order.map { Sequencer($0, replaySeconds: seconds) { try? writer.send($0, id: number) } }
     }
 
     var id: String { self.start.run }
@@ -61,8 +70,10 @@ final class WorkerRun: AgentHost, StepOutput, Work {
                 self.setup.logger.warning("run \(self.id) of \(self.agent) failed: \(error)")
             }
         }
+        // The node may not have matched these steps yet, and would stall a run that ends without them.
+        for key in self.state.withLock({ $0.abandoned }) { self.skip(key) }
         let wasStopped = self.state.withLock { exchange(&$0.isStopped, with: true) }
-        try? self.write(wasStopped ? .stopped : .finish(last))
+        try? self.writer.send(wasStopped ? .stopped : .finish(last), id: self.number)
         for task in self.state.withLock({ $0.patches.values.map(\.task) }) {
             task.cancel()
             await task.value
@@ -78,7 +89,11 @@ final class WorkerRun: AgentHost, StepOutput, Work {
         }
         var outcome = WorkerFrame.Outcome()
         do {
-            let output = try await agent.execute(converting: self.input, in: RunContext(self))
+            func function() async throws -> Payload {
+                try await agent.execute(converting: self.input, in: RunContext(self))
+            }
+            let output =
+                if let sequencer = self.sequencer { try await sequencer.run(function) } else { try await function() }
             outcome.output = try Self.checked(output, as: "the output of \(self.agent)")
         } catch let next as ContinueAsNew {
             try self.requireDeploys(for: "continueAsNew")
@@ -92,7 +107,9 @@ final class WorkerRun: AgentHost, StepOutput, Work {
     func stop() { self.state.withLock { $0.isStopped = true } }
 
     func receive(_ line: [UInt8], type: String) {
-        guard case .answer(let key, let answer)? = try? JSON.decode(NodeFrame.self, from: line) else { return }
+        guard let frame = try? JSON.decode(NodeFrame.self, from: line) else { return }
+        self.sequencer?.receive(frame)
+        guard case .answer(let key, let answer) = frame else { return }
         self.state.withLock { state in
             if self.start.changed == true, case .result(let result) = answer, result.replayed == true {
                 state.replayed.insert(key)
@@ -125,7 +142,10 @@ final class WorkerRun: AgentHost, StepOutput, Work {
             let result: Result<Value, AgentError>
             do {
                 // The value passes through JSON, so that the first execution sees what a replay will see.
-                let value = try await StateChanges.$step.withValue(running) { try await body(running) }
+                let value = try await StateChanges.$step.withValue(running) {
+                    guard self.sequencer != nil else { return try await body(running) }
+                    return try await withExecutor(globalConcurrentExecutor) { try await body(running) }
+                }
                 let json = try Self.checked(value, as: what)
                 result = .success(try convert(json, code: .invalidOutput, as: what))
                 end.value = json
@@ -146,7 +166,9 @@ final class WorkerRun: AgentHost, StepOutput, Work {
     }
 
     func recordedResult(of key: String) async throws -> ExactJSON? {
-        try await self.request(.request(key: key, .peek), key: key) { answers in
+        // It takes a turn in either case, so that tasks interleave as they will in a replay.
+        guard self.sequencer?.ended.contains(key) != false else { return try await self.lookUp { nil } }
+        return try await self.request(.request(key: key, .peek), key: key) { answers in
             guard case .result(let result)? = try await answers.next() else { return nil }
             if let failure = result.error { throw failure.error }
             return result.value ?? .null
@@ -155,10 +177,17 @@ final class WorkerRun: AgentHost, StepOutput, Work {
 
     func receive(_ name: String, timeout: Duration?, as step: StepIdentity) async throws -> ExactJSON {
         try self.requireDeploys(for: "signals")
-        return try await self.result(of: .receive(WorkerFrame.Receive(name, timeout: timeout)), key: step.key) ?? .null
+        let input = try await self.result(of: .receive(WorkerFrame.Receive(name, timeout: timeout)), key: step.key)
+        self.state.withLock { $0.received.append(step.key) }
+        return input ?? .null
     }
 
-    func returnSignal(of key: String) async { try? self.send(.cancel(key: key)) }
+    /// Each goes to the front of the queue, so the newest goes first. The node gives none back twice.
+    func returnSignals(below scopes: [String]) async {
+        for key in self.state.withLock({ $0.received }).reversed() where scopes.contains(where: key.hasPrefix) {
+            try? self.send(.cancel(key: key))
+        }
+    }
 
     func sleep(for duration: Duration, as step: StepIdentity) async throws {
         _ = try await self.result(of: .sleep(milliseconds: duration.timerMilliseconds), key: step.key)
@@ -217,14 +246,20 @@ final class WorkerRun: AgentHost, StepOutput, Work {
 
     private func call(_ call: WorkerFrame.Call, key: String, chunks: ChunkReceiver?) async throws -> ExactJSON {
         var call = call
-        call.stream = chunks != nil
-        return try await self.request(.request(key: key, .call(call)), key: key) { answers in
+        // The chunks of a child that the function has got past are in the notes, or in its output.
+        call.stream = chunks != nil && self.start.order.map { $0.ended.prefix($0.seen).contains(key) } != true
+        let sequencer = self.taskSequencer?.isExact == true ? self.sequencer : nil
+        return try await self.request(.request(key: key, .call(call)), key: key, chunks: chunks) { answers in
             var position = 0
             while true {
                 switch try await Self.answer(&answers) {
                 case .result(let result): return result.value ?? .null
                 case .chunk(WorkerFrame.body, let data):
-                    try chunks?(data, position)
+                    if let sequencer {
+                        sequencer.add(chunk: data, at: position, of: key)
+                    } else {
+                        try chunks?(data, position)
+                    }
                     position += 1
                 case .reset(WorkerFrame.body): position = 0
                 default: break
@@ -274,9 +309,20 @@ final class WorkerRun: AgentHost, StepOutput, Work {
         try await self.request(.request(key: key, request), key: key) { try await Self.answer(&$0).value }
     }
 
+    /// Nil in the closure of a step, which a replay skips.
+    private var taskSequencer: Sequencer? { StateChanges.step == nil ? self.sequencer : nil }
+
+    /// Reads something that has no position. The function sees no other outcome meanwhile.
+    func lookUp<Value>(_ read: () async throws -> Value) async throws -> Value {
+        try Task.checkCancellation()
+        guard let sequencer = self.taskSequencer else { return try await read() }
+        return try await sequencer.ordered(RequestQueue.Request(), read)
+    }
+
     /// Sends a frame, and gives `read` the node's answers. A step that is left early is canceled.
     private func request<Value>(
-        _ frame: WorkerFrame, key: String, _ read: (inout Inbox<NodeFrame.Answer>.Reader) async throws -> Value
+        _ frame: WorkerFrame, key: String, chunks: ChunkReceiver? = nil,
+        _ read: (inout Inbox<NodeFrame.Answer>.Reader) async throws -> Value
     ) async throws -> Value {
         try Task.checkCancellation()
         let answers = Inbox<NodeFrame.Answer>()
@@ -289,13 +335,44 @@ final class WorkerRun: AgentHost, StepOutput, Work {
             state.answers[key] = answers
         }
         defer { self.state.withLock { $0.answers[key] = nil } }
-        try self.send(frame)
-        var reader = Inbox.Reader(answers)
-        do { return try await read(&reader) } catch {
-            // The node ignores this for a step that has ended.
-            try? self.send(.cancel(key: key))
+        var isSent = false
+        func answer() async throws -> Value {
+            try self.send(frame)
+            isSent = true
+            var reader = Inbox.Reader(answers)
+            return try await read(&reader)
+        }
+        let receiver: ChunkReceiver = { chunk, index in
+            do { try chunks?(chunk, index) } catch {
+                answers.finish(throwing: error)
+                throw error
+            }
+        }
+        do {
+            guard let sequencer = self.taskSequencer else { return try await answer() }
+            switch frame {
+            // `patched` takes the turn, in each branch that waits for the answer.
+            case .request(_, .patch): return try await answer()
+            case .request(_, .peek), .request(_, .file), .request(_, .history): return try await self.lookUp(answer)
+            default: return try await sequencer.ordered(RequestQueue.Request(key: key, receiver: receiver), answer)
+            }
+        } catch {
+            self.cancel(frame, key: key, isSent: isSent)
             throw (error as? AgentError)?.thrown(by: key) ?? error
         }
+    }
+
+    /// The node ignores this for a step that has ended, except that it takes back a signal.
+    private func cancel(_ frame: WorkerFrame, key: String, isSent: Bool) {
+        let isKnown = self.sequencer.map { $0.open.contains(key) || $0.ended.contains(key) } ?? false
+        guard isSent || isKnown else { return }
+        // The node cancels a step of an earlier execution only once this one has asked for it.
+        if !isSent { try? self.send(frame) }
+        if isKnown, Task.isCancelled { self.state.withLock { $0.abandoned.append(key) } }
+        if case .request(_, .receive) = frame {
+            for later in self.sequencer?.interrupted(after: key) ?? [] { try? self.send(.cancel(key: later)) }
+        }
+        try? self.send(.cancel(key: key))
     }
 
     /// The node's next frame about a step. Its `error` is thrown.
@@ -303,6 +380,8 @@ final class WorkerRun: AgentHost, StepOutput, Work {
         while let answer = try await answers.next() {
             // The error or the winner that canceled the step is replayed too, and cancels it again.
             if case .canceled = answer { continue }
+            // A retry has copied the step, and executes it anew.
+            if case .absent = answer { continue }
             if case .result(let result) = answer, let failure = result.error { throw failure.error }
             return answer
         }
@@ -311,11 +390,11 @@ final class WorkerRun: AgentHost, StepOutput, Work {
 
     func send(_ frame: WorkerFrame) throws {
         guard !self.isOver else { throw CancellationError() }
-        try self.write(frame)
-    }
-
-    private func write(_ frame: WorkerFrame) throws {
-        try self.writer.send(encoded: Array("{\"id\":\(self.number),".utf8) + JSON.encode(frame).dropFirst())
+        switch frame {
+        case .step, .request, .cancel: self.sequencer?.sendNote()
+        default: break
+        }
+        try self.writer.send(frame, id: self.number)
     }
 
     private static func checked(_ value: some Encodable, as what: String) throws -> ExactJSON {

@@ -94,6 +94,31 @@ extension Attempt: RunHost {
         }
     }
 
+    /// A replay gets all recorded outcomes at once, so only the journal knows which came first.
+    package func earliest(of scopes: [String]) async -> Int {
+        let history = await self.currentHistory()
+        let lasts = scopes.map { scope in
+            (history.endedKeys.lastIndex { $0.hasPrefix(scope) } ?? -1, scope.count, scope)
+        }
+        return lasts.indices.min { lasts[$0] < lasts[$1] } ?? 0
+    }
+
+    package func returnSignals(below scopes: [String]) async {
+        var keys = self.state.withLock { $0.receives.keys.filter { scopes.contains(where: $0.hasPrefix) } }
+        if keys.count > 1 {
+            // Each goes to the front of the queue, so the newest goes first.
+            let steps = await self.currentHistory().steps
+            keys.sort { steps[$0]?.position ?? 0 > steps[$1]?.position ?? 0 }
+        }
+        for key in keys { await Task { await self.returnSignal(of: key) }.value }
+    }
+
+    /// Also in a canceled task.
+    private func currentHistory() async -> RunHistory {
+        if await !Task(operation: { await self.refresh() }).value { self.abandon() }
+        return self.history
+    }
+
     package func returnSignal(of key: String) async {
         guard let name = self.state.withLock({ $0.receives.removeValue(forKey: key) }) else { return }
         if self.recordedEnd(of: key) == nil { await self.refresh() }
