@@ -121,8 +121,9 @@ public struct AgentReference<Input: Codable & Sendable, Output: Codable & Sendab
 
     /// Runs the agent that it stands for.
     public func execute(_ input: Input, in run: RunContext) async throws -> Output {
-        guard let local = run.host as? LocalRun, local.agent == self.name else { return try await run.ask(self, input) }
-        let output = try await local.become(self.name, input, in: run)
+        guard let output = try await run.agentHost.become(self.name, input, in: run) else {
+            return try await run.ask(self, input)
+        }
         return try convert(output, code: .invalidOutput, as: "the output of \(self.name)")
     }
 }

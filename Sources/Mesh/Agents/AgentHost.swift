@@ -8,6 +8,11 @@ protocol AgentHost: RunHost {
     /// Undoes one step.
     typealias Undo = @Sendable (any AgentHost) async throws -> Void
 
+    /// Nil in a process without a mesh.
+    var worker: WorkerRun? { get }
+
+    /// Continues a run of an `AgentReference` as a run of the agent that it stands for. Nil if this is another run.
+    func become(_ name: String, _ input: some Encodable & Sendable, in run: RunContext) async throws -> Payload?
     func step<Value: Codable & Sendable>(
         _ step: StepIdentity, options: StepOptions, _ body: (RunStep) async throws -> Value
     ) async throws -> RunContext.Recorded<Value>
@@ -41,10 +46,12 @@ struct StepOptions {
 }
 
 extension RunContext {
+    var worker: WorkerRun? { try? self.agentHost.worker }
+
+    /// The daemon shares `RunContext`, whose module therefore cannot name typed agents.
     var agentHost: any AgentHost {
         get throws(AgentError) {
-            if let local = self.host as? LocalRun { return local }
-            if let worker = self.host as? WorkerRun { return worker }
+            if let host = self.host as? any AgentHost { return host }
             throw AgentError(.unsupported, "typed agents run in an AgentSystem or a MeshWorker")
         }
     }

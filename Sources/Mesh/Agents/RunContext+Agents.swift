@@ -21,7 +21,7 @@ extension RunContext {
     public func progress(_ value: some Encodable & Sendable) { try? self.agentHost.report(progress: value) }
 
     /// Fetches the images and documents that came with the run's input. In one process there are none.
-    public func files() async throws -> [InputFile] { try await (self.host as? WorkerRun)?.files() ?? [] }
+    public func files() async throws -> [InputFile] { try await self.worker?.files() ?? [] }
 
     /// Waits for a person's answer. After `timeout` it throws `question_expired`.
     public func askPerson<Value: Decodable>(

@@ -4,9 +4,9 @@ public import MeshRuns
 // For runs that outlast a deploy.
 extension RunContext {
     /// The run's labels. Children inherit them. In one process there are none.
-    public var labels: [String: String] { (self.host as? WorkerRun)?.start.labels ?? [:] }
+    public var labels: [String: String] { self.worker?.start.labels ?? [:] }
     /// The end user on whose behalf the run was started.
-    public var user: String? { (self.host as? WorkerRun)?.start.user }
+    public var user: String? { self.worker?.start.user }
 
     /// Waits for the run's next signal with this name, and returns its input. Signals are kept until they are received.
     ///

@@ -5,15 +5,15 @@ public import MeshRuns
 extension RunContext {
     /// The name of the API key that started the run or its root, or `jwt:` and a JWT's subject. Nil for the admin token,
     /// and in one process.
-    public var owner: String? { (self.host as? WorkerRun)?.start.owner }
+    public var owner: String? { self.worker?.start.owner }
 
     /// The files that Python agents have below `/state`.
-    public var state: StateFiles { StateFiles(run: self.host as? WorkerRun) }
+    public var state: StateFiles { StateFiles(run: self.worker) }
 
     /// The messages of the session's last `count` exchanges, oldest first. A run without a session has none.
     public func history(_ count: Int = 50) async throws -> [SessionMessage] {
         guard count >= 0 else { throw AgentError(.invalidArgument, "the count of exchanges must not be negative") }
-        return try await (self.host as? WorkerRun)?.history(count) ?? []
+        return try await self.worker?.history(count) ?? []
     }
 }
 

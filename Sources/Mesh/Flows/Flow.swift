@@ -128,9 +128,14 @@ protocol AnyFlow {
     func inlined() throws(AgentError) -> FlowNode?
 }
 
+extension Agent {
+    /// As a requirement of `Agent`, this would have to be public.
+    var asFlow: (any AnyFlow)? { self as? any AnyFlow }
+}
+
 /// For an agent that will be found by its name, which all unnamed flows share.
 func requireName(of agent: some Agent) throws(AgentError) {
-    guard try (agent as? any AnyFlow)?.inlined() != nil else { return }
+    guard try agent.asFlow?.inlined() != nil else { return }
     throw AgentError(.invalidFlow, "this flow needs a name", hint: "give it one with `named`")
 }
 
@@ -139,7 +144,7 @@ struct FlowBuilder {
     var callees: [any Agent] = []
 
     mutating func node(_ agent: any Agent, timeout: Duration? = nil) throws(AgentError) -> FlowNode {
-        let flow = agent as? any AnyFlow
+        let flow = agent.asFlow
         if let node = try flow?.inlined() {
             guard timeout == nil else {
                 throw AgentError(

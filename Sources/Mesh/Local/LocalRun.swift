@@ -53,6 +53,7 @@ final class LocalRun: AgentHost, StepOutput {
     var agent: String { self.origin.agent }
     private var undoesAll: Bool { self.undoesOnFailure.load(ordering: .relaxed) }
     var session: String? { nil }
+    var worker: WorkerRun? { nil }
     var input: ExactJSON { (try? ExactJSON(self.payload, as: "")) ?? .null }
     /// Nothing is replayed, so a canceled branch may stop at once.
     var isOver: Bool { Task.isCancelled }
@@ -127,8 +128,8 @@ final class LocalRun: AgentHost, StepOutput {
         return nil
     }
 
-    /// Continues a run of an `AgentReference` as a run of the agent that it stands for.
-    func become(_ name: String, _ input: some Encodable & Sendable, in run: RunContext) async throws -> Payload {
+    func become(_ name: String, _ input: some Encodable & Sendable, in run: RunContext) async throws -> Payload? {
+        guard name == self.agent else { return nil }
         let agent = try self.find(name)
         if agent.undoesOnFailure { self.undoesOnFailure.store(true, ordering: .relaxed) }
         guard let limit = agent.timeout else { return try await agent.execute(converting: input, in: run) }

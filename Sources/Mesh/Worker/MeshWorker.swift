@@ -111,7 +111,7 @@ public struct MeshWorker: Service {
     private func setup() throws -> WorkerSetup {
         for agent in self.agents { try requireName(of: agent) }
         let agents = try AgentTable(self.agents).agents
-        for case let flow as any AnyFlow in agents.values { try flow.validate() }
+        for agent in agents.values { try agent.asFlow?.validate() }
         guard self.slots > 0, !agents.isEmpty || !self.actors.isEmpty else {
             throw AgentError(.invalidArgument, "a worker needs a slot, and at least one agent or actor")
         }

@@ -52,6 +52,7 @@ final class WorkerRun: AgentHost, StepOutput, Work {
     var session: String? { self.start.session }
     var input: ExactJSON { self.start.input }
     var variables: [String: ExactJSON] { self.start.context }
+    var worker: WorkerRun? { self }
     var hasDeploys: Bool { self.features.contains("deploys") }
     var isOver: Bool { self.state.withLock { $0.isStopped } }
 
@@ -223,6 +224,8 @@ final class WorkerRun: AgentHost, StepOutput, Work {
     }
 
     // MARK: Children
+
+    func become(_ name: String, _ input: some Encodable & Sendable, in run: RunContext) -> Payload? { nil }
 
     func ask<Child: Agent>(
         _ agent: Child, _ input: Child.Input, timeout: Duration?, chunks: ChunkReceiver?, in run: RunContext
