@@ -106,7 +106,7 @@ extension Evaluations {
             if call.kind == .tool, call.arguments == nil || step.isRedacted { call.arguments = input }
             if call.kind == .question, step.isRedacted { call.name = input?["prompt"]?.text ?? "" }
             if step.isRedacted || last.isRedacted {
-                call.encoded = nil
+                (call.encoded, call.changes) = (nil, nil)
                 let text = step.step.kind == "tool" ? last.output["text"] : nil
                 let result = call.kind == .question ? last.output["input"] : text ?? last.output
                 if call.error == nil { call.result = result } else { call.error?.message = text?.text ?? "" }
