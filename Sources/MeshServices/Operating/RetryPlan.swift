@@ -74,6 +74,10 @@ struct RetryPlan {
             if !isRequested, marks[index] == nil, step.start.once == true, step.hasSucceeded {
                 marks[index] = .optional
             }
+            // The recorded end of a graph would answer for its nodes.
+            if step.start.kind == .graph, self.undoneKeys.contains(where: { $0.hasPrefix(step.start.key + "/") }) {
+                marks[index] = nil
+            }
             guard let mark = marks[index], step.end != nil, !self.isUndone(step) else {
                 self.unkept.append(step)
                 if step.mayForbidRepeat, !isRequested { self.begun.append(step.start) }
