@@ -3240,7 +3240,7 @@ components:
           items:
             type: object
             required: [node, fits, reason]
-            properties: {node: {type: string}, fits: {type: boolean}, reason: {type: string}}
+            properties: {node: {type: string}, fits: {type: boolean}, reason: {type: string}, backing_off: {type: boolean}}
     RPCRequest:
       description: 'A JSON-RPC request, notification or response.'
       type: object

@@ -81,7 +81,10 @@ extension Round {
                 reason: (room ?? offer.shortage(in: self.ledger)) + preference)
         }
         return qualifying
-            + refusals.map { ServingView.Candidate(node: $0.node, fits: false, reason: $0.refusal.reason) }
+            + refusals.map {
+                ServingView.Candidate(
+                    node: $0.node, fits: false, reason: $0.refusal.reason, backing_off: $0.refusal.isBackoff)
+            }
     }
 
     private func view(of replica: Ledger.Replica, _ deployment: Deployment) -> ServingView.Replica {

@@ -26,6 +26,8 @@ public struct ServingView: Codable, Sendable {
         public var node: String
         public var fits: Bool
         public var reason: String
+        /// The node waits after a failure, which `reason` names.
+        public var backing_off: Bool?
     }
 
     public struct Failure: Codable, Sendable {

@@ -39,24 +39,29 @@ struct CaseRun: Codable, Sendable {
         if attempt.isStopping { throw CancellationError() }
         var verdict = CaseVerdict()
         (verdict.run, verdict.output) = (attempt.child(at: Self.key), end.error == nil ? end.result?.value : nil)
-        if let error = end.error { verdict.failures = ["the run failed: \(error)"] }
         guard let id = verdict.run, let child = try await attempt.actors.history(of: id) else {
             throw end.error ?? AgentError(.notFound, "the agent's run was deleted before it was judged")
         }
         let calls = try await attempt.service.evaluations.calls(of: child)
         (verdict.tools, verdict.version) = (calls.tools, child.record.code?.name)
+        // A function may have wrapped the error of its last call.
+        let cause = (calls.entries.first { $0.run == id && $0.key == child.end?.failedStep } ?? calls.entries.last)?
+            .call
+        if let error = end.error, cause?.kind == .tool || cause?.error?.code != AgentError.notRecordedCode {
+            verdict.failures.append("the run failed: \(error)")
+        }
         if let version = self.version, verdict.version != version {
             verdict.failures.append("no worker of version \(version) executed it; is one still attached?")
         }
         for entry in calls.entries where entry.call.kind != .tool {
             guard let error = entry.call.error, error.code == AgentError.notRecordedCode else { continue }
-            verdict.failures = verdict.failures.filter { !$0.hasSuffix(error.message) }
             verdict.failures.append("\(error.message); add its answer to the case's 'recorded', and execute no tool")
         }
         // A step that was fixed still gets its recorded error.
         let replayed = test.recorded?.first { call in
             call.kind == .tool && !isLive && !self.liveTools.contains(where: call.isNamed)
-                && call.error.map { !$0.message.isEmpty && end.error?.message.contains($0.message) == true } ?? false
+                && end.error != nil && call.error != nil && call.error?.code == cause?.error?.code
+                && cause?.isNamed(call.name) == true
         }
         if let name = replayed?.name {
             verdict.failures.append("\(name) has returned its recorded error; --live-tool \(name) executes it")

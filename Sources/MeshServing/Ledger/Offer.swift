@@ -8,6 +8,7 @@ struct Offer {
         var reason: String
         /// Waiting a moment will not help.
         var isLasting = true
+        var isBackoff: Bool?
     }
 
     /// After any failure, every node that has failed pauses this long, so that waiting callers learn the cause.
@@ -40,7 +41,7 @@ struct Offer {
                 throw Refusal(
                     reason:
                         "\(failure.reason) (failure \(failure.count); next try in \((retryAt - now + 999) / 1000)s)",
-                    isLasting: !failure.hasStarted || retryAt - now > 10_000)
+                    isLasting: !failure.hasStarted || retryAt - now > 10_000, isBackoff: true)
             }
         }
         self.site = site

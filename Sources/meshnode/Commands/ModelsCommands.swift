@@ -78,7 +78,7 @@ struct ModelsExplainCommand: DataDirectoryCommand {
         let candidates = view.candidates ?? []
         // A node that is backing off already shows its failure.
         let failures = view.failures.filter { failure in
-            !candidates.contains { $0.node == failure.node && $0.reason.hasPrefix(failure.reason) }
+            !candidates.contains { $0.node == failure.node && $0.backing_off == true }
         }
         return [
             "\(view.kind) \(view.name) is \(view.state); it may have \(view.min) to \(counted(view.max, "replica"))"

@@ -37,7 +37,7 @@ struct EvalRunner: Sendable {
                 } catch let failure as CommandFailure
                     where failure.code == .invalidArgument || failure.code == .tooLarge
                 {
-                    if await self.isAboutJudge(failure, of: test, with: subject) {
+                    if await self.refusesJudge(for: test, with: subject) {
                         throw CommandFailure("--judge: \(failure.message)", hint: failure.hint, status: .usage)
                     }
                     let text = failure.message + (failure.hint.isEmpty ? "" : "; \(failure.hint)")
@@ -50,16 +50,15 @@ struct EvalRunner: Sendable {
         throw CommandFailure(lines.joined(separator: "\n  "), status: .usage)
     }
 
-    /// The node checks the judge last, so a mistake of the case is the same without it.
-    private func isAboutJudge(_ failure: CommandFailure, of test: CaseFile.Case, with subject: EvalSubject) async
-        -> Bool
-    {
-        var other = self
+    /// Whether the node accepts a case that needs no judge only without `--judge`.
+    private func refusesJudge(for test: CaseFile.Case, with subject: EvalSubject) async -> Bool {
+        var (other, plain) = (self, test)
         guard other.options.removeValue(forKey: "judge") != nil else { return false }
-        do { _ = try await Self.patiently { try await other.post(test, to: subject, key: nil) } } catch {
-            return (error as? CommandFailure).map { $0.message != failure.message } ?? false
+        plain.json = .object((test.json.object ?? [:]).merging(["expect": ["equals": true]]) { $1 })
+        func accepts(_ runner: Self) async -> Bool {
+            (try? await Self.patiently { [plain] in try await runner.post(plain, to: subject, key: nil) }) != nil
         }
-        return true
+        return await accepts(other) ? await !accepts(self) : false
     }
 
     /// The results by case and subject, of which some are nil if the evaluation had to stop, and the reason for that.
