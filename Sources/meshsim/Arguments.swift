@@ -35,29 +35,28 @@ struct Percentage: ExpressibleByArgument {
     }
 }
 
-/// `swarm`, `none`, or kinds with commas between them.
-struct FaultList: ExpressibleByArgument {
-    var faults: Scenario.Faults
-    static let none = FaultList(faults: .only([]))
+/// `swarm`, `none`, `all`, or kinds with commas between them.
+struct FaultList<Kind: RawRepresentable<String> & CaseIterable & Hashable & Sendable>: ExpressibleByArgument {
+    var faults: FaultChoice<Kind>
 
-    init(faults: Scenario.Faults) { self.faults = faults }
+    init(faults: FaultChoice<Kind>) { self.faults = faults }
 
     init?(argument: String) {
         switch argument {
         case "swarm": self.faults = .swarm
         case "none": self.faults = .only([])
-        case "all": self.faults = .only(Set(FaultKind.allCases))
+        case "all": self.faults = .only(Set(Kind.allCases))
         default:
-            var kinds: Set<FaultKind> = []
+            var kinds: Set<Kind> = []
             for name in argument.split(separator: ",", omittingEmptySubsequences: false) {
-                guard let kind = FaultKind(rawValue: String(name)) else { return nil }
+                guard let kind = Kind(rawValue: String(name)) else { return nil }
                 kinds.insert(kind)
             }
             self.faults = .only(kinds)
         }
     }
-    static var allValueStrings: [String] { ["none", "swarm", "all"] + FaultKind.allCases.map(\.rawValue) }
-    var defaultValueDescription: String { "none" }
+    static var allValueStrings: [String] { ["none", "swarm", "all"] + Kind.allCases.map(\.rawValue) }
+    var defaultValueDescription: String { self.faults == .swarm ? "swarm" : "none" }
 }
 
 extension Scenario.Profile: ExpressibleByArgument {}
@@ -91,7 +90,7 @@ struct ScenarioOptions: ParsableArguments {
     @Option(
         help: ArgumentHelp(
             "Kinds of fault: none, all, swarm (each in half of the seeds), or a list.", valueName: "list"))
-    var faults = FaultList.none
+    var faults = FaultList<FaultKind>(faults: .only([]))
 
     @Option(help: ArgumentHelp("Datagrams lost, such as 5% or 0.05.", valueName: "share"))
     var loss: Percentage?

@@ -21,7 +21,7 @@ struct SeriesOptions: ParsableArguments {
     @Option(
         help: ArgumentHelp(
             "Kinds of fault: none, all, swarm (each in half of the seeds), or a list.", valueName: "list"))
-    var faults = ConsensusFaultList(faults: .swarm)
+    var faults = FaultList<ConsensusFault>(faults: .swarm)
 
     @Flag(help: "Print every fault, change of role and request to the operator, with its virtual time.")
     var narrate = false
@@ -51,27 +51,4 @@ struct SeriesOptions: ParsableArguments {
         if !self.quiet || violation != nil { Console.say(line) }
         if let violation { Console.say("  \(violation)\n  replay: \(command) --narrate") }
     }
-}
-
-/// `swarm`, `none`, `all`, or kinds with commas between them.
-struct ConsensusFaultList: ExpressibleByArgument {
-    var faults: ConsensusScenario.Faults
-
-    init?(argument: String) {
-        switch argument {
-        case "swarm": self.faults = .swarm
-        case "none": self.faults = .only([])
-        case "all": self.faults = .only(Set(ConsensusFault.allCases))
-        default:
-            var kinds: Set<ConsensusFault> = []
-            for name in argument.split(separator: ",", omittingEmptySubsequences: false) {
-                guard let kind = ConsensusFault(rawValue: String(name)) else { return nil }
-                kinds.insert(kind)
-            }
-            self.faults = .only(kinds)
-        }
-    }
-    init(faults: ConsensusScenario.Faults) { self.faults = faults }
-    static var allValueStrings: [String] { ["none", "swarm", "all"] + ConsensusFault.allCases.map(\.rawValue) }
-    var defaultValueDescription: String { "swarm" }
 }

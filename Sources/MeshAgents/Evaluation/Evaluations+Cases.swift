@@ -64,7 +64,7 @@ extension Evaluations {
         guard view.status.isFinal else { throw MeshError(.conflict, "it has not ended") }
         let calls = try await self.calls(of: run)
         var fields: JSONObject = ["input": view.input]
-        if !run.context.isEmpty { fields["context"] = Secrets.redactor.redact(.object(run.context)) }
+        if !run.variables.isEmpty { fields["context"] = Secrets.redactor.redact(.object(run.variables)) }
         if case let history = try await self.history(before: run), !history.isEmpty {
             fields["history"] = .array(history)
         }
@@ -130,7 +130,7 @@ extension Evaluations {
     /// The inputs and outputs of the session's earlier runs.
     private func history(before run: RunHistory) async throws -> [JSONValue] {
         let view = run.view
-        guard let session = view.session, run.context["_request"]?["history"] != true else { return [] }
+        guard let session = view.session, run.variables["_request"]?["history"] != true else { return [] }
         var filter = RunFilter(agent: view.agent, session: session, status: .completed)
         (filter.owner, filter.until) = (view.owner, run.createdMilliseconds)
         var messages: [JSONValue] = []

@@ -44,7 +44,8 @@ private struct StepGuard {
                 let guardrails = try Document(.object(section)).decode(Guardrails.self)
                 self.rules += guardrails.inputRules + guardrails.outputRules
                 for (index, rule) in guardrails.outputRules.enumerated() where rule.action != .warn {
-                    let answer = reader.history.outcome(of: "guardrail/output/\(index)/classifier").result
+                    let answer = reader.history.outcome(of: "guardrail/output/\(index)" + StepKey.classifierSuffix)
+                        .result
                     self.detectors? += try rule.detectors(with: answer.flatMap(Guardrails.found) ?? [])
                     if rule.action == .redact { self.limit = self.limit.merged(with: rule.length) }
                     let blocks = rule.action == .block && (rule.readsText || !rule.length.isUnlimited)
@@ -77,7 +78,7 @@ private struct StepGuard {
         let step = detail.step
         // A request may quote a draft of the answer.
         if step.kind == "model", self.holdsAnswers, self.audience != .operators { detail.input = .null }
-        if step.kind == "agent", step.key.hasPrefix("guardrail/") || step.key.hasSuffix("/classifier") {
+        if step.kind == "agent", step.key.hasPrefix("guardrail/") || step.key.hasSuffix(StepKey.classifierSuffix) {
             // A classifier gets the text before any rule, and answers with the names that are to be removed.
             let found = Guardrails.found(in: detail.output)
             for rule in self.rules where rule.action != .warn {

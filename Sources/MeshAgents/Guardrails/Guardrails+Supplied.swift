@@ -156,7 +156,7 @@ extension Guardrails {
             let joined = texts.map(\.text).joined(separator: "\n")
             let found =
                 texts.isEmpty || !rule.readsText
-                ? [] : try await Self.classify(joined, by: rule, key: key + "/classifier", in: run)
+                ? [] : try await Self.classify(joined, by: rule, key: key + StepKey.classifierSuffix, in: run)
             let detectors = try rule.detectors(with: found)
             if rule.action != .warn { verdict.detectors += detectors }
             var reason = rule.blockedTopic(among: found)

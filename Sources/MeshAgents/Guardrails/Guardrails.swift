@@ -1,5 +1,6 @@
 internal import MeshAPI
 internal import MeshDocuments
+internal import MeshEngine
 internal import MeshRuns
 internal import Synchronization
 
@@ -85,7 +86,7 @@ struct Guardrails: Sendable {
         var redactions: [(rule: Guardrail, reason: String, key: String)] = []
         for (index, rule) in rules.enumerated() {
             let key = "guardrail/\(side)/\(index)"
-            let found = try await Self.classify(text, by: rule, key: key + "/classifier", in: run)
+            let found = try await Self.classify(text, by: rule, key: key + StepKey.classifierSuffix, in: run)
             let detectors = try rule.detectors(with: found)
             if rule.action == .redact { redacting += detectors }
             // A topic as a whole cannot be redacted.

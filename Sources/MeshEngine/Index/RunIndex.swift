@@ -44,12 +44,7 @@ package struct RunIndex: PartitionQuery {
         package var isPending: Bool?
     }
 
-    package struct Page: Codable, Sendable {
-        /// In order.
-        package var matches: [Match] = []
-        /// There are no other matches up to this position. Nil if there are none at all.
-        package var horizon: String?
-    }
+    package typealias Page = IndexPage<Match>
 
     /// One listing reads no more runs than this.
     package static let candidatesMax = 1_024
@@ -142,14 +137,7 @@ package struct RunIndex: PartitionQuery {
         return page
     }
 
-    package func merge(_ pages: [Page]) -> Page {
-        let horizon = pages.compactMap(\.horizon).min()
-        let matches = pages.flatMap(\.matches).filter { $0.position <= horizon ?? $0.position }
-            .sorted { $0.position < $1.position }
-        // An answer must fit into one message between nodes.
-        let kept = matches.prefix(RunIndex.candidatesMax)
-        return Page(matches: Array(kept), horizon: kept.count < matches.count ? kept.last?.position : horizon)
-    }
+    package func merge(_ pages: [Page]) -> Page { .merging(pages, by: \.position, limit: Self.candidatesMax) }
 }
 
 extension RunRecord {

@@ -7,7 +7,7 @@ internal import MeshWorkers
 ///
 /// The run actor asks this hosted actor for one long turn. However the turn ends, its answer makes the run actor dispatch
 /// again if the run still needs it. Once all members are upgraded it answers at once, and the dispatcher takes over.
-struct AttemptActor: ActorHandlers, ActorHandler {
+struct AttemptActor: SharedHandler {
     /// The answer if the turn has claimed no attempt.
     static let deferred = Array("deferred".utf8)
 
@@ -21,14 +21,6 @@ struct AttemptActor: ActorHandlers, ActorHandler {
         }
         return HandlerKind(name: SystemPath.attempt.rawValue, execution: execution, idleTimeout: .milliseconds(500))
     }
-
-    func withHandler(
-        for path: ActorPath, definition: ActorDefinition, _ turns: (any ActorHandler) async -> Void
-    ) async throws(HandlerStartError) {
-        await turns(self)
-    }
-
-    func untilGone() async { await untilCancelled() }
 
     func handle(_ envelope: Envelope, path: ActorPath, state: inout ActorState) async throws(TurnFailure) -> TurnAnswer
     {

@@ -118,6 +118,9 @@ struct ReplayCheck: Sendable {
 
 /// The structure of the keys that the SDKs give their steps.
 package enum StepKey {
+    /// Ends the key of a guardrail's call of its classifier.
+    package static let classifierSuffix = "/classifier"
+
     package static func branch(of key: String) -> Substring { key.lastIndex(of: "/").map { key[...$0] } ?? "" }
 
     /// The keys that steps around this one would have.

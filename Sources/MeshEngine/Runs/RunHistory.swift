@@ -199,8 +199,6 @@ public struct RunHistory: Sendable {
             ?? self.record.created
     }
 
-    /// The `context` of the call.
-    package var context: [String: JSONValue] { self.variables }
 }
 
 extension ActorClient {

@@ -58,11 +58,7 @@ package struct SessionIndex: PartitionQuery {
         package var entry: SessionEntry
     }
 
-    package struct Page: Codable, Sendable {
-        package var matches: [Match] = []
-        /// There are no other matches up to this position. Nil if there are none at all.
-        package var horizon: String?
-    }
+    package typealias Page = IndexPage<Match>
 
     package static let serviceName = "session-index"
     fileprivate static let prefix = "se/"
@@ -88,13 +84,7 @@ package struct SessionIndex: PartitionQuery {
             horizon: all.count == Self.readMax ? all.last?.position : nil)
     }
 
-    package func merge(_ pages: [Page]) -> Page {
-        let horizon = pages.compactMap(\.horizon).min()
-        let matches = pages.flatMap(\.matches).filter { $0.position <= horizon ?? $0.position }
-            .sorted { $0.position < $1.position }
-        let kept = matches.prefix(Self.matchesMax)
-        return Page(matches: Array(kept), horizon: kept.count < matches.count ? kept.last?.position : horizon)
-    }
+    package func merge(_ pages: [Page]) -> Page { .merging(pages, by: \.position, limit: Self.matchesMax) }
 }
 
 extension GateActor.Record {

@@ -52,7 +52,7 @@ struct A2ATask: Sendable {
                 ? nil : try await service.lookUp(service.latest(of: start.id), isWhole: isWhole)
             turns.append(
                 Turn(
-                    start: start, message: first.context[A2AMessage.contextName] ?? [:],
+                    start: start, message: first.variables[A2AMessage.contextName] ?? [:],
                     run: last?.view ?? start, cursor: (last ?? first).eventCursor,
                     changed: wallTime((last ?? first).changed)))
         }

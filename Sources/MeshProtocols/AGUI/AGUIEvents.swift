@@ -126,7 +126,7 @@ struct AGUIEvents: Sendable {
             self.counts[String(key[..<mark])] = max(self.counts[String(key[..<mark])] ?? 0, number + 1)
         }
         // A guardrail's classifier is no business of the user.
-        if kind == "tool" || kind == "agent", !key.hasSuffix("/classifier"), !self.announced.contains(key) {
+        if kind == "tool" || kind == "agent", !key.hasSuffix(StepKey.classifierSuffix), !self.announced.contains(key) {
             self.announce(step["name"]?.text ?? "", step["arguments"]?.json ?? "{}", at: key)
         }
         guard hasEnded else { return }
@@ -137,7 +137,9 @@ struct AGUIEvents: Sendable {
         }
         if kind == "model" {
             let run = try await self.call.service.run(self.successor ?? self.part.run)
-            let (reply, tools) = (run.outcome(of: key).result, ClientRequest(in: run.context)?.tools.map(\.name) ?? [])
+            let (reply, tools) = (
+                run.outcome(of: key).result, ClientRequest(in: run.variables)?.tools.map(\.name) ?? []
+            )
             for (index, call) in (reply?["calls"]?.array ?? []).enumerated() {
                 guard let name = call["name"]?.string, !tools.contains(name) else { continue }
                 let (step, isShown) = (self.key(ofCall: name, at: index, of: key), reply?["isGuarded"] != true)

@@ -68,7 +68,7 @@ struct AgentResponse: Sendable {
             throw missing
         }
         let questions = try await service.questions.questionsAsked(by: run).map(\.id)
-        guard let json = run.context[Settings.variable],
+        guard let json = run.variables[Settings.variable],
             let settings = try? JSON.decode(Settings.self, from: JSON.encode(json)), settings.echo["store"] != false,
             part.after.map(questions.contains) ?? true
         else { throw missing }

@@ -138,7 +138,7 @@ struct ResponseRequest: Sendable {
         }
         if run.agent == self.call.start.agent { self.call.start.session = self.call.start.session ?? run.session }
         let files = try await self.call.service.files.suppliedFiles(of: found.run)
-        let supplied = SuppliedConversation(in: found.run.context, files: files.earlier)
+        let supplied = SuppliedConversation(in: found.run.variables, files: files.earlier)
         let hadInstructions = response.settings.echo["instructions"]?.string?.isEmpty == false
         let outcome = try await response.outcome()
         let output = ChatMessage(.assistant, outcome.text, toolCalls: outcome.calls.isEmpty ? nil : outcome.calls)

@@ -89,7 +89,7 @@ extension RunHistory {
 
 extension StepStart {
     /// A guardrail's classifier, which judges each text anew.
-    var isClassifier: Bool { self.kind == .agent && self.key.hasSuffix("/classifier") }
+    var isClassifier: Bool { self.kind == .agent && self.key.hasSuffix(StepKey.classifierSuffix) }
 
     /// A tool of a worker's `chat`.
     var isChatTool: Bool {

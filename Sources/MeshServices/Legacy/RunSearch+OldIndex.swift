@@ -25,7 +25,7 @@ extension RunSearch {
     func oldRuns(_ filter: RunFilter, before: Int?, limit: Int) async throws -> RunList {
         let root = IndexActor.Command.read(through: before.map { ($0 - 1) / IndexActor.slotsPerPage })
         let pages = try await self.actors.call(IndexActor.path, root, as: [Int].self).answer
-        var (runs, budget) = ([RunView](), Self.candidatesMax)
+        var (runs, budget) = ([RunView](), RunIndex.candidatesMax)
         for page in pages {
             let read = IndexPageActor.Command.read(before: before, filter: filter)
             var matches = try await self.actors.call(

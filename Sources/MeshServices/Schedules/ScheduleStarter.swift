@@ -5,7 +5,7 @@ package import MeshEngine
 internal import MeshStore
 
 /// The actor that starts the runs of one schedule. It has no state, and a repeated request finds the run that it started.
-struct ScheduleStarter: ActorHandlers, ActorHandler {
+struct ScheduleStarter: SharedHandler {
     /// How long one turn waits for a run that is replaced. The schedule then asks again.
     private static let cancelTimeout = Duration.seconds(5)
     /// After these the run may exist, or another try may start it.
@@ -13,14 +13,6 @@ struct ScheduleStarter: ActorHandlers, ActorHandler {
 
     let service: AgentService
     let logger: Logger
-
-    func withHandler(
-        for path: ActorPath, definition: ActorDefinition, _ turns: (any ActorHandler) async -> Void
-    ) async throws(HandlerStartError) {
-        await turns(self)
-    }
-
-    func untilGone() async { await untilCancelled() }
 
     func handle(_ envelope: Envelope, path: ActorPath, state: inout ActorState) async throws(TurnFailure) -> TurnAnswer
     {

@@ -8,7 +8,7 @@ extension RunSearch {
         let query = RunChanges(filter: self.narrowed(filter), since: since, before: before, count: limit)
         var (list, cursor) = (try await self.engine.gather(query), try await self.oldIndexCursor())
         while let slot = cursor.flatMap({ Int($0) }) {
-            let page = try await self.oldRuns(query.filter, before: slot, limit: Self.candidatesMax)
+            let page = try await self.oldRuns(query.filter, before: slot, limit: RunIndex.candidatesMax)
             for view in page.runs {
                 guard let run = try await self.service.find(view.id, detail: .none) else { continue }
                 query.add(RunChange(at: run.changed, run: run.id), isSequel: run.record.isSequel, to: &list)

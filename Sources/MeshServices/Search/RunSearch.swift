@@ -15,8 +15,6 @@ package struct RunList: Codable, Sendable {
 package struct RunSearch: CallerService {
     package let service: AgentService
 
-    /// One listing reads no more runs than this, and asks the nodes no more often than this.
-    static let candidatesMax = RunIndex.candidatesMax
     private static let roundsMax = 64
 
     /// Lets the index leave out most runs that the caller may not see.
@@ -36,10 +34,10 @@ package struct RunSearch: CallerService {
         guard cursor.map(RunList.isCursor) ?? true else {
             throw MeshError(.invalidArgument, "'after' is not a cursor", hint: "pass the 'next' of the previous page")
         }
-        var (runs, budget, position) = ([RunView](), Self.candidatesMax, cursor)
+        var (runs, budget, position) = ([RunView](), RunIndex.candidatesMax, cursor)
         for _ in 0..<Self.roundsMax {
             let page = try await self.engine.gather(
-                RunIndex(filter: filter, after: position, count: filter.words == nil ? limit : Self.candidatesMax))
+                RunIndex(filter: filter, after: position, count: filter.words == nil ? limit : RunIndex.candidatesMax))
             var matches = page.matches[...]
             while !matches.isEmpty {
                 let batch = matches.prefix(min(64, limit - runs.count))
@@ -65,7 +63,7 @@ package struct RunSearch: CallerService {
         var (matches, position) = ([RunIndex.Match](), String?.none)
         repeat {
             let page = try await self.engine.gather(
-                RunIndex(filter: filter, after: position, count: Self.candidatesMax))
+                RunIndex(filter: filter, after: position, count: RunIndex.candidatesMax))
             (matches, position) = (matches + page.matches, page.horizon)
         } while position != nil
         var ids = (matches.filter { $0.isPending == true } + matches.filter { $0.isPending != true }).map(\.run)
@@ -78,7 +76,7 @@ package struct RunSearch: CallerService {
         }
         var cursor = try await self.oldIndexCursor()
         while let before = cursor.flatMap({ Int($0) }) {
-            let page = try await self.oldRuns(filter, before: before, limit: Self.candidatesMax)
+            let page = try await self.oldRuns(filter, before: before, limit: RunIndex.candidatesMax)
             (ids, cursor) = (ids + page.runs.map(\.id), page.next)
         }
         return ids

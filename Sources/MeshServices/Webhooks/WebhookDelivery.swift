@@ -68,16 +68,8 @@ package struct WebhookDelivery: Sendable {
             "a push notification was not delivered", metadata: ["run": "\(message.run)", "reason": "\(reason)"])
     }
 
-    private struct Handler: ActorHandlers, ActorHandler {
+    private struct Handler: SharedHandler {
         let delivery: WebhookDelivery
-
-        func withHandler(
-            for path: ActorPath, definition: ActorDefinition, _ turns: (any ActorHandler) async -> Void
-        ) async throws(HandlerStartError) {
-            await turns(self)
-        }
-
-        func untilGone() async { await untilCancelled() }
 
         func handle(_ envelope: Envelope, path: ActorPath, state: inout ActorState) async throws(TurnFailure)
             -> TurnAnswer

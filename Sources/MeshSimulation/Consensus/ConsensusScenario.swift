@@ -59,11 +59,7 @@ public enum ConsensusFault: String, CaseIterable, Hashable, Sendable {
 
 /// What a run of the consensus simulator is a function of.
 public struct ConsensusScenario: Sendable {
-    public enum Faults: Hashable, Sendable {
-        case only(Set<ConsensusFault>)
-        /// Each kind with probability one half.
-        case swarm
-    }
+    public typealias Faults = FaultChoice<ConsensusFault>
 
     public static let hostsMax = 15
     public static let groupsMax = 64

@@ -21,11 +21,7 @@ public struct Scenario: Sendable {
         }
     }
 
-    public enum Faults: Hashable, Sendable {
-        case only(Set<FaultKind>)
-        /// Each kind with probability one half.
-        case swarm
-    }
+    public typealias Faults = FaultChoice<FaultKind>
 
     public enum Start: String, CaseIterable, Hashable, Sendable {
         /// The first host makes the mesh, the others join through the seeds in the first seconds.

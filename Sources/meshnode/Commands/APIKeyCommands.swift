@@ -46,9 +46,7 @@ struct APIKeyCreateCommand: DataDirectoryCommand {
         (request.requestsPerMinute, request.tokensPerDay) = (self.requestsPerMinute, self.tokensPerDay)
         (request.meshRequestsPerMinute, request.userTokensPerDay) = (self.meshRequestsPerMinute, self.userTokensPerDay)
         (request.namespace, request.replace) = (self.namespace, self.replace)
-        do {
-            request.expiresInSeconds = try self.expires.map { Int(try Duration(parsing: $0).components.seconds) }
-        } catch { throw CommandFailure("--expires: \(error)", status: .usage) }
+        request.expiresInSeconds = try self.expires.map { Int(try Duration($0, of: "--expires").components.seconds) }
         let (key, bytes) = try await self.withNode {
             try await $0.decoded(APIKeyView.self, "/v1/apikeys", method: "POST", body: JSON.encode(request))
         }

@@ -104,7 +104,7 @@ protocol DeadLetterActCommand: DataDirectoryCommand {
 }
 
 extension DeadLetterActCommand {
-    func checkSelection() throws {
+    func validate() throws {
         guard self.ids.isEmpty != (self.prefix == nil) else {
             throw ValidationError("give the ids of dead letters, or select paths with --prefix")
         }
@@ -149,8 +149,6 @@ struct DeadLettersReplayCommand: DeadLetterActCommand {
     @Argument(help: "Ids from 'list'.") var ids: [String] = []
     @Option(help: ArgumentHelp("Select all paths with this prefix; / selects everything.", valueName: "PATH"))
     var prefix: String?
-
-    func validate() throws { try self.checkSelection() }
 }
 
 struct DeadLettersPurgeCommand: DeadLetterActCommand {
@@ -163,6 +161,4 @@ struct DeadLettersPurgeCommand: DeadLetterActCommand {
     @Argument(help: "Ids from 'list'.") var ids: [String] = []
     @Option(help: ArgumentHelp("Select all paths with this prefix; / selects everything.", valueName: "PATH"))
     var prefix: String?
-
-    func validate() throws { try self.checkSelection() }
 }

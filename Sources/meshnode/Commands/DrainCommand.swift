@@ -33,10 +33,7 @@ struct DrainCommand: DataDirectoryCommand {
     }
 
     func run() async throws {
-        let waitLimit: Duration
-        do { waitLimit = try Duration(parsing: self.timeout) } catch {
-            throw CommandFailure("--timeout: \(error)", status: .usage)
-        }
+        let waitLimit = try Duration(self.timeout, of: "--timeout")
         try await self.withNode { node in
             let name = try await self.name(at: node)
             let path = "/v1/members/\(percentEncoded(name))/drain"

@@ -36,9 +36,7 @@ struct KeyWaitOptions: ParsableArguments {
     var timeout: String?
 
     func checked() throws -> Duration {
-        do { return try self.timeout.map { try Duration(parsing: $0) } ?? .seconds(30) } catch {
-            throw CommandFailure("--timeout: \(error)", status: .usage)
-        }
+        try self.timeout.map { try Duration($0, of: "--timeout") } ?? .seconds(30)
     }
 }
 

@@ -57,9 +57,7 @@ struct LogsCommand: DataDirectoryCommand {
         if let level = self.level { parameters.append("level=\(level)") }
         if let actor = self.actor { parameters.append("actor=\(percentEncoded(actor))") }
         if let since = self.since {
-            do { parameters.append("age_ms=\(try Duration(parsing: since).nanoseconds / 1_000_000)") } catch {
-                throw CommandFailure("--since: \(error)", status: .usage)
-            }
+            parameters.append("age_ms=\(try Duration(since, of: "--since").nanoseconds / 1_000_000)")
         }
         try await self.withNode { [parameters] node in
             var reader = LogReader(node: node, parameters: parameters)

@@ -67,7 +67,7 @@ struct MessageOptions: ParsableArguments {
 
     func checkedTimeout(default standard: Duration) throws -> Duration {
         guard let text = self.timeout else { return standard }
-        let timeout = try Self.duration(text, of: "--timeout")
+        let timeout = try Duration(text, of: "--timeout")
         guard Self.timeouts.contains(timeout) else {
             throw CommandFailure(
                 "--timeout: '\(text)' is not from 1ms to 1h",
@@ -75,12 +75,6 @@ struct MessageOptions: ParsableArguments {
                 status: .usage)
         }
         return timeout
-    }
-
-    static func duration(_ text: String, of flag: String) throws -> Duration {
-        do { return try Duration(parsing: text) } catch {
-            throw CommandFailure("\(flag): \(error)", status: .usage)
-        }
     }
 
     /// With a deadline the message itself expires: a call that nobody waits for need not run, but a sent message waits
@@ -154,7 +148,7 @@ struct WaitingOptions: ParsableArguments {
 
     func headers() throws -> [(String, String)] {
         let (delay, life) = (
-            try self.checkedDelay(), try self.ttl.map { try MessageOptions.duration($0, of: "--ttl") }
+            try self.checkedDelay(), try self.ttl.map { try Duration($0, of: "--ttl") }
         )
         if let life, life <= delay ?? .zero {
             throw CommandFailure(
@@ -169,7 +163,7 @@ struct WaitingOptions: ParsableArguments {
     /// Nil if it is not delayed, or only to a time that has passed.
     private func checkedDelay() throws -> Duration? {
         if let text = self.delay {
-            let delay = try MessageOptions.duration(text, of: "--delay")
+            let delay = try Duration(text, of: "--delay")
             return delay > .zero ? delay : nil
         }
         guard let text = self.at else { return nil }
@@ -306,5 +300,11 @@ struct CallCommand: ClientCommand {
             return Array("{\"base64\":\"\(Data(body).base64EncodedString())\"}".utf8)
         }
         return (try? encoder.encode(text)).map { Array($0) } ?? []
+    }
+}
+
+extension Duration {
+    init(_ text: String, of flag: String) throws {
+        do { try self.init(parsing: text) } catch { throw CommandFailure("\(flag): \(error)", status: .usage) }
     }
 }

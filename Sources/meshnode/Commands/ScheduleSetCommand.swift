@@ -156,6 +156,6 @@ struct ScheduleSetCommand: ScheduleClient {
     }
 
     private static func milliseconds(_ text: String, _ flag: String) throws -> UInt64 {
-        UInt64(clamping: try MessageOptions.duration(text, of: flag).nanoseconds / 1_000_000)
+        UInt64(clamping: try Duration(text, of: flag).nanoseconds / 1_000_000)
     }
 }

@@ -28,7 +28,7 @@ struct SettingsCommand: DataDirectoryCommand {
             changes.append("replicas=\(replicas)")
         }
         if let text = self.replaceAfter {
-            let duration = try MessageOptions.duration(text, of: "--replace-after")
+            let duration = try Duration(text, of: "--replace-after")
             guard MeshSettings.replaceAfter.contains(duration) else {
                 throw CommandFailure("--replace-after must be from 1s to 168h, not \(printable(text))", status: .usage)
             }

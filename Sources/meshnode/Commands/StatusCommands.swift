@@ -165,10 +165,7 @@ struct LeaveCommand: DataDirectoryCommand {
     var timeout = "2m"
 
     func run() async throws {
-        let waitLimit: Duration
-        do { waitLimit = try Duration(parsing: self.timeout) } catch {
-            throw CommandFailure("--timeout: \(error)", status: .usage)
-        }
+        let waitLimit = try Duration(self.timeout, of: "--timeout")
         try await self.withNode { node in
             _ = try await node.request(
                 "POST", "/v1/leave?force=\(self.force)&timeout_ms=\(waitLimit.nanoseconds / 1_000_000)",
