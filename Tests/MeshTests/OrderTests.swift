@@ -63,7 +63,8 @@ extension LongRunTests {
             for (seed, run) in zip(seeds, runs) {
                 try await eventually("run \(seed) has ended") {
                     let info = try await WithNode.client.info(of: run.id)
-                    try #require(info.stalled == nil && info.warnings.isEmpty, "\(info.json)")
+                    // Only the warning about the spare signals names no step.
+                    try #require(info.stalled == nil && info.warnings.allSatisfy { $0.step == nil }, "\(info.json)")
                     return info.ended != nil
                 }
                 #expect(try await run.output == first.value[seed], "\(Program(seed: seed))")
