@@ -10,12 +10,52 @@ import functools
 import inspect
 import os
 import threading
+import time
 from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Generator, Iterator
-from typing import Any, TypeVar
+from typing import Any, Protocol, TypeVar
 
 T = TypeVar("T")
 
 _END: Any = object()
+
+
+class Observer(Protocol):
+    """Is told when a thread begins and stops executing the code of a handler or a step."""
+
+    released: dict[int, float]
+    """The threads that have got an outcome and not come to rest since, and when."""
+
+    @property
+    def is_watching(self) -> bool: ...
+    def enter(self) -> None: ...
+    def leave(self) -> bool: ...
+
+
+current_observer: contextvars.ContextVar[Observer | None] = contextvars.ContextVar("meshnode_observer", default=None)
+if hasattr(os, "register_at_fork"):  # A thread that the fork lacks may hold the observer's lock.
+    os.register_at_fork(after_in_child=lambda: current_observer.set(None))
+
+
+@contextlib.contextmanager
+def observed(observer: Observer | None) -> Iterator[None]:
+    if observer is not None:
+        observer.enter()
+    try:
+        yield
+    finally:
+        if observer is not None:
+            observer.leave()
+            observer.released.pop(threading.get_ident(), None)
+
+
+def run_observed(observer: Observer, callback: Callable[..., object], *arguments: Any) -> None:
+    """`observed` for a callback of the event loop."""
+    if observer.is_watching:
+        observer.enter()
+    try:
+        callback(*arguments)
+    finally:
+        observer.leave()
 
 
 class LoopThread:
@@ -88,8 +128,17 @@ def block(loop: asyncio.AbstractEventLoop, start: Callable[[], Awaitable[T]]) ->
         if asyncio.get_running_loop() is loop and getattr(loop, "_thread_id", None) in (None, threading.get_ident()):
             raise TypeError("a blocking call would stop the event loop; await the asynchronous form instead")
 
+    observer, thread = current_observer.get(), threading.get_ident()
+    if observer is not None and not observer.leave():
+        observer = None
+
     async def run() -> T:
-        return await start()
+        released = observer.released if observer else {}
+        released.pop(thread, None)
+        try:
+            return await start()
+        finally:
+            released[thread] = time.monotonic()
 
     future = asyncio.run_coroutine_threadsafe(run(), loop)
     try:
@@ -99,6 +148,8 @@ def block(loop: asyncio.AbstractEventLoop, start: Callable[[], Awaitable[T]]) ->
         raise asyncio.CancelledError from None
     finally:
         future.cancel()
+        if observer is not None:
+            observer.enter()
 
 
 async def on_loop(loop: asyncio.AbstractEventLoop, start: Callable[[], Awaitable[T]]) -> T:
@@ -149,4 +200,6 @@ def _in_thread(context: contextvars.Context, function: Callable[[], T]) -> Await
             # A future cannot carry StopIteration, and would never complete.
             raise RuntimeError("the function raised StopIteration") from error
 
+    if (observer := current_observer.get()) is not None:
+        observer.leave()  # The task only waits from here on.
     return asyncio.wrap_future(_pool().submit(run))

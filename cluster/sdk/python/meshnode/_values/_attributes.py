@@ -17,14 +17,15 @@ from ._typed import Packer, Unpackable, Unpacker, attributes_of
 _BYTES_MAX = 256 << 10
 _PARTS_MAX = 10_000
 _DEPTH_MAX = 6
+_HINT = "catch the exception inside the step's function, and return or raise the data that you need"
 CREDENTIAL = re.compile(r"authoriz|(^|_)auth$|api.?key|token$|secret|passw|credential|cookie|userinfo|dsn", re.I)
 
 
 class Unrecorded:
     """Stands for a part that was left out. Any use of it raises an error with the fix."""
 
-    def __init__(self, name: str) -> None:
-        self._name = name
+    def __init__(self, name: str, whole: str = "a step's exception", hint: str = _HINT) -> None:
+        self._name, self._whole, self._hint = name, whole, hint
 
     def __repr__(self) -> str:
         return f"<unrecorded {self._name}>"
@@ -36,8 +37,8 @@ class Unrecorded:
 
     def _refuse(self, *_: object) -> NoReturn:
         raise InvalidOutput(
-            f"'{self._name}' of a step's exception was not recorded, so a replay cannot use it",
-            hint="catch the exception inside the step's function, and return or raise the data that you need",
+            f"'{self._name}' of {self._whole} was not recorded, so a replay cannot use it",
+            hint=self._hint,
         )
 
     __bool__ = __call__ = __eq__ = __getitem__ = __iter__ = __len__ = __str__ = _refuse

@@ -71,7 +71,7 @@ class _Writer:
         if isinstance(value, float):
             return float(value) if math.isfinite(value) else str(value)
         if isinstance(value, str) and self._hides_credentials and "://" in value:
-            return self._text(_without_credentials(value))
+            return self._text(without_credentials(value))
         if isinstance(value, str | timedelta | Decimal | UUID | PurePath):
             return self._text(str(value))
         if isinstance(value, date | time):
@@ -102,7 +102,7 @@ class _Writer:
         return kept.encode(errors="replace").decode() + (_CUT if len(kept) < len(text) else "")
 
 
-def _without_credentials(text: str) -> str:
+def without_credentials(text: str) -> str:
     """Removes the passwords of the URLs in a text, and the parameters whose names suggest a credential."""
     text = _URL_PASSWORD.sub(r"\1[redacted]", text)
     return _URL_PARAMETER.sub(lambda found: f"{found[1]}[redacted]" if CREDENTIAL.search(found[2]) else found[0], text)

@@ -150,6 +150,25 @@ class Unpacker:
         raise LookupError(f"{name} is no longer the kind of class that was recorded")
 
 
+def class_name(kind: type) -> Any:
+    """Like `Packer.name`, and also for a class that cannot be imported."""
+    with contextlib.suppress(Unpackable):
+        return Packer().name(kind)
+    return f"{_module_name(kind.__module__)}:{kind.__qualname__}"
+
+
+def add_defaults(value: Any) -> None:
+    """For the fields that the class of a rebuilt model or dataclass has gained."""
+    if isinstance(value, BaseModel):
+        for name, field in type(value).model_fields.items():
+            if name not in vars(value) and not field.is_required():
+                vars(value)[name] = field.get_default(call_default_factory=True, **_with_data(field, vars(value)))
+    elif dataclasses.is_dataclass(value):
+        for each in dataclasses.fields(value):
+            if each.default_factory is not dataclasses.MISSING and each.name not in attributes_of(value):
+                object.__setattr__(value, each.name, each.default_factory())
+
+
 def find_class(name: str | list[Any]) -> Any:
     if isinstance(name, list):
         origin, *arguments = map(find_class, name)
@@ -200,15 +219,13 @@ def _module_name(module: str) -> str:
 
 def _model(kind: type[BaseModel], fields: dict[str, Any], given: set[str], extra: Any, private: Any) -> BaseModel:
     """Without validation, which could change the value a second time. A field that was added since has its default."""
-    for name, field in kind.model_fields.items():
-        if name not in fields and not field.is_required():
-            fields[name] = field.get_default(call_default_factory=True, **_with_data(field, fields))
     model = kind.__new__(kind)
     state = {"__dict__": fields, "__pydantic_fields_set__": given}
     if not kind.__pydantic_root_model__:
         state.update(__pydantic_extra__=extra)
     for name, part in {**state, "__pydantic_private__": private}.items():
         object.__setattr__(model, name, part)
+    add_defaults(model)
     return model
 
 
@@ -220,9 +237,7 @@ def _instance(kind: Any, attributes: dict[str, Any]) -> Any:
     if kind is types.SimpleNamespace:
         return kind(**attributes)
     instance = object.__new__(kind)
-    for field in dataclasses.fields(kind) if dataclasses.is_dataclass(kind) else ():
-        if field.name not in attributes and field.default_factory is not dataclasses.MISSING:
-            attributes[field.name] = field.default_factory()
     for name, value in attributes.items():
         object.__setattr__(instance, name, value)
+    add_defaults(instance)
     return instance

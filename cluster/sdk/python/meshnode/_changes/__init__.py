@@ -1,0 +1,1 @@
+"""Records what steps change in their arguments, and repeats it in a replay."""

@@ -1,0 +1,195 @@
+"""The log of all edits to the data that an execution's open steps were given.
+
+Steps work on the caller's own objects. The ledger compares these with shallow copies whenever a thread passes from one
+author's code to another's, and so learns who has changed what.
+"""
+
+from __future__ import annotations
+
+import functools
+import itertools
+import threading
+import time
+import uuid
+from collections import deque
+from collections.abc import Callable, Collection, Iterable, Mapping
+from typing import Any
+
+from ._activity import Activity
+from ._data import SCALARS, Content, entries, is_same, is_secret, reader_of
+from ._edits import Author, Container, Edit, Place
+from ._roots import LastingObjects
+from ._rows import Rows, are_same_rows, copy_rows
+
+# Looks between a step's start and end may compare this many items at once, and then as many each second.
+_ALLOWANCE = 1_000_000
+_CONTAINER_COST = 30
+_LASTING_CHECKS_MAX = 64
+
+
+class Ledger:
+    """Its users hold `lock`."""
+
+    def __init__(self, handler: Callable[..., Any], package: str) -> None:
+        self.package, self._function = package, handler
+        self.lock = threading.RLock()
+        self.handler = Author()
+        self.activity = Activity(self.handler)
+        self.steps: dict[str, Author] = {}
+        self.containers: dict[int, Container] = {}
+        self._tables: dict[Container, Rows] = {}
+        """Copies of rows, which become containers only once something has changed."""
+        self.labeled: dict[str, Any] = {}
+        """The objects that steps have created, by their names in records."""
+        self.labels: dict[int, str] = {}
+        self.tick = itertools.count(1).__next__
+        self._allowance, self._allowed_at = float(_ALLOWANCE), time.monotonic()
+
+    @functools.cached_property
+    def name(self) -> str:
+        """Keeps this execution's edits and labels apart from those of others."""
+        return uuid.uuid4().hex[:8]
+
+    @functools.cached_property
+    def lasting(self) -> LastingObjects:
+        return LastingObjects(self._function, self.package)
+
+    def open(self, key: str, caller: Author, data: Mapping[str, Any]) -> Author:
+        step = Author(key, caller)
+        if data:
+            self._watch(step, None, data.items(), None)
+        step.since = self.tick()
+        if step.places:
+            self.steps[key] = step
+            self.activity.assign(caller, self.tick())
+        return step
+
+    def close(self, step: Author) -> None:
+        if self.steps.get(step.key) is step:
+            del self.steps[step.key]
+        if step.parent is not None and self.steps:
+            step.parent.outcomes.append(self.tick())
+        for edit in step.recorded:
+            edit.delivered_below.add(step.parent)
+        for container in step.places:
+            if len(container.watchers) == 1:
+                del self.containers[id(container.value)]
+                self._tables.pop(container, None)
+                container.watchers = container.edits = ()
+                continue
+            container.watchers = tuple(each for each in container.watchers if each is not step)
+            if container.edits:
+                oldest = min(each.since for each in container.watchers)
+                container.edits = tuple(e for e in container.edits if e.number > oldest or _is_pending(e, self.handler))
+        step.places, step.recorded, step.is_executing = {}, [], False
+        if not self.steps:
+            self.activity.forget()
+
+    def label(self, value: Any, label: str) -> None:
+        self.labeled[label], self.labels[id(value)] = value, label
+
+    def is_unsettled(self, step: Author) -> bool:
+        """Whether its data has changes that a replay will not have at this point."""
+        return any(_is_pending(edit, step.parent) for each in step.places for edit in each.edits)
+
+    def switch(self, author: Author | None, due: Collection[Container] = ()) -> Author | None:
+        """Says whose code this thread executes from now on, and returns whose it was. It always looks at `due`."""
+        with self.lock:
+            previous = self.activity.author_here()
+            self.activity.assign(None, self.tick())
+            if due:
+                self.look(due)
+            if len(self.containers) > len(due) and previous is not author:
+                self._glance([each for each in (previous, author) if each is not None])
+            self.activity.assign(author, self.tick())
+            return previous
+
+    def look(self, containers: Iterable[Container], author: Author | None = None) -> list[Edit]:
+        """Logs what has changed. `author` is known to have done it."""
+        self.activity.sample(now := self.tick())
+        changed: list[tuple[Container, Content]] = []
+        containers = list(containers)
+        if any(each in self._tables and not are_same_rows(self._tables[each], each.seen) for each in containers):
+            containers = list(dict.fromkeys(containers + self.expand_tables()))
+        for container in containers:
+            if is_same(container.seen, content := _read(container.read, container.value)):
+                container.checked = now
+            else:
+                changed.append((container, content))
+        if changed:  # Other threads have gone on meanwhile.
+            self.activity.sample(self.tick())
+            self.expand_tables()
+        found = []
+        for container, content in changed:
+            edit = Edit(container, self.tick(), [author] if author else self.activity.suspects(container))
+            found.append((edit, list(edit.compare(container.seen, content))))
+            container.seen, container.checked, container.edits = content, now, (*container.edits, edit)
+        for edit, added in found:
+            for step in edit.container.watchers:
+                self._watch(step, edit.container, added, edit)
+        return [edit for edit, _ in found]
+
+    def expand_tables(self) -> list[Container]:
+        rows = []
+        while self._tables:
+            table, copies = self._tables.popitem()
+            for row, copy in zip(table.seen, copies, strict=True):
+                rows.append(self.containers.setdefault(id(row), Container(row, dict, copy, copy, table.checked, None)))
+            for step in table.watchers:
+                for index, container in enumerate(rows[-len(copies) :]):
+                    if container not in step.places:
+                        container.watchers += (step,)
+                        step.places[container] = Place(table, index, step.places[table].is_late)
+        return rows
+
+    def _glance(self, authors: list[Author]) -> None:
+        """A look that only narrows down the suspects, and so may be left out."""
+        now = time.monotonic()
+        self._allowance = min(_ALLOWANCE, self._allowance + (now - self._allowed_at) * _ALLOWANCE)
+        self._allowed_at = now
+        is_one_step = len(authors) == 1 and authors[0].parent is self.handler
+        containers = authors[0].places if is_one_step else self.containers.values()
+        if 0 < len(containers) * _CONTAINER_COST < self._allowance:
+            self._allowance -= sum(len(each.seen) + _CONTAINER_COST for each in containers)
+            self._allowance -= sum(len(rows) * len(rows[0]) for rows in self._tables.values())
+            self.look(containers)
+
+    def _watch(
+        self, step: Author, parent: Container | None, parts: Iterable[tuple[Any, Any]], birth: Edit | None
+    ) -> None:
+        queue, now = deque([(parent, parts)]), self.tick()
+        while queue:
+            parent, parts = queue.popleft()
+            for key, value in parts:
+                kind: type = type(value)
+                if kind in SCALARS or (read := reader_of(kind, self.package)) is None or is_secret(key, value):
+                    continue
+                if birth is None and len(step.places) < _LASTING_CHECKS_MAX:
+                    self.lasting.check(value)
+                if birth is None and id(value) in self.lasting.by_id:
+                    continue
+                if (container := self.containers.get(id(value))) is None:
+                    content = _read(read, value)
+                    container = self.containers[id(value)] = Container(value, read, content, content, now, birth)
+                    if birth is None and (rows := copy_rows(content)):
+                        self._tables[container] = rows
+                elif container in step.places:
+                    continue
+                elif birth is None and (container in self._tables or not is_same(container.seen, _read(read, value))):
+                    self.look([container])
+                container.watchers += (step,)
+                step.places[container] = Place(parent, key, birth is not None)
+                seen = [] if container in self._tables else container.seen
+                if not SCALARS.issuperset(map(type, seen.values() if isinstance(seen, dict) else seen)):
+                    queue.append((container, entries(seen)))
+
+
+def _is_pending(edit: Edit, caller: Author | None) -> bool:
+    return caller not in edit.delivered_below and bool(edit.steps(caller))
+
+
+def _read(read: Callable[[Any], Content], value: Any) -> Content:
+    try:
+        return read(value)
+    except (RuntimeError, KeyError):  # Another thread has changed an `OrderedDict` meanwhile.
+        return dict(dict.items(value)) if isinstance(value, dict) else read(value)
