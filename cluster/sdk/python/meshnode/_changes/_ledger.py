@@ -69,6 +69,8 @@ class Ledger:
             del self.steps[step.key]
         if step.parent is not None and self.steps:
             step.parent.outcomes.append(self.tick())
+        if step.recorded:
+            self.lasting.note_changed(each.container.value for each in step.recorded)
         for edit in step.recorded:
             edit.delivered_below.add(step.parent)
         for container in step.places:

@@ -18,6 +18,9 @@ from ._data import SCALARS, entries, is_library, is_secret, reader_of
 _GLOBALS_MAX = 5000
 _ENTRIES_MAX = 64
 _first_users: dict[int, tuple[weakref.ref[Any], object]] = {}
+_CHANGED_MAX = 1024
+_changed: dict[int, tuple[Any, object]] = {}
+"""What steps have changed lately, and in which execution. Lists and dicts allow no weak references."""
 
 
 def data_of_call(function: Any, args: tuple[Any, ...] = (), kwargs: Mapping[str, Any] | None = None) -> dict[str, Any]:
@@ -50,17 +53,26 @@ class LastingObjects:
     def __init__(self, handler: Callable[..., Any], package: str) -> None:
         self._package, self._user = package, object()
         self.by_id: dict[int, Any] = {}
+        _forget_unused()
         inner = inspect.unwrap(handler)
         self._add([*data_of_call(inner).values(), *captured_by(inner), *getattr(inner, "__globals__", {}).values()])
 
     def check(self, value: Any) -> None:
         """Adds an object that its class's module names, or that another execution has used, as after `cache`."""
-        if (key := id(value)) not in _first_users:
+        if _changed.get(key := id(value), (None, self._user))[1] is not self._user:
+            self.by_id[key] = value
+        elif key not in _first_users:
             with contextlib.suppress(TypeError):
                 _first_users[key] = weakref.ref(value, functools.partial(_first_users.pop, key)), self._user
                 self._add([sys.modules.get(type(value).__module__)])
         elif _first_users[key][1] is not self._user:
             self.by_id[key] = value
+
+    def note_changed(self, values: Iterable[Any]) -> None:
+        for value in itertools.islice(values, _ENTRIES_MAX):
+            _changed.setdefault(id(value), (value, self._user))
+        if len(_changed) > 2 * _CHANGED_MAX:
+            _forget_unused()
 
     def _add(self, values: Iterable[Any]) -> None:
         """Follows names and attributes. A global list or dict may well hold the data of this run."""
@@ -77,3 +89,13 @@ class LastingObjects:
                     queue.extend(item for key, item in list(vars(value).items()) if not key.startswith("__"))
             elif isinstance(read := reader_of(kind, self._package), functools.partial):
                 queue.extend(item for _, item in itertools.islice(entries(read(value)), _ENTRIES_MAX))
+
+
+def _forget_unused() -> None:
+    probe = (object(), None)
+    unused = sys.getrefcount(probe[0])
+    for key, entry in list(_changed.items()):
+        if sys.getrefcount(entry[0]) <= unused:
+            _changed.pop(key, None)
+    for key in list(_changed)[:-_CHANGED_MAX]:
+        _changed.pop(key, None)
