@@ -152,6 +152,11 @@ def block(loop: asyncio.AbstractEventLoop, start: Callable[[], Awaitable[T]]) ->
             observer.enter()
 
 
+def serves_thread(task: asyncio.Task[Any]) -> bool:
+    """Whether `block` has started the task."""
+    return getattr(task.get_coro(), "__qualname__", "").startswith(f"{block.__name__}.<locals>.")
+
+
 async def on_loop(loop: asyncio.AbstractEventLoop, start: Callable[[], Awaitable[T]]) -> T:
     """Calls `start` on that loop, which need not be this one, and waits for its result."""
     if asyncio.get_running_loop() is loop:

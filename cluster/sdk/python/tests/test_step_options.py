@@ -139,7 +139,7 @@ async def test_a_timeout_that_did_not_fire_does_not_fire_in_a_replay(mesh: Agent
 
     async with FakeNode(mesh) as node:
         run = await mesh.start(patient)
-        await until(lambda: sent(node, "receive") and sent(node, "end"))
+        await until(lambda: sent(node, "receive") and sent(node, "cancel"))
         node.crash()
         await run.signal("go")
         assert await run.result() == "CancelledError"

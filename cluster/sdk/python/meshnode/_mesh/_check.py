@@ -12,10 +12,11 @@ import aiohttp
 from .._errors import ConnectionDenied, ConnectionFailed, MeshError, MeshTimeout, from_wire, node_too_old
 from .._network._connection import Connection, Frame
 from .._network._http import NETWORK_ERRORS, Transport, unreachable
+from .._run._loop import prepare_loop
 from .._state._system import FileSystem, StateMode
 from .._worker._handler import Handler
 from .._worker._runner import Runner
-from .._worker._worker import PROTOCOL, prepare_loop
+from .._worker._worker import PROTOCOL
 from ._mesh import AgentMesh
 
 _SILENCE_SECONDS = 120
@@ -56,7 +57,7 @@ async def _check(
     transport: Transport, agents: Mapping[str, Handler], instance: str, slots: int, state: StateMode
 ) -> AsyncGenerator[Frame]:
     """The `checked` frames."""
-    prepare_loop(asyncio.get_running_loop())
+    features = prepare_loop(asyncio.get_running_loop())
     connection = await _connect(transport)
     contracts = [handler.declaration for handler in agents.values()]
     connection.send(
@@ -66,7 +67,7 @@ async def _check(
             "instance": instance,
             "slots": slots,
             "agents": contracts,
-            "features": ["diagnostics"],
+            "features": features,
         }
     )
     executions: dict[int, Runner] = {}

@@ -63,6 +63,7 @@ class AgentMesh(Host):
     """`async with mesh.local():` serves on a real node of its own in a temporary directory, for tests."""
     _infers_background = True
     _types_outputs = False
+    _is_strict = False
 
     def __init__(
         self,
@@ -135,6 +136,7 @@ class AgentMesh(Host):
             handler = Handler(
                 function, whole, sources, active_when, names, self.keep_types, declared_in=file, background=background
             )
+            handler.is_strict = self._is_strict
             self._register(self._agents, handler.name, handler)
             output = Any if handler.streaming else handler.output_type
             is_typed = self._types_outputs and self.keep_types
@@ -421,6 +423,7 @@ class Mesh(AgentMesh):
 
     _infers_background = False
     _types_outputs = True
+    _is_strict = True
 
     def __init__(
         self,

@@ -51,9 +51,13 @@ class Connection:
         self._has_output.set()
         self._is_flushed.clear()
 
+    @property
+    def is_congested(self) -> bool:
+        return self._backlog > _BACKLOG_BYTES
+
     async def pace(self) -> None:
         """For a producer that never waits: lets its frames out every millisecond, and bounds the backlog."""
-        if self._backlog > _BACKLOG_BYTES:
+        if self.is_congested:
             await self._is_flushed.wait()
         elif time.monotonic() - self._yielded_at > 0.001:
             await asyncio.sleep(0)

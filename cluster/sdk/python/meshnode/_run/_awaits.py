@@ -33,10 +33,10 @@ class Awaits:
 class Call(Coroutine[Any, Any, T]):
     """A coroutine that refuses to stand in for its result. A plain one is true, so it would pass for an approval."""
 
-    __slots__ = ("_awaits", "_coroutine", "_place")
+    __slots__ = ("_awaits", "_coroutine", "_place", "method")
 
     def __init__(self, coroutine: Coroutine[Any, Any, T], awaits: Awaits, method: str) -> None:
-        self._coroutine, self._awaits = coroutine, awaits
+        self._coroutine, self._awaits, self.method = coroutine, awaits, method
         awaits.pending[id(self)] = self._place = _place_of(method)
 
     def claim(self) -> None:

@@ -13,6 +13,7 @@ from .._threads import block, block_iterating, invoke
 from .._values._durations import Seconds
 from .._values._targets import Target
 from ._awaits import BlockingStream
+from ._log import RunLog
 from ._methods import Answer, Methods, RunFile
 from ._options import Retry
 from ._step_method import BlockingSteps
@@ -55,6 +56,14 @@ class BlockingMethods(BlockingSteps):
     @property
     def idempotency_key(self) -> str:
         return self._context.idempotency_key
+
+    @property
+    def is_replaying(self) -> bool:
+        return self._context.is_replaying
+
+    @property
+    def log(self) -> RunLog:
+        return self._context.log
 
     @property
     def traceparent(self) -> str | None:

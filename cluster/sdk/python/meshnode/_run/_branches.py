@@ -9,6 +9,7 @@ from typing import Any
 
 from .._errors import ContinueAsNew
 from .._values import _json
+from ._awaits import Call
 from ._execution import Execution
 from ._scope import Scope
 from ._steps import run_step
@@ -22,12 +23,15 @@ async def run_branches(execution: Execution, scope: Scope, key: str, starts: Seq
     """All results in order for a `sequence` or `zip`, or the first success for a `race`.
 
     When one branch decides the outcome, by winning or by failing, the others are canceled and its number is recorded.
-    A replay then executes only that branch.
+    A replay then waits for that branch, so that I/O outside steps cannot change the decision.
     """
     room = asyncio.Semaphore(len(starts) if kind == "race" else _RUNNING_MAX)
 
+    scopes = [scope.below(f"{key}/{number}") for number in range(len(starts))]
+    signals = [scopes[number] for number, start in enumerate(starts) if _is_receive(start)]
+
     async def branch(number: int) -> Any:
-        execution.enter(scope.below(f"{key}/{number}"))
+        execution.enter(scopes[number])
         start = starts[number]
         async with room:
             with execution.containing_exit():
@@ -38,13 +42,20 @@ async def run_branches(execution: Execution, scope: Scope, key: str, starts: Seq
         decided = _json.decode(recorded["value"]) if recorded.get("value") else None
         # If the code has changed, the digest stalls the run below.
         numbers = range(len(starts)) if decided is None else [decided] if decided < len(starts) else []
+        # Without positions, a replay could not tell how far the other branches came.
+        if execution.is_ordered and numbers:
+            numbers = range(len(starts))
         tasks = {asyncio.create_task(branch(number)): number for number in numbers}
-        if execution.undo is not None and decided is not None:
+        if execution.undo is not None and decided is not None and not execution.is_ordered:
             # The branches that were canceled may have steps to undo.
             for other in range(len(starts)):
                 if other != decided:
                     execution.undo.keep(asyncio.create_task(branch(other)))
-        decisive = await _first_decisive(list(tasks), kind == "race")
+        known = next((task for task, number in tasks.items() if number == decided), None)
+        decisive = await _first_decisive(list(tasks), kind == "race", known)
+    except asyncio.CancelledError:
+        _give_back(execution, scopes if kind == "race" else signals)
+        raise
     finally:
         for start in starts if execution.undo is None else ():
             if inspect.iscoroutine(start) and inspect.getcoroutinestate(start) == inspect.CORO_CREATED:
@@ -54,10 +65,10 @@ async def run_branches(execution: Execution, scope: Scope, key: str, starts: Seq
     if decisive is None and decided is None:
         return (tuple if kind == "zip" else list)(task.result() for task in tasks)
 
-    for task in reversed(tasks) if kind == "race" else ():
-        # A signal that has lost the race stays for the next wait.
-        if task is not decisive and not task.cancelled() and task in execution.last_receives:
-            execution.cancel(execution.last_receives[task])
+    own = scopes[tasks[decisive]] if decisive else None
+    _give_back(
+        execution, [each for each in (scopes if kind == "race" else signals) if each is not own], is_decided=True
+    )
 
     async def number() -> int | None:
         return tasks[decisive] if decisive else None
@@ -68,8 +79,25 @@ async def run_branches(execution: Execution, scope: Scope, key: str, starts: Seq
     return decisive.result()
 
 
-async def _first_decisive(tasks: list[asyncio.Task[Any]], is_race: bool) -> asyncio.Task[Any] | None:
-    """The first success of a race, or else the first failure. All tasks have ended when it returns."""
+def _is_receive(start: Start) -> bool:
+    return isinstance(start, Call) and start.method == "receive"
+
+
+def _give_back(execution: Execution, branches: list[Scope], *, is_decided: bool = False) -> None:
+    """The signals of branches whose results nobody gets stay for the next waits."""
+    lost = set(branches)
+    for key, scope in reversed(list(execution.received.items())) if is_decided or execution.is_ordered else ():
+        if not lost.isdisjoint(scope.chain()):
+            execution.cancel(key)
+
+
+async def _first_decisive(
+    tasks: list[asyncio.Task[Any]], is_race: bool, known: asyncio.Task[Any] | None
+) -> asyncio.Task[Any] | None:
+    """The first success of a race, or else the first failure. All tasks have ended when it returns.
+
+    If an earlier execution has decided, only the `known` task counts.
+    """
     ended: asyncio.Queue[asyncio.Task[Any]] = asyncio.Queue()
     for task in tasks:
         task.add_done_callback(ended.put_nowait)
@@ -77,6 +105,8 @@ async def _first_decisive(tasks: list[asyncio.Task[Any]], is_race: bool) -> asyn
     try:
         for _ in tasks:
             task = await ended.get()
+            if known is not None and task is not known:
+                continue
             has_failed = task.cancelled() or task.exception() is not None
             if has_failed != is_race or (not task.cancelled() and isinstance(task.exception(), ContinueAsNew)):
                 return task

@@ -6,9 +6,9 @@ import abc
 import asyncio
 import contextlib
 import copy
+import functools
 import logging
 import threading
-import weakref
 from collections import deque
 from collections.abc import Callable, Coroutine, Iterator
 from typing import Any, NamedTuple, NoReturn, Protocol
@@ -18,15 +18,20 @@ from .._network._connection import Connection, Frame
 from .._network._http import segment
 from .._processes import ChildProcesses
 from .._state._files import Files
+from .._threads import serves_thread
 from .._values import _exceptions, _json
 from .._values._usage import Usage
 from ._awaits import Awaits
 from ._open_keys import OpenKeys
 from ._options import Body, Options
+from ._order import LOOKUPS, Order
 from ._scope import Scope, TimeoutWatch, current_scope
 
 log = logging.getLogger("meshnode")
 _HANDOVER_POLL_SECONDS = 0.02
+# How long the next outcome waits for a thread to act on the last one.
+_THREAD_SECONDS = 0.02
+_READS_MAX = 4
 
 
 class Request(NamedTuple):
@@ -35,6 +40,10 @@ class Request(NamedTuple):
     kind: str
     answer: asyncio.Future[Frame]
     scope: Scope | None
+
+    @property
+    def has_position(self) -> bool:
+        return self.kind not in LOOKUPS
 
     @property
     def scopes(self) -> list[Scope]:
@@ -47,6 +56,7 @@ class ExecutedAgent(Protocol):
     name: str
     package: str
     keep_types: bool
+    is_strict: bool
     records_steps: bool
     records_arguments: bool
     has_text_chunks: bool
@@ -60,6 +70,7 @@ class Undoing(Protocol):
     """What steps tell an `Undo`."""
 
     def suspends(self, scope: Scope | None) -> bool: ...
+    def contains(self, scope: Scope | None) -> bool: ...
     def keep(self, task: asyncio.Task[Any]) -> None: ...
     def missing_below(self, prefix: str) -> list[str]: ...
     async def collect(self, prefix: str, replay: Callable[[], Coroutine[Any, Any, Any]]) -> None: ...
@@ -77,6 +88,10 @@ class Execution(abc.ABC):
         self.id: int = frame["id"]
         self.loop = asyncio.get_running_loop()
         self._thread = threading.get_ident()
+        self.order: Order | None = None
+        """None in an ephemeral run, on a node of 0.2.0, and in some runs that 0.2.0 began."""
+        self.is_ordered: bool = frame.get("order", {}).get("exact", False)
+        """Every execution of the run has followed the journal's order."""
         self.usage = Usage()
         self.awaits = Awaits()
         self.has_plain_results = False
@@ -88,8 +103,11 @@ class Execution(abc.ABC):
         self.busy_scopes: set[Scope] = set()
         """The scopes of the steps that a handover waits for."""
         self._children = ChildProcesses()
-        self.last_receives: weakref.WeakKeyDictionary[asyncio.Task[Any], str] = weakref.WeakKeyDictionary()
-        """For each task whose latest request is the wait for a signal, its key."""
+        self.received: dict[str, Scope] = {}
+        """The waits that have got a signal, the oldest first."""
+        self.canceled: set[str] = set()
+        """The steps that the function has waited for, and that an earlier execution canceled."""
+        self.on_stop: list[Callable[[], object]] = []
         self.listeners: dict[str, Callable[[Frame], None]] = {}
         """Receivers of a child's chunks, by key."""
         self.has_deploys = "deploys" in connection.features
@@ -105,27 +123,48 @@ class Execution(abc.ABC):
         self._failures: deque[tuple[BaseException, str]] = deque(maxlen=64)
         self._open_keys = OpenKeys()
         self._results: dict[str, Frame] = {}
-        self._suspended: list[asyncio.Future[NoReturn]] = []
-        self._is_stalled = False
+        self._has_news = frame.get("attempt", 1) == 1
+        self._thread_timer: asyncio.TimerHandle | None = None
+        self.is_stalled = False
 
     @abc.abstractmethod
     def stop(self) -> None:
         """Cancels the handler and its steps."""
 
+    @abc.abstractmethod
+    def watch_replay(self) -> None:
+        """The function may be unable to go on."""
+
+    @property
+    def is_replaying(self) -> bool:
+        return self.order.is_replaying if self.order else not self._has_news
+
+    @property
+    def is_waiting(self) -> bool:
+        return any(each.kind not in ("step", "end") for each in self.requests.values())
+
     def receive(self, frame: Frame) -> None:
         kind = frame["type"]
+        if kind in ("chunk", "reset", "result") and (listener := self.listeners.get(frame["key"])):
+            listener(frame)
         if kind == "stop":
             self.stop()
-        elif kind in ("chunk", "reset"):
-            if listener := self.listeners.get(frame["key"]):
-                listener(frame)
-        elif kind in ("result", "execute", "recorded", "absent"):
-            request = self.requests.pop(frame["key"], None)
-            if request is not None and not request.answer.done():
-                self.timeouts.note_activity(request.scope)
-                request.answer.set_result(frame)
-        elif kind == "canceled":
+        elif kind in ("result", "execute", "recorded", "absent", "canceled", "order"):
+            (self.order.receive if self.order else self.answer)(frame)
+
+    def answer(self, frame: Frame) -> None:
+        """Gives an answer to the task that waits for it."""
+        if frame["type"] == "canceled":
+            self.canceled.add(frame["key"])
             self.timeouts.note_canceled(frame["key"])
+        elif (request := self.requests.pop(frame["key"], None)) is not None and not request.answer.done():
+            self._has_news |= request.has_position and (request.kind == "receive" or not frame.get("replayed"))
+            self.timeouts.note_activity(request.scope)
+            request.answer.set_result(frame)
+
+    def send_note(self, events: list[Frame]) -> None:
+        if self.undo is None and not self.is_stopped:
+            self.connection.send({"type": "note", "id": self.id, "events": events})
 
     def send(self, kind: str, key: str, fields: Frame, field: str | None = None, value: bytes = b"") -> None:
         if self.is_stopped:
@@ -134,16 +173,25 @@ class Execution(abc.ABC):
             return
         self.connection.send({"type": kind, "id": self.id, "key": key, **fields}, field, value)
 
-    async def request(self, kind: str, key: str, fields: Frame, field: str | None = None, value: bytes = b"") -> Frame:
-        """Sends a frame, and waits for the node's answer."""
+    async def request(
+        self, kind: str, key: str, fields: Frame, field: str | None = None, value: bytes = b"", *, shield: bool = False
+    ) -> Frame:
+        """Sends a frame, and waits for the node's answer. With `shield`, it waits in spite of a cancel."""
         scope = current_scope.get()
-        if (self._is_stalled and kind != "end") or (self.undo is not None and self.undo.suspends(scope)):
+        if (self.is_stalled and kind != "end") or (self.undo is not None and self.undo.suspends(scope)):
             await self.suspend()
         if is_shared := key.startswith(self.repeatable) and kind not in ("end", "peek"):
             await self._open_keys.wait(key)
         if key in self._results:
             return copy.deepcopy(self._results[key])
-        self.send(kind, key, fields, field, value)
+        if scope is not None and scope.step is not None:
+            scope.step.has_steps = True
+        if self.order is None or self.is_stopped or self._polls(scope, kind, fields):
+            self.send(kind, key, fields, field, value)
+        else:
+            self._thread_has_acted()
+            send = functools.partial(self.send, kind, key, fields, field, value)
+            self.order.ask(kind, key, send, at_once=self.undo is not None and self.undo.contains(scope))
         answer: asyncio.Future[Frame] = self.loop.create_future()
         self.requests[key] = Request(kind, answer, scope)
         self.timeouts.note_activity(scope)
@@ -151,25 +199,45 @@ class Execution(abc.ABC):
         assert task is not None
         if is_shared:
             self._open_keys.hold(key, task)
-        if kind == "receive":
-            self.last_receives[task] = key
-        else:
-            self.last_receives.pop(task, None)
         try:
+            while shield and not answer.done():
+                with contextlib.suppress(asyncio.CancelledError):
+                    await asyncio.shield(answer)
             frame = await answer
         except asyncio.CancelledError:
             self.requests.pop(key, None)
+            if self.order is not None:
+                self.order.drop(key)
             is_over = not answer.cancelled() and answer.done() and answer.result()["type"] == "result"
             # A signal that has come too late returns to the run's queue.
-            if kind == "receive" or (kind in ("step", "call", "chat", "sleep", "ask") and not is_over):
+            if kind == "receive" or (kind in ("call", "chat", "sleep", "ask") and not is_over):
                 self.cancel(key)
             raise
+        if kind == "receive" and scope is not None and not frame.get("error"):
+            self.received[key] = scope
+        if self.order is not None and self.requests and frame["type"] != "execute" and serves_thread(task):
+            self._thread_has_acted()
+            self.order.pause()
+            self._thread_timer = self.loop.call_later(_THREAD_SECONDS, self._thread_has_acted)
         if key.startswith(self.repeatable) and frame["type"] in ("result", "recorded") and kind != "peek":
             outcome = fields if frame["type"] == "recorded" else frame
             kept: Frame = {name: outcome[name] for name in ("value", "error") if name in outcome}
             self._results[key] = {"type": "result", **copy.deepcopy(kept)}
             self._open_keys.release(key)
         return frame
+
+    def _polls(self, scope: Scope | None, kind: str, fields: Frame) -> bool:
+        """A task that only reads the same again and again must not hold back the outcomes of the others."""
+        if scope is None:
+            return False
+        scope.reads = [*scope.reads[-_READS_MAX:], fields] if kind in ("history", "file") else []
+        return scope.reads.count(fields) > _READS_MAX
+
+    def _thread_has_acted(self) -> None:
+        if self._thread_timer is not None and self.order is not None:
+            self._thread_timer.cancel()
+            self._thread_timer = None
+            self.order.resume()
 
     def failed(self, key: str, error: BaseException) -> BaseException:
         """Notes the exception that a step raises to the handler, and returns it."""
@@ -202,23 +270,45 @@ class Execution(abc.ABC):
         self.stop()
         raise asyncio.CancelledError
 
+    async def replay_again(self) -> None:
+        """Ends this execution, and forgets the events that it has not sent. Returns if that would repeat a step."""
+        if self.order is None or not all(scope.is_plain_step for scope in self.busy_scopes):
+            return
+        self.order.pause()
+        self.order.unsent.clear()
+        while not self.is_stopped and (self.busy_scopes or self._awaits_work(self.order)):
+            if not all(scope.is_plain_step for scope in self.busy_scopes):
+                break
+            await asyncio.sleep(_HANDOVER_POLL_SECONDS)
+        self.send_note([])  # A run fails after some executions that have recorded nothing.
+        self.stop()
+        raise asyncio.CancelledError
+
+    def _awaits_work(self, order: Order) -> bool:
+        work = (key for key, each in self.requests.items() if each.kind in ("step", "end", "chat"))
+        return order.is_live and any(order.outcome_of(key) is None and key not in self.canceled for key in work)
+
     def warn(self, key: str, text: str) -> None:
         """Logs the text, and makes it a warning of the run unless the node is too old for that."""
         log.warning("run %s: %s", self.frame.get("run"), text)
         if self.frame.get("diagnostics") and not self.is_stopped:
             self.connection.send({"type": "warn", "id": self.id, "key": key, "message": text[:512]})
 
-    async def stall(self, key: str, reason: str) -> NoReturn:
+    def report_stall(self, key: str, reason: str) -> None:
         """Reports that the journal does not fit this code. The node then stops the execution."""
-        if not self._is_stalled:
+        if not self.is_stalled:
             self.send("stall", key, {"reason": reason[:1000]})
-            self._is_stalled = True
+            self.is_stalled = True
+
+    async def stall(self, key: str, reason: str) -> NoReturn:
+        self.report_stall(key, reason)
         await self.suspend()
 
     async def suspend(self) -> NoReturn:
         """Waits until the execution has stopped."""
         if not self.is_stopped:
-            self._suspended.append(future := self.loop.create_future())
+            future = self.loop.create_future()
+            self.on_stop.append(future.cancel)
             await future
         raise asyncio.CancelledError
 
@@ -228,6 +318,8 @@ class Execution(abc.ABC):
             self.loop.call_soon_threadsafe(self.skip, prefix)
         elif self.has_deploys and not self.is_stopped:
             self.send("skip", prefix, {})
+            if self.order is not None:
+                self.order.skip(prefix)
 
     def enter(self, scope: Scope) -> None:
         """Gives the current task a scope of its own."""
@@ -258,7 +350,11 @@ class Execution(abc.ABC):
     def cancel(self, key: str) -> None:
         self._open_keys.release(key)
         if not self.is_stopped:
-            self.send("cancel", key, {})
+            self.received.pop(key, None)
+            if self.order is None:
+                self.send("cancel", key, {})
+            else:
+                self.order.cancel(key, functools.partial(self.send, "cancel", key, {}))
             self.timeouts.note_cancel(key)
 
     async def emit(self, key: str, data: Any, adapter: Any = None) -> None:
@@ -268,4 +364,17 @@ class Execution(abc.ABC):
                 "use ctx.progress(), or make the handler a generator of another type"
             )
         self.send("chunk", key, {}, "data", _json.encode_result(data, adapter, f"a chunk of '{self.handler.name}'"))
-        await self.connection.pace()
+        await self.pace()
+
+    async def pace(self) -> None:
+        """After a chunk. Whether the task yields to the run's other tasks must not depend on the clock."""
+        if self.order is None or (scope := current_scope.get()) is None or scope.is_plain_step:
+            await self.connection.pace()
+        elif self.connection.is_congested:
+            self.order.pause()
+            try:
+                await self.connection.pace()
+            finally:
+                self.order.resume()
+        else:
+            await (asyncio.sleep(0) if self.timeouts.has_branches else self.connection.pace())

@@ -16,7 +16,6 @@ from typing import Any, Generic, NoReturn, TypeVar, overload
 from .. import _threads
 from .._errors import ContinueAsNew, InvalidInput, InvalidOutput, from_wire
 from .._values import _arguments, _json, _shown
-from .._values._chunks import ChunkFilter
 from .._values._durations import SLEEP_MS_MAX, Seconds, milliseconds
 from .._values._losses import Loss
 from .._values._targets import Target, agent_name
@@ -25,12 +24,14 @@ from ._awaits import Call, Stream, WatchedMethod
 from ._branches import Start, run_branches
 from ._execution import Execution
 from ._identity import RunIdentity
+from ._log import RunLog
 from ._options import Options, Retry
 from ._scope import Scope, current_scope, escaped
 from ._stalls import offer_input
 from ._step_method import Steps
 from ._step_options import run_tries
 from ._steps import ActiveStep, current_step, note_input, result_adapter, run_step
+from ._streams import ChildStream
 
 T = TypeVar("T")
 Pending = Coroutine[Any, Any, T]
@@ -110,6 +111,17 @@ class Methods(Steps):
         if (step := self._step()) is None:
             raise RuntimeError("only a step has an idempotency key; read it inside the step's function")
         return step.idempotency_key
+
+    @property
+    def is_replaying(self) -> bool:
+        """Whether an earlier execution has passed this place. Use it for logs and metrics, never to choose steps."""
+        step = current_step.get()
+        return self._execution.is_replaying and (step is None or step.has_ended)
+
+    @functools.cached_property
+    def log(self) -> RunLog:
+        """A logger that names the run, and is silent while it replays: `ctx.log.info("classified")`."""
+        return RunLog(self.agent, self._execution.frame["run"], lambda: self.is_replaying)
 
     @property
     def traceparent(self) -> str | None:
@@ -281,10 +293,17 @@ class Methods(Steps):
         context: dict[str, Any] | None = None,
         timeout: Seconds | None = None,
         budget: Budget | None = None,
+        on_reset: Callable[[], object] | None = None,
     ) -> AsyncGenerator[Any]:
-        """Runs an agent as a child, and yields its chunks. In a replay, text arrives in fewer and longer chunks."""
+        """Runs an agent as a child, and yields its chunks. A replay yields the same ones.
+
+        If the child withdraws chunks, `on_reset` is called and the stream starts over. Without it the handler is
+        replayed, or gets `ChunkSequenceError` if it has begun a step since the first chunk.
+        """
         key, fields, loss = self._child(agent, input, session, context, timeout, budget)
-        return Stream(self._stream(key, {**fields, "stream": True}, loss), self._execution.awaits)
+        stream = ChildStream(self._execution, key, fields["agent"], on_reset)
+        chunks = stream.read(lambda streams: self._call(key, {**fields, "stream": streams}, loss, lambda value: value))
+        return Stream(chunks, self._execution.awaits)
 
     def sequence(self, branches: Iterable[Branch]) -> Pending[list[Any]]:
         """Runs the branches concurrently, and returns their results in order. The first failure cancels the rest."""
@@ -352,7 +371,7 @@ class Methods(Steps):
         step = self._step()
         encoded = _json.encode_lossy(data, "the progress", InvalidOutput)
         self._execution.send("progress", step.key if step else "body", {}, "data", encoded)
-        await self._execution.connection.pace()
+        await self._execution.pace()
 
     def report_usage(
         self, tokens_in: int = 0, tokens_out: int = 0, cost: float = 0.0, model: str | None = None
@@ -464,29 +483,6 @@ class Methods(Steps):
             if not (answer.get("replayed") and self._execution.has_changed):
                 raise
             await self._execution.stall(key, error.message)
-
-    async def _stream(self, key: str, fields: dict[str, Any], loss: Loss | None) -> AsyncGenerator[Any]:
-        frames: asyncio.Queue[dict[str, Any] | None] = asyncio.Queue()
-        self._execution.listeners[key] = frames.put_nowait
-        result = asyncio.create_task(self._call(key, fields, loss, lambda output: output))
-        result.add_done_callback(lambda _: frames.put_nowait(None))
-        chunks, has_streamed = ChunkFilter(fields["agent"]), False
-        try:
-            while (frame := await frames.get()) is not None:
-                if frame["type"] == "reset":
-                    chunks.reset(frame.get("step"))
-                    continue
-                has_streamed = True
-                for chunk in chunks.accept(frame.get("step"), frame.get("data")):
-                    yield chunk
-            output = result.result()
-            chunks.finish()
-            if not has_streamed and output not in (None, ""):
-                for chunk in output if isinstance(output, list) else [output]:
-                    yield chunk
-        finally:
-            del self._execution.listeners[key]
-            result.cancel()
 
     def _branches(self, kind: str, branches: list[Branch]) -> Pending[Any]:
         starts = [functools.partial(self._call_agent, *each) if isinstance(each, tuple) else each for each in branches]

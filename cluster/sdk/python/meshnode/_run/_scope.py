@@ -10,8 +10,10 @@ import asyncio
 import hashlib
 import sys
 import weakref
+import zlib
 from collections.abc import Callable
 from contextvars import ContextVar
+from dataclasses import dataclass
 from types import FrameType
 from typing import Any, Protocol
 
@@ -23,7 +25,7 @@ _EXPIRY_POLL_SECONDS = 0.01
 _ESCAPES = str.maketrans({"%": "%25", "/": "%2F", "#": "%23"})
 # Coroutines of these modules have their keys before they start.
 _KEYED_MODULES = frozenset(
-    ["meshnode._threads"]
+    ["meshnode._threads", "meshnode._worker._runner"]
     + [f"{__package__}.{name}" for name in ("_context", "_methods", "_steps", "_step_options", "_branches", "_chat")]
 )
 
@@ -32,8 +34,12 @@ class TimeoutWatch(Protocol):
     """What scopes and their execution tell `Timeouts`."""
 
     tasks: weakref.WeakKeyDictionary[asyncio.Task[Any], Scope]
-    sleeps_until: float
+    is_ordered: bool
+    has_branches: bool
 
+    def note_callback(self) -> None: ...
+    def note_timer(self, timer: Timer) -> None: ...
+    def expire(self, timer: Timer) -> None: ...
     def must_wait(self, timer: Timer) -> bool: ...
     def note_activity(self, scope: Scope | None) -> None: ...
     def note_cancel(self, key: str) -> None: ...
@@ -45,8 +51,12 @@ class Timer:
 
     handle: asyncio.TimerHandle
 
-    def __init__(self, scope: Scope, callback: Callable[..., Any], arguments: tuple[Any, ...]) -> None:
+    def __init__(
+        self, scope: Scope, callback: Callable[..., Any], arguments: tuple[Any, ...], is_foreign: bool
+    ) -> None:
         self.scope, self._callback, self._arguments = scope, callback, arguments
+        self.is_foreign = is_foreign
+        """A library has started it."""
         self.has_fired = False
 
     @property
@@ -67,12 +77,18 @@ class Timer:
         if self.scope.timeouts.must_wait(self):
             asyncio.get_running_loop().call_later(_EXPIRY_POLL_SECONDS, self.expire)
         else:
-            self.fire()
+            self.scope.timeouts.expire(self)
+
+
+@dataclass
+class StepScope:
+    """The innermost step around a scope."""
+
+    key: str
+    has_steps: bool = False
 
 
 class Scope:
-    __slots__ = ("_counts", "_outer", "active_at", "created_by", "package", "prefix", "timeouts", "timers")
-
     def __init__(self, package: str, timeouts: TimeoutWatch, prefix: str = "", outer: Scope | None = None) -> None:
         self.package = package
         """The top-level package of the handler."""
@@ -83,10 +99,26 @@ class Scope:
         """When a request in or below this scope was last sent or answered. Kept only while a replay needs it."""
         self.timers: list[Timer] = []
         """The timeouts that were started in this scope, the oldest first. Some may have ended."""
+        self.sleeps_until = 0.0
+        """The loop's time at which its latest `asyncio.sleep` ends."""
+        self.step: StepScope | None = outer.step if outer else None
+        self.reads: list[object] = []
+        """Its latest requests for the history or a file, since its last step."""
+        self.taken = 0
+        """How many keys it has given out."""
         self._counts: dict[str, int] = {}
 
+    @property
+    def is_plain_step(self) -> bool:
+        """It is inside a step that has taken no steps, so no replay depends on what happens here."""
+        return self.step is not None and not self.step.has_steps
+
+    def active_timers(self) -> list[Timer]:
+        """The timeouts around it, the innermost first."""
+        return [timer for each in self.chain() for timer in reversed(each.timers) if timer.is_active]
+
     def key(self, name: str) -> str:
-        name = escaped(name)
+        name, self.taken = escaped(name), self.taken + 1
         key = f"{self.prefix}{name}#{self._count(name)}"
         for observe in key_observers:
             observe(self, key)
@@ -128,6 +160,24 @@ key_observers: list[Callable[[Scope, str], None]] = []
 """Adapters that must know each key that is taken."""
 
 
+class _Task(asyncio.Task[Any]):
+    """Its hash does not come from its address, so a set of tasks has the same order in every execution."""
+
+    cancels = 0
+    """Python 3.10 has no `cancelling`."""
+
+    def __init__(self, coroutine: Any, place: str, **options: Any) -> None:
+        self._hash = zlib.crc32(place.encode())
+        super().__init__(coroutine, **options)
+
+    def __hash__(self) -> int:
+        return self._hash
+
+    def cancel(self, msg: Any = None) -> bool:
+        self.cancels += 1
+        return super().cancel(msg)
+
+
 class _TaskFactory:
     def __init__(self, previous: Any) -> None:
         self._previous = previous
@@ -145,11 +195,15 @@ class _TaskFactory:
             options["context"].run(current_scope.set, scope)
         token = current_scope.set(scope)
         try:
-            task = self._create(loop, coroutine, options)
+            if self._previous is None and scope.timeouts.is_ordered and not scope.is_plain_step:
+                place = f"{scope.prefix}{scope.taken}.{scope._count(f'#{scope.taken}')}"
+                task = _Task(coroutine, place, loop=loop, **options)
+            else:
+                task = self._create(loop, coroutine, options)
         finally:
             current_scope.reset(token)
-        if scope is not creator:
-            scope.timeouts.tasks[task] = scope
+        scope.timeouts.has_branches |= bool(scope.timeouts.tasks) and not scope.is_plain_step
+        scope.timeouts.tasks[task] = scope
         return task
 
     def _create(self, loop: asyncio.AbstractEventLoop, coroutine: Any, options: dict[str, Any]) -> Any:

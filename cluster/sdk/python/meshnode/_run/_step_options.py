@@ -40,11 +40,15 @@ async def run_tries(
         is_final = isinstance(error, InvalidOutput | TooLarge) or number >= policy.attempts
         return isinstance(error, policy.on) and not is_final
 
+    async def note(value: Any) -> None:
+        if options.undo is not None and execution.undo is not None:
+            undo = functools.partial(_discarding, options.undo, value)
+            await execution.undo.note(current, fields["name"], undo, Options(options.timeout, options.retry))
+
     pauses = policy.pauses()
     while True:
         try:
-            value = await run_step(execution, scope, current, fields, body, is_retried=is_retried, **rest)
-            break
+            return await run_step(execution, scope, current, fields, body, is_retried=is_retried, on_value=note, **rest)
         except Exception as error:
             if not is_retried(error):
                 raise
@@ -53,10 +57,6 @@ async def run_tries(
         pause = milliseconds(min(next(pauses), SLEEP_MS_MAX / 1000))
         if (slept := await execution.request("sleep", f"{current}~wait", {"ms": pause})).get("error"):
             raise from_wire(slept["error"])
-    if options.undo is not None and execution.undo is not None:
-        undo = functools.partial(_discarding, options.undo, value)
-        await execution.undo.note(current, fields["name"], undo, Options(options.timeout, options.retry))
-    return value
 
 
 async def _limited(execution: Execution, body: Body, seconds: float, key: str) -> Any:

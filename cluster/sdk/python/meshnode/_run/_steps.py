@@ -19,9 +19,10 @@ from .._errors import InvalidOutput
 from .._state._files import View, current_view
 from .._values import _exceptions, _json, _results, _shown
 from .._values._usage import Usage
+from ._cancels import cancel_count, cancel_step, note_ignored, was_ignored
 from ._execution import Execution
 from ._options import Retry
-from ._scope import Scope, current_scope
+from ._scope import Scope, StepScope, current_scope
 
 _ARGUMENT_CHARACTERS_MAX = 16 << 10
 _TRIES_MAX = 63
@@ -43,6 +44,7 @@ class ActiveStep:
     wants_arguments: bool = False
     shown: dict[str, Any] = field(default_factory=dict)
     """The fields of the `end` frame that no replay reads: `input` and `tries`."""
+    cancels: int = field(default_factory=cancel_count)
     began: float = field(default_factory=time.monotonic)
 
     def milliseconds(self) -> int:
@@ -79,24 +81,39 @@ async def run_step(
     retry: Retry | None = None,
     keep_types: bool = False,
     is_retried: Callable[[Exception], bool] | None = None,
+    on_value: Callable[[Any], Awaitable[None]] | None = None,
 ) -> Any:
     """The step's value as a replay sees it. `fields` are those of the `step` frame.
 
     `is_retried` tells whether another step will repeat this one after an error, and stream its chunks again.
+    `on_value` gets a recorded value, also if the step was canceled while it ended.
     """
     what = f"the result of the step '{key}'"
-    answer = await execution.request("step", key, fields)
-    if answer["type"] == "result":
+
+    async def replay(answer: dict[str, Any]) -> Any:
         if "files" in answer:
             execution.files.replay(answer["files"], current_view.get(None) or View(execution.files))
         if answer.get("error"):
             raise execution.failed(key, _exceptions.rebuild(answer["error"]))
         try:
-            return _results.restore(answer["value"], adapter, what, has_changed=execution.has_changed)
+            value = _results.restore(answer["value"], adapter, what, has_changed=execution.has_changed)
         except InvalidOutput as error:
             if not execution.has_deploys:
                 raise
             await execution.stall(key, str(error))
+        if on_value is not None:
+            await on_value(value)
+        return value
+
+    try:
+        answer = await execution.request("step", key, fields, shield=was_ignored(execution, key))
+    except asyncio.CancelledError:
+        if (ended := await cancel_step(execution, key, has_ended=False)) is not None:
+            with contextlib.suppress(Exception):
+                await replay(ended)
+        raise
+    if answer["type"] == "result":
+        return await replay(answer)
     step = ActiveStep(key, answer["idempotency_key"], answer.get("traceparent"))
     step.is_recorded = execution.handler.records_steps
     step.wants_arguments = execution.handler.records_arguments or answer.get("record_input", False)
@@ -105,7 +122,7 @@ async def run_step(
             result = await _execute(execution, scope.below(key), step, body, retry)
         recorded, value = _results.record(result, adapter, what, keep_types)
     except asyncio.CancelledError:
-        execution.cancel(key)
+        await cancel_step(execution, key, has_ended=False)
         raise
     except Exception as error:
         if step.has_chunks and is_retried is not None and is_retried(error):
@@ -145,6 +162,7 @@ async def _execute(
     task = asyncio.current_task()
     assert task is not None
     outer_scope, outer_step = current_scope.get(), current_step.get()
+    scope.step = StepScope(step.key)
     current_scope.set(scope)
     current_step.set(step)
     outer_view = current_view.get(None) or View(execution.files)
@@ -193,7 +211,13 @@ async def _execute(
 
 async def _record(execution: Execution, step: ActiveStep, outcome: dict[str, Any]) -> None:
     files = execution.files.step_fields(step.changed_files)
-    answer = await execution.request("end", step.key, {**outcome, **step.shown, **step.usage.fields(), **files})
+    if cancel_count() > step.cancels:
+        note_ignored(execution, step.key)
+    try:
+        answer = await execution.request("end", step.key, {**outcome, **step.shown, **step.usage.fields(), **files})
+    except asyncio.CancelledError:
+        await cancel_step(execution, step.key, has_ended=True)
+        raise
     if answer.get("error"):
         raise execution.failed(step.key, _exceptions.rebuild(answer["error"]))
 

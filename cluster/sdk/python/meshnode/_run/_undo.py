@@ -29,7 +29,10 @@ class Undo:
 
     def suspends(self, scope: Scope | None) -> bool:
         """Whether code in this scope is the handler's, and must go no further."""
-        return not self._missing and scope is not None and self._scope not in scope.chain()
+        return not self._missing and scope is not None and not self.contains(scope)
+
+    def contains(self, scope: Scope | None) -> bool:
+        return scope is not None and self._scope in scope.chain()
 
     def keep(self, task: asyncio.Task[Any]) -> None:
         """Lets a task replay until the execution ends, whatever its outcome."""
@@ -81,6 +84,8 @@ class Undo:
 
     async def _undo_all(self) -> None:
         self._execution.enter(self._scope)
+        if self._execution.order is not None:
+            self._execution.order.skip("")
         errors = []
         for key in self._keys:
             name, body, options = self._found[key]

@@ -66,6 +66,8 @@ class Handler:
         """
         self.function, self.spec, self.name = function, spec, spec.name
         self.keep_types = keep_types
+        self.is_strict = False
+        """A replay that cannot follow the recorded order stalls, and does not go on with a warning."""
         self.records_steps, self.records_arguments = spec.record_steps, spec.record_arguments
         self.note: Note = lambda *_: None
         """Takes the log events of its runs."""

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import contextlib
 import logging
 from collections.abc import Callable
@@ -12,9 +13,12 @@ from .._network._connection import Connection, Frame
 from .._run import _stalls
 from .._run._context import Context, current_context
 from .._run._execution import Execution
+from .._run._order import Order
 from .._run._scope import Scope, current_scope
 from .._run._timeouts import Timeouts
 from .._run._undo import Undo
+from .._run._unordered_timeouts import UnorderedTimeouts
+from .._run._watchdog import Watchdog
 from .._state._files import Files, View, current_view
 from .._values import _exceptions, _json, _results
 from ._handler import Handler
@@ -36,11 +40,17 @@ class Runner(Execution):
         on_error: Callable[[Handler, MeshError], None],
     ) -> None:
         super().__init__(connection, frame, handler, files)
-        self.timeouts = Timeouts(self)
+        self.timeouts = (Timeouts if self.is_ordered else UnorderedTimeouts)(self)
+        self._notes: list[list[Frame]] = []
+        self._has_notes = asyncio.Event()
+        self._watchdog: Watchdog | None = None
         self.undo = None if frame.get("undo") is None else Undo(self, frame["undo"])
         self._has_finished = False
         self._on_end, self._on_error = on_end, on_error
+        self._begin_order()
+        token = current_scope.set(Scope(handler.package, self.timeouts))
         self._task = self.loop.create_task(self._run())
+        current_scope.reset(token)
         self._task.add_done_callback(self._ended)
 
     def stop(self) -> None:
@@ -49,15 +59,33 @@ class Runner(Execution):
             self._abandon_steps()
 
     def receive(self, frame: Frame) -> None:
-        if frame["type"] != "describe":
+        if frame["type"] == "note":
+            self._notes.append(frame["events"])
+            self._begin_order()
+        elif frame["type"] != "describe":
             super().receive(frame)
         elif not self.is_stopped:
             handler, key = self.handler, frame["key"]
             with_input = handler.records_steps and (handler.records_arguments or frame["input"])
             self.send("described", key, _stalls.describe(self, key, handler.package, with_input))
 
+    def _begin_order(self) -> None:
+        if (recorded := self.frame.get("order")) is not None and len(self._notes) == recorded["notes"]:
+            self.order = Order(self, recorded, [event for events in self._notes for event in events])
+            self._has_notes.set()
+            if not self.order.is_live:
+                self.watch_replay()
+
+    def watch_replay(self) -> None:
+        if self.order is not None:
+            self._watchdog = self._watchdog or Watchdog(self, self.order)
+            self._watchdog.start()
+
     async def _run(self) -> None:
         output, failure = None, None
+        current_scope.set(None)
+        if "order" in self.frame:
+            await self._has_notes.wait()
         try:
             with _tracing.continuing(self.frame.get("traceparent")):
                 current_view.set(View(self.files))
@@ -73,7 +101,7 @@ class Runner(Execution):
             failure = error
         if isinstance(failure, Exception) and not self.failure_fields(failure):
             await self.hand_over_if_signaled(failure)
-        if self._is_stalled:
+        if self.is_stalled:
             await self.suspend()
         if self.is_stopped:
             return
@@ -88,7 +116,7 @@ class Runner(Execution):
 
     async def _execute(self, context: Context) -> bytes | None:
         handler = self.handler
-        current_scope.set(Scope(handler.package, self.timeouts))
+        self.enter(Scope(handler.package, self.timeouts))
         if handler.spec.undo_on_failure:
             self.require("undo_on_failure", "undo_on_failure")
         value = handler.parse_input(self.frame.get("input"))
@@ -121,6 +149,11 @@ class Runner(Execution):
 
     def _finish(self, fields: Frame, field: str | None = None, value: bytes = b"") -> None:
         self._has_finished = True
+        if self.order is not None:
+            for key in self.order.finish():
+                self.skip(key)
+            if "error" in fields:  # An undo or a retry may replay the run.
+                self.order.flush()
         self.connection.send({"type": "finish", "id": self.id, **fields, **self.usage.fields()}, field, value)
         self._abandon_steps()
         for cleanup in (
@@ -134,8 +167,8 @@ class Runner(Execution):
         self._failures.clear()
         for request in self.requests.values():
             request.answer.cancel()
-        for future in self._suspended:
-            future.cancel()
+        for wake in self.on_stop:
+            wake()
         for task in set(self.busy_tasks) - {self._task}:
             task.cancel()
 

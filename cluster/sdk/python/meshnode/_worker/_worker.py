@@ -16,8 +16,7 @@ from .._errors import ConnectionDenied, ConnectionFailed, MeshError, from_wire
 from .._network._address import Address
 from .._network._connection import Connection, Frame
 from .._network._http import NETWORK_ERRORS, Transport, backoff, unreachable
-from .._run._scope import install_task_factory
-from .._run._timeouts import watch_timers
+from .._run._loop import prepare_loop
 from .._state._system import FileSystem, StateMode
 from ._activation import Activation
 from ._actor import ActorDefinition
@@ -29,12 +28,6 @@ _SILENCE_SECONDS = 10
 _CONNECTED = "/readyz?connected=true"
 _CONNECTED_PERIOD_SECONDS = 10
 log = logging.getLogger("meshnode")
-
-
-def prepare_loop(loop: asyncio.AbstractEventLoop) -> None:
-    """Installs what the executions on this loop need to know about their tasks and timeouts."""
-    install_task_factory(loop)
-    watch_timers(loop)
 
 
 class Worker:
@@ -60,7 +53,7 @@ class Worker:
         self._transport, self._instance, self._slots = transport, instance, slots
         self._inactive = {name for name, each in agents.items() if each.active_when and not each.active_when.initial}
         self._attachments: set[_Attachment] = set()
-        prepare_loop(asyncio.get_running_loop())
+        self._features = prepare_loop(asyncio.get_running_loop())
         self.task = asyncio.create_task(self._run())
         """Ends only with an error that another attempt cannot fix."""
 
@@ -155,9 +148,9 @@ class Worker:
         hello = {
             "type": "hello",
             "protocol": PROTOCOL,
-            "features": ["diagnostics"],
             "instance": self._instance,
             "slots": self._slots,
+            "features": self._features,
             "agents": [handler.declaration for handler in self.agents.values()],
             "actors": [actor.contract for actor in self.actors.values()],
             "inactive": sorted(self._inactive),

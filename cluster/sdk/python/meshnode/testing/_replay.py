@@ -6,6 +6,7 @@ from collections.abc import Mapping
 from typing import Protocol
 
 from .._network._connection import Frame
+from .._run._positions import outer_keys
 
 _DECISIONS = ("race", "sequence", "zip")
 
@@ -13,6 +14,38 @@ _DECISIONS = ("race", "sequence", "zip")
 class Step(Protocol):
     frame: Frame
     is_canceled: bool
+    received: Frame | None
+
+
+class FakeOrder:
+    """The positions of a run's outcomes."""
+
+    def __init__(self) -> None:
+        self.notes: list[list[Frame]] = []
+        self._ended: dict[str, None] = {}
+        self._seen = 0
+
+    def note(self, key: str, has_ended: bool) -> None:
+        if key != "body" and has_ended:
+            self._ended[key] = None
+        elif key != "body":
+            self._seen = len(self._ended)
+
+    def recorded(self, steps: Mapping[str, Step], executes_steps: bool) -> Frame:
+        """The `order` of a `run` frame."""
+
+        def is_optional(key: str) -> bool:
+            outer = [
+                each for each in outer_keys(key) if each in steps and steps[each].frame.get("kind") not in _DECISIONS
+            ]
+            is_closed = any(each in self._ended or not executes_steps for each in outer)
+            return is_closed or key.startswith("undo:") or (steps[key].is_canceled and steps[key].received is None)
+
+        return {
+            **{"ended": list(self._ended), "optional": list(filter(is_optional, self._ended))},
+            "open": [key for key in steps if key not in self._ended and key != "body"],
+            **{"seen": self._seen, "copied": 0, "notes": len(self.notes), "exact": True},
+        }
 
 
 def differs(recorded: Frame, asked: Frame) -> bool:

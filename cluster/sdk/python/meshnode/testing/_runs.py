@@ -16,7 +16,7 @@ from typing import Any, Literal, Protocol
 from .._network._connection import Frame
 from ._model import FakeModel, as_text
 from ._peer import Peer
-from ._replay import differs, first_unasked
+from ._replay import FakeOrder, differs, first_unasked
 from ._reports import Reports
 from ._undo import Undoing, unsettled
 
@@ -43,6 +43,8 @@ class Step:
     ended: str | None = None
     result: Frame | None = None
     is_canceled: bool = False
+    received: Frame | None = None
+    """The result of a wait whose signal was given back."""
     due: float | None = None
     child: FakeRun | None = None
     chunks: list[Any] = field(default_factory=list)
@@ -113,6 +115,8 @@ class FakeRun:
         )
         self._effects: list[str] = []
         """The keys of the completed steps and children that have something to undo, oldest first."""
+        self.order = FakeOrder()
+        self._is_ordered = False
         self._asked: set[str] = set()
         self._skipped: list[str] = []
         self._body: list[Any] = []
@@ -185,9 +189,14 @@ class FakeRun:
             given["files"] = [_describe(file) for file in files]
         if self.undoing:
             given["undo"] = self.undoing.batch
+        self._is_ordered = "order" in peer.hello.get("features", ()) and not self.request.get("ephemeral")
+        if self._is_ordered:
+            given["order"] = self.order.recorded(self.steps, executes_steps=not self.undoing)
         parent = {"parent": self.parent.id} if self.parent else {}
         fields = {"agent": self.agent, "run": self.id, "attempt": self.attempts, "input": self.request.get("input")}
         self._send("run", **fields, **given, **parent, ephemeral=self.request.get("ephemeral", False))
+        for events in self.order.notes:
+            self._send("note", events=events)
 
     def interrupt(self, reason: str = "suspended") -> None:
         """Ends the execution, and ignores whatever it still sends."""
@@ -279,6 +288,8 @@ class FakeRun:
             self.awaited.discard(key)
             self.active_at = time.monotonic()
             self._send("result", key=key, **result)
+        elif self._is_ordered:
+            self._send("order", keys=[key])
 
     def timers(self) -> list[tuple[float, str]]:
         return [(step.due, key) for key, step in self.steps.items() if step.due is not None and step.is_open]
@@ -300,6 +311,8 @@ class FakeRun:
             self._send("result", key=key, value=True)
         elif kind == "file":
             self._send("result", key=key, value=self.request["files"][frame["index"]]["data"])
+        elif kind == "note":
+            self.order.notes.append(frame["events"])
         elif kind == "skip":
             self._skipped.append(key)
         elif kind == "stall":
@@ -336,8 +349,10 @@ class FakeRun:
         if known and differs(known.frame, frame):
             self.reports.difference = (known.frame, frame)
             self._send("describe", key=key, input=False)
-        elif known and known.result is not None:
-            self._send("result", key=key, **known.result, replayed=True)
+        elif known and (result := known.result or (known.received if self._is_ordered else None)) is not None:
+            if known.child is not None and frame.get("stream") and self._is_ordered:
+                self._forward_all(known.child)
+            self._send("result", key=key, **result, replayed=True)
         elif known and known.is_canceled:
             self._send("canceled", key=key)
         elif self.undoing and not key.startswith("undo:"):
@@ -364,8 +379,7 @@ class FakeRun:
             elif not known:
                 self._start_wait(key, step)
             elif step.child is not None and frame.get("stream"):
-                for name, event in step.child.events:
-                    self._forward(step.child, name, event)
+                self._forward_all(step.child)
 
     def _history(self, count: int) -> list[Frame]:
         messages = self.node.sessions.get((self.agent, self.request.get("session", "")), [])
@@ -396,7 +410,7 @@ class FakeRun:
             self._announce(key, has_ended=True)
         elif step is not None and step.frame["type"] == "receive" and step.result and "value" in step.result:
             self.signals.insert(0, (step.frame["name"], step.result["value"]))
-            step.result, step.is_canceled = None, True
+            step.received, step.result, step.is_canceled = step.result, None, True
             self._deliver_signals()
 
     def _deliver_signals(self) -> None:
@@ -486,6 +500,7 @@ class FakeRun:
             self._emit("reset", key, None)
 
     def _announce(self, key: str, has_ended: bool = False) -> None:
+        self.order.note(key, has_ended)
         if has_ended:
             self.steps[key].ended = self._time()
         self._emit("step", key, self.steps[key].view())
@@ -505,6 +520,14 @@ class FakeRun:
             run = run.parent
         if self.parent is not None and self.key in self.parent.awaited and self.request.get("stream"):
             self.parent._forward(self, name, event)
+
+    def _forward_all(self, child: FakeRun) -> None:
+        """The chunks that the child has not withdrawn."""
+        own = [(name, event) for name, event in child.events if event["run"] == child.id]
+        resets = {event["step"]: index for index, (name, event) in enumerate(own) if name == "reset"}
+        for index, (name, event) in enumerate(own):
+            if index > resets.get(event["step"], -1):
+                self._forward(child, name, event)
 
     def _forward(self, child: FakeRun, name: str, event: Frame) -> None:
         if name in ("chunk", "reset") and event["run"] == child.id:

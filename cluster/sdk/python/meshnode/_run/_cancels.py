@@ -1,0 +1,68 @@
+"""Gives the cancel of a step a position.
+
+A step's function may take any time to stop, or may not stop at all, and a replay does not execute it.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+
+from .._network._connection import Frame
+from ._execution import Execution
+from ._order import CANCEL, Action
+from ._positions import Position
+
+_IGNORED = "ignored"
+_POLL_SECONDS = 0.002
+
+
+def cancel_count() -> int:
+    """How often the current task was canceled from outside."""
+    task = asyncio.current_task()
+    return int(getattr(task, "cancelling", lambda: getattr(task, "cancels", 0))())
+
+
+def note_ignored(execution: Execution, key: str) -> None:
+    """The step's function has caught a cancel, and ends in its own way."""
+    if execution.order is not None and execution.is_ordered and not execution.is_stopped:
+        execution.order.record(_IGNORED, key, [key])
+        execution.order.flush()
+
+
+def was_ignored(execution: Execution, key: str) -> bool:
+    if (order := execution.order) is None or not order.take(_IGNORED, key, lambda _: lambda: None):
+        return False
+    return order.has_recorded(key) and not order.events.get((CANCEL, key))
+
+
+async def cancel_step(execution: Execution, key: str, *, has_ended: bool) -> Frame | None:
+    """Returns at the cancel's position. In a replay, it returns the result of a step that has ended all the same."""
+    order = execution.order
+    if order is None or not execution.is_ordered or execution.is_stopped:
+        if not has_ended:
+            execution.cancel(key)
+        return None
+    reached = asyncio.Event()
+
+    def take(_: Position) -> Action | None:
+        return None if key in order.unanswered else reached.set
+
+    def happen() -> None:
+        if key in order.unanswered:
+            execution.loop.call_later(_POLL_SECONDS, order.happen, CANCEL, key, happen)
+        else:
+            order.record(CANCEL, key, [key])
+            reached.set()
+
+    if not order.take(CANCEL, key, take):
+        order.happen(CANCEL, key, happen)
+    execution.on_stop.append(reached.set)
+    while not reached.is_set():
+        with contextlib.suppress(asyncio.CancelledError):
+            await reached.wait()
+    execution.on_stop.remove(reached.set)
+    if not (is_recorded := order.has_recorded(key)) and not has_ended:
+        execution.cancel(key)
+    answer = order.outcome_of(key) if is_recorded else None
+    return answer if answer and answer["type"] == "result" else None

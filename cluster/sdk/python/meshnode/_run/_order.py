@@ -1,0 +1,317 @@
+"""Hands a function its outcomes one at a time, in the same order in every execution.
+
+The journal orders the outcomes of steps. Events that arise in the worker go between them, and are sent in a `note`
+before the next frame that may depend on them. A replay starts nothing new until it has handed out all of both.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextvars
+import heapq
+import itertools
+from collections import defaultdict, deque
+from collections.abc import Callable
+from typing import NamedTuple, Protocol
+
+from .._network._connection import Frame
+from ._positions import OUTCOME, Need, Position, outer_keys, recorded_positions
+
+Action = Callable[[], object]
+Taker = Callable[[Position], Action | None]
+"""Says what to do with a recorded event, or None if the function is not ready for it."""
+
+CANCEL = "cancel"
+LOOKUPS = ("peek", "history", "file", "patch")
+"""Requests without a position. Their answers come before any further outcome."""
+# A function may poll with `asyncio.sleep(0)`, and then never comes to rest.
+_TURNS_MAX = 1000
+_NOTE_BYTES_MAX = 256 << 10
+
+
+class Function(Protocol):
+    """What `Order` uses of an execution."""
+
+    loop: asyncio.AbstractEventLoop
+    is_stopped: bool
+
+    def answer(self, frame: Frame) -> None: ...
+    def send_note(self, events: list[Frame]) -> None: ...
+    def watch_replay(self) -> None: ...
+
+
+class _Held(NamedTuple):
+    kind: str
+    key: str
+    send: Action
+
+
+class Order:
+    def __init__(self, function: Function, recorded: Frame, events: list[Frame]) -> None:
+        self._function = function
+        self.is_stirring = False
+        """One of the function's tasks or callbacks was scheduled."""
+        self.asked: set[str] = set()
+        self.unanswered: set[str] = set()
+        """The recorded steps whose answers are on their way."""
+        self.handed_out = 0
+        positions = recorded_positions(recorded, events)
+        self._recorded = len(positions)
+        self._numbers = itertools.count(self._recorded)
+        self.is_live = not positions
+        """Everything recorded was handed out."""
+        self.is_replaying = bool(positions or recorded["open"])
+        """The function is where an earlier execution has been."""
+        self._open = set(recorded["open"])
+        self._enclosing = {outer for each in positions for outer in outer_keys(each.key)}
+        self._expected = deque(each for each in positions if each.need is not Need.OPTIONAL)
+        self._outcomes = {each.key: each for each in positions if each.kind == OUTCOME}
+        self.events: defaultdict[tuple[str, str], deque[Position]] = defaultdict(deque)
+        """Those that are recorded and not handed out yet, by kind and key."""
+        for each in positions:
+            if each.kind != OUTCOME:
+                self.events[each.kind, each.key].append(each)
+        self._takers: dict[tuple[str, str], Taker] = {}
+        self._awaited: set[str] = set()
+        self._due: list[Position] = []
+        """A heap of the outcomes that are awaited."""
+        self._lookups: dict[str, Frame | None] = {}
+        self._fresh: deque[tuple[str, str, Action]] = deque()
+        self._held: list[_Held] = []
+        self._latest = Position(-1, OUTCOME, "")
+        self.unsent: list[Frame] = []
+        """The events for the next note."""
+        self._unsent_bytes = 0
+        self._pauses = 0
+        self._is_scheduled = False
+        self._context = contextvars.Context()
+
+    def has_recorded(self, key: str) -> bool:
+        return key in self._outcomes and self._outcomes[key].number < self._recorded
+
+    def ask(self, kind: str, key: str, send: Action, *, at_once: bool = False) -> None:
+        """Sends a request now, or once the replay is over."""
+        if kind in LOOKUPS:
+            self._lookups[key] = None
+            if self.is_live:
+                send()
+            else:
+                self._held.append(_Held(kind, key, send))
+        else:
+            if kind == "end" and key in self._enclosing:
+                self.skip(f"{key}/")
+            if kind == "end" or at_once or self.has_recorded(key) or key in self._enclosing:
+                send()
+            else:
+                self.is_replaying &= key in self._open or not self.is_live
+                self._send(_Held(kind, key, send))
+            if self.has_recorded(key):
+                self.unanswered.add(key)
+            self.asked.add(key)
+            self._awaited.add(key)
+            if key in self._outcomes:
+                heapq.heappush(self._due, self._outcomes[key])
+        self.wake()
+
+    def drop(self, key: str) -> None:
+        """The function no longer waits for an answer."""
+        self._awaited.discard(key)
+        self._lookups.pop(key, None)
+        self.wake()
+
+    def cancel(self, key: str, send: Action) -> None:
+        if key not in self._open and any(each.key == key for each in self._held):
+            self._held = [each for each in self._held if each.key != key]
+        else:
+            self._send(_Held(CANCEL, key, send))
+
+    def receive(self, frame: Frame) -> None:
+        kind, key = frame["type"], frame.get("key", "")
+        self.unanswered.discard(key)
+        if kind == "order":
+            for each in frame["keys"]:
+                self._listed(each)
+        elif key in self._lookups:
+            self._lookups[key] = frame
+        elif kind == "execute" or key not in self.asked:
+            self._awaited.discard(key)
+            self._function.answer(frame)
+        elif kind == "absent":  # A retry has copied the step, and executes it anew.
+            self._outcomes.pop(key, None)
+        else:
+            self._listed(key).data = frame
+        self.wake()
+
+    def outcome_of(self, key: str) -> Frame | None:
+        """An answer that has arrived, and was not handed out."""
+        return self._outcomes[key].data if key in self._outcomes else None
+
+    def take(self, kind: str, key: str, taker: Taker) -> bool:
+        """Asks for the recorded events of this kind and key. False if there are none."""
+        if has_any := bool(self.events.get((kind, key))):
+            self._takers[kind, key] = taker
+            self.wake()
+        return has_any
+
+    def happen(self, kind: str, key: str, action: Action) -> None:
+        """Calls the action once the function is at rest and may see something new. The action calls `record`."""
+        self._fresh.append((kind, key, action))
+        self.wake()
+
+    def record(self, kind: str, key: str, needs: list[str], data: object = None) -> None:
+        self.unsent.append(event := Position(0, kind, key, data, needs).note(self._latest.key))
+        self._unsent_bytes += len(repr(event))
+        if self._unsent_bytes > _NOTE_BYTES_MAX:
+            self.flush()
+
+    def flush(self) -> None:
+        if self.unsent:
+            events, self.unsent, self._unsent_bytes = self.unsent, [], 0
+            self._function.send_note(events)
+
+    def skip(self, prefix: str) -> None:
+        self.give_up(lambda each: each.key.startswith(prefix))
+
+    def give_up(self, matches: Callable[[Position], bool]) -> None:
+        """No longer waits for these positions. If the function reaches one later, it comes next."""
+        if self._expected:
+            self._expected = deque(itertools.filterfalse(matches, self._expected))
+            self.wake()
+
+    def pause(self) -> None:
+        """Hands out nothing until `resume`."""
+        self._pauses += 1
+
+    def resume(self) -> None:
+        self._pauses -= 1
+        self.wake()
+
+    def finish(self) -> list[str]:
+        """The function has ended. Sends its cancels, and returns the open steps that it has asked for in vain."""
+        held, self._held, self.is_live = self._held, [], True
+        canceled = {each.key for each in held if each.kind == CANCEL}
+        for each in held:
+            if each.key in canceled:
+                self._send(each)
+        return [each.key for each in held if each.key in self._open]
+
+    def missing(self) -> Position | None:
+        """The position that the replay cannot pass, since the function has not reached it."""
+        first, ready = self._first_expected(), self._next()
+        is_missing = first is not None and (ready is None or first.number < ready[0].number)
+        return first if is_missing and not self._lookups else None
+
+    def waiting(self) -> tuple[str | None, list[str]]:
+        """What the missing position holds back: the next recorded key, and the new ones."""
+        ready = self._next()
+        new = [each.key for each in self._held if each.kind != CANCEL] + [key for _, key, _ in self._fresh]
+        return ready[0].key if ready else None, new
+
+    def wake(self) -> None:
+        has_work = not self.is_live or self._due or self._fresh or self._lookups or self._takers
+        if has_work and not self._is_scheduled:
+            self._check_soon(0)
+
+    def _check_soon(self, turns: int) -> None:
+        self._is_scheduled, self.is_stirring = True, False
+        self._function.loop.call_soon(self._check, turns, context=self._context)
+
+    def _check(self, turns: int) -> None:
+        """Callbacks run in order. So the function is at rest if it has scheduled none since this one."""
+        self._is_scheduled = False
+        if self._function.is_stopped or self._pauses:
+            return
+        if self.is_stirring and turns < _TURNS_MAX:
+            self._check_soon(turns + 1)
+        elif self._hand_out():
+            self.handed_out += 1
+            self.wake()
+        elif not self.is_live:
+            self._function.watch_replay()
+
+    def _hand_out(self) -> bool:
+        first, ready = self._first_expected(), self._next()
+        if not self.is_live:
+            self.is_live = first is None and (ready is None or ready[0].number >= self._recorded)
+            self._release()
+        for key, frame in self._lookups.items():
+            if frame is not None:
+                del self._lookups[key]
+                self._function.answer(frame)
+            return frame is not None
+        if first is not None and (ready is None or first.number < ready[0].number):
+            # The function may have canceled a step that it did not reach before, and needs to hear of that to go on.
+            return self._hand_out_fresh(lambda kind, _: kind == CANCEL)
+        if ready is None:
+            return self._hand_out_fresh(lambda *_: True)
+        position, action = ready
+        if action is not None:
+            self.events[position.kind, position.key].popleft()
+            if not self.events[position.kind, position.key]:
+                del self._takers[position.kind, position.key]
+            position.need = Need.OPTIONAL
+            action()
+            return True
+        # A child's chunks come before its end.
+        if self._hand_out_fresh(lambda _, key: key == position.key):
+            return True
+        if position.data is None:
+            return False
+        heapq.heappop(self._due)
+        self._awaited.discard(position.key)
+        self._latest, self.is_replaying = max(self._latest, position), position.was_seen
+        frame, position.data = position.data, None
+        self._function.answer(frame)
+        return True
+
+    def _hand_out_fresh(self, matches: Callable[[str, str], bool]) -> bool:
+        for each in self._fresh:
+            if matches(*each[:2]):
+                self._fresh.remove(each)
+                self.is_replaying &= not self.is_live
+                each[2]()
+                return True
+        return False
+
+    def _first_expected(self) -> Position | None:
+        while self._expected:
+            first = self._expected[0]
+            if first.need is not Need.OPTIONAL and not (first.kind == OUTCOME and first.key in self.asked):
+                return first
+            self._expected.popleft()
+        return None
+
+    def _next(self) -> tuple[Position, Action | None] | None:
+        """The earliest position that the function waits for. An event comes with its action."""
+        due = self._due
+        while due and (due[0].key not in self._awaited or self._outcomes.get(due[0].key) is not due[0]):
+            heapq.heappop(due)
+        found: tuple[Position, Action | None] | None = (due[0], None) if due else None
+        for name, taker in self._takers.items():
+            event = self.events[name][0]
+            if (found is None or event < found[0]) and (action := taker(event)) is not None:
+                found = event, action
+        return found
+
+    def _listed(self, key: str) -> Position:
+        if key not in self._outcomes:
+            self._outcomes[key] = Position(next(self._numbers), OUTCOME, key)
+            if key in self._awaited:
+                heapq.heappush(self._due, self._outcomes[key])
+        return self._outcomes[key]
+
+    def _send(self, frame: _Held) -> None:
+        if self.is_live:
+            self.flush()
+            frame.send()
+        else:
+            self._held.append(frame)
+
+    def _release(self) -> None:
+        if self.is_live or self._lookups:
+            held, self._held = self._held, []
+            for each in held:
+                if each.kind in LOOKUPS:
+                    each.send()
+                else:
+                    self._send(each)

@@ -1,0 +1,83 @@
+"""What earlier executions of a run have seen, as one sequence."""
+
+from __future__ import annotations
+
+import enum
+import re
+from collections import defaultdict
+from collections.abc import Iterator
+from dataclasses import dataclass, field
+from typing import Any
+
+from .._network._connection import Frame
+
+OUTCOME = "outcome"
+# A key that was too long no longer names the steps around it.
+_SHORTENED = re.compile(r"~[0-9a-f]{24}/")
+_DECISION = re.compile(r"(^|/)(race|sequence|zip)#\d+$")
+
+
+class Need(enum.Enum):
+    """Whether a replay holds back later positions until the function has reached this one."""
+
+    OPTIONAL = enum.auto()
+    LIKELY = enum.auto()
+    """It does, and goes on in silence after the deadline."""
+    REQUIRED = enum.auto()
+
+
+@dataclass(order=True)
+class Position:
+    """The outcome of a step, or an event between two outcomes: a timeout, a cancel, or chunks of a child."""
+
+    number: int
+    kind: str = field(compare=False)
+    key: str = field(compare=False)
+    data: Any = field(default=None, compare=False)
+    needs: list[str] = field(default_factory=list, compare=False)
+    """The keys of the steps that an event concerns."""
+    need: Need = field(default=Need.OPTIONAL, compare=False)
+    was_seen: bool = field(default=False, compare=False)
+    """An earlier execution has got past it."""
+
+    def note(self, after: str) -> Frame:
+        return {"after": after, "kind": self.kind, "key": self.key, "needs": self.needs, "data": self.data}
+
+
+def outer_keys(key: str) -> Iterator[str]:
+    """The keys that steps around this one would have."""
+    return (key[: slash.start()] for slash in re.finditer("/", key))
+
+
+def recorded_positions(order: Frame, events: list[Frame]) -> list[Position]:
+    """From the `order` of a `run` frame, and the events of the notes behind it."""
+    ended, optional = set(order["ended"]), set(order["optional"])
+    following = defaultdict(list)
+    for event in events:
+        following[event["after"]].append(event)
+
+    def is_closed(key: str) -> bool:
+        return any(outer in ended and not _DECISION.search(outer) for outer in outer_keys(key))
+
+    def need_of(key: str, index: int) -> Need:
+        if key in optional or _SHORTENED.search(key):
+            return Need.OPTIONAL
+        # A step's function may differ each time, and a branch that lost may be canceled earlier.
+        is_inside = any(
+            "#" in o.rpartition("/")[2] and (o in ended or not _DECISION.search(o)) for o in outer_keys(key)
+        )
+        return Need.LIKELY if is_inside or index < order["copied"] or not order["exact"] else Need.REQUIRED
+
+    positions: list[Position] = []
+    for index, key in enumerate(["", *order["ended"]], start=-1):
+        if key:
+            was_seen = index < order["seen"] or key in following
+            positions.append(Position(len(positions), OUTCOME, key, need=need_of(key, index), was_seen=was_seen))
+        for event in following.get(key, ()):
+            if not is_closed(event["key"]):
+                needs = [each for each in event["needs"] if not is_closed(each)]
+                need = Need.OPTIONAL if _SHORTENED.search(event["key"]) else Need.LIKELY
+                positions.append(
+                    Position(len(positions), event["kind"], event["key"], event["data"], needs, need, True)
+                )
+    return positions
