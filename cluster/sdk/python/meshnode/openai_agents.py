@@ -22,6 +22,7 @@ from openai.types.responses import Response, ResponseStreamEvent
 from pydantic import TypeAdapter
 
 from ._run._context import BlockingContext, Context, current_context
+from ._run._jobs import thread_call
 from ._run._scope import Scope, current_scope
 from ._run._steps import note_input, run_step, run_tool
 from ._threads import block
@@ -103,7 +104,8 @@ class MeshRunner:
         """`run` for a plain `def` handler."""
         if (context := _context()) is None:
             return Runner.run_sync(starting_agent, input, **options)
-        return block(context._execution.loop, lambda: cls.run(starting_agent, input, stream=stream, **options))
+        with thread_call(starting_agent.name, input):
+            return block(context._execution.loop, lambda: cls.run(starting_agent, input, stream=stream, **options))
 
     @classmethod
     def run_streamed(cls, starting_agent: Agent[Any], input: Any, **options: Any) -> RunResultStreaming:

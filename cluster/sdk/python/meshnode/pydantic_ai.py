@@ -9,6 +9,7 @@ from contextvars import ContextVar, copy_context
 from typing import Any, ClassVar
 
 from ._run._context import Context, current_context
+from ._run._jobs import thread_call
 from ._run._scope import current_scope
 from ._run._steps import current_step, note_input, tool_fields
 from ._threads import is_async, on_loop
@@ -178,9 +179,10 @@ class _Steps(JournalCallableOperationBackend[None]):
             fields = tool_fields(ctx._execution, call.tool_name, call.args_as_json_str())
         elif name.startswith(("model.request", "model.compact_messages", "model.count_tokens")):
             fields = {"purpose": {"kind": "model"}}
-        result = await on_loop(
-            ctx._execution.loop, lambda: ctx._take_step(name, step, (), {}, None, False, None, None, fields)
-        )
+        with thread_call(name):
+            result = await on_loop(
+                ctx._execution.loop, lambda: ctx._take_step(name, step, (), {}, None, False, None, None, fields)
+            )
         record_durable_unit(executed=has_executed)
         return result
 

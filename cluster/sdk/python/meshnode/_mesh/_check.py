@@ -12,6 +12,7 @@ import aiohttp
 from .._errors import ConnectionDenied, ConnectionFailed, MeshError, MeshTimeout, from_wire, node_too_old
 from .._network._connection import Connection, Frame
 from .._network._http import NETWORK_ERRORS, Transport, unreachable
+from .._run._jobs import follow_jobs
 from .._run._loop import prepare_loop
 from .._state._system import FileSystem, StateMode
 from .._worker._handler import Handler
@@ -58,6 +59,7 @@ async def _check(
 ) -> AsyncGenerator[Frame]:
     """The `checked` frames."""
     features = prepare_loop(asyncio.get_running_loop())
+    follow_jobs()
     connection = await _connect(transport)
     contracts = [handler.declaration for handler in agents.values()]
     connection.send(

@@ -5,17 +5,19 @@ from __future__ import annotations
 import asyncio
 import functools
 import uuid
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Sequence
 from datetime import datetime
 from typing import Any, NoReturn, TypeVar, overload
 
 from .._threads import block, block_iterating, invoke
 from .._values._durations import Seconds
-from .._values._targets import Target
+from .._values._targets import Target, agent_name
 from ._awaits import BlockingStream
+from ._jobs import thread_call
 from ._log import RunLog
 from ._methods import Answer, Methods, RunFile
 from ._options import Retry
+from ._scope import current_scope
 from ._step_method import BlockingSteps
 
 Branch = tuple[Target, Any] | Callable[[], Any]
@@ -86,31 +88,44 @@ class BlockingMethods(BlockingSteps):
     @overload
     def receive(self, name: str, returns: Any = Any, *, timeout: Seconds | None = None) -> Any: ...
     def receive(self, name: str, returns: Any = Any, *, timeout: Seconds | None = None) -> Any:
-        return block(self._loop, lambda: self._context.receive(name, returns, timeout=timeout))
+        with thread_call(f"receive:{name}"):
+            return block(self._loop, lambda: self._context.receive(name, returns, timeout=timeout))
 
     def continue_as_new(self, input: Any = None) -> NoReturn:
         block(self._loop, lambda: self._context.continue_as_new(input))
 
     def now(self) -> datetime:
-        return block(self._loop, self._context.now)
+        with thread_call("now"):
+            return block(self._loop, self._context.now)
 
     def random(self) -> float:
-        return block(self._loop, self._context.random)
+        with thread_call("random"):
+            return block(self._loop, self._context.random)
 
     def uuid(self) -> uuid.UUID:
-        return block(self._loop, self._context.uuid)
+        with thread_call("uuid"):
+            return block(self._loop, self._context.uuid)
 
     def sleep(self, seconds: Seconds) -> None:
-        block(self._loop, lambda: self._context.sleep(seconds))
+        with thread_call("sleep", seconds):
+            block(self._loop, lambda: self._context.sleep(seconds))
 
     def stream(self, agent: Target, input: Any = None, **options: Any) -> Iterator[Any]:
-        chunks = block_iterating(self._loop, lambda: self._context.stream(agent, input, **options))
+        with thread_call(agent_name(agent), input):
+            scope = current_scope.get()
+
+        def start() -> AsyncIterator[Any]:
+            current_scope.set(scope)
+            return self._context.stream(agent, input, **options)
+
+        chunks = block_iterating(self._loop, start)
         return BlockingStream(chunks, self._context._execution.awaits)
 
     def sequence(self, branches: Iterable[Branch]) -> list[Any]:
         """A branch is an agent and its input, or a function without arguments, which gets a thread of its own."""
         starts = _starts(branches)
-        return block(self._loop, lambda: self._context.sequence(starts))
+        with thread_call("sequence", *starts):
+            return block(self._loop, lambda: self._context.sequence(starts))
 
     def traverse(self, inputs: Iterable[Any], agent: Target) -> list[Any]:
         return self.sequence((agent, input) for input in inputs)
@@ -120,7 +135,8 @@ class BlockingMethods(BlockingSteps):
 
     def race(self, branches: Iterable[Branch]) -> Any:
         starts = _starts(branches)
-        return block(self._loop, lambda: self._context.race(starts))
+        with thread_call("race", *starts):
+            return block(self._loop, lambda: self._context.race(starts))
 
     def ask_human(
         self,
@@ -143,7 +159,8 @@ class BlockingMethods(BlockingSteps):
         exclude_owner: bool = False,
     ) -> Answer[Any]:
         options: dict[str, Any] = {"timeout": timeout, "approvers": approvers, "exclude_owner": exclude_owner}
-        return block(self._loop, lambda: self._context.ask(prompt, schema, **options))
+        with thread_call("ask", prompt):
+            return block(self._loop, lambda: self._context.ask(prompt, schema, **options))
 
     def history(self, count: int = 50) -> list[dict[str, Any]]:
         return block(self._loop, lambda: self._context.history(count))

@@ -151,7 +151,8 @@ class Chat:
                 raise
 
         try:
-            text = await run_tool(execution, scope, key, name, call["arguments"], body)
+            data = self._tools[name].data if name in self._tools else None
+            text = await run_tool(execution, scope, key, name, call["arguments"], body, data)
         except Exception as error:
             text = f"Error: {error if isinstance(error, MeshError) else f'{type(error).__name__}: {error}'}"
         return {"role": "tool", "content": text, "tool_call_id": call["id"], "name": name}

@@ -9,10 +9,11 @@ from typing import TYPE_CHECKING, Any, Protocol, TypeAlias, TypedDict, TypeVar, 
 
 from .._threads import block
 from .._values._durations import Seconds
-from .._values._targets import Target
+from .._values._targets import Target, agent_name
 from .._values._usage import Budget
 from ._blocking import BlockingMethods
 from ._chat import Chat, ChatOptions, Prompt
+from ._jobs import thread_call
 from ._methods import Methods, Pending
 
 if TYPE_CHECKING:
@@ -144,7 +145,8 @@ class BlockingContext(BlockingMethods):
     @overload
     def chat(self, model: str, prompt: Prompt, *, returns: object, **options: Unpack[ChatOptions]) -> Any: ...
     def chat(self, model: str, prompt: Prompt, *, returns: Any = str, **options: Unpack[ChatOptions]) -> Any:
-        return block(self._loop, lambda: _chat(self._context, self, model, prompt, returns, options))
+        with thread_call("chat", prompt):
+            return block(self._loop, lambda: _chat(self._context, self, model, prompt, returns, options))
 
     @overload
     def call(self, agent: str, input: Any = None, *, returns: type[T], **options: Unpack[ChildOptions]) -> T: ...
@@ -175,7 +177,8 @@ class BlockingContext(BlockingMethods):
         self, agent: Trigger[Any], input: None = None, *, returns: Any, **options: Unpack[ChildOptions]
     ) -> Any: ...
     def call(self, agent: Target, input: Any = None, **options: Any) -> Any:
-        return block(self._loop, lambda: self._context._call_agent(agent, input, **options))
+        with thread_call(agent_name(agent), input):
+            return block(self._loop, lambda: self._context._call_agent(agent, input, **options))
 
 
 def _chat(

@@ -28,6 +28,7 @@ from ._graph_notes import GraphNotes
 from ._graph_questions import Answers, check_interrupts, limit_interrupts
 from ._graph_steps import Managed, managed_scope
 from ._graph_undo import Route
+from ._jobs import thread_call
 from ._scope import current_scope, escaped
 from ._step_options import before_undoable
 
@@ -145,7 +146,8 @@ def _stream(
     if records and not block(loop, functools.partial(_is_new, context, context._scope().prefix)):
         yield from start(input, config, **options)
         return
-    call = GraphCall(context, graph, input, config, options)
+    with thread_call("graph", input):
+        call = GraphCall(context, graph, input, config, options)
     if records and (recorded := block(loop, lambda: call.begin(is_async=False))) is not None:
         yield from recorded
         return

@@ -10,6 +10,7 @@ import sys
 from collections.abc import Callable, Iterable, Iterator
 from typing import Any
 
+from .._threads import current_observer, run_observed
 from ._scope import Timer, current_scope, install_task_factory
 
 # Timeouts and sleeps are recognized by the callbacks of their timers.
@@ -39,6 +40,8 @@ def _call_soon(
     scope = current_scope.get() if context is None else context.get(current_scope)
     if scope is not None and not scope.is_plain_step:
         scope.timeouts.note_callback()
+    if scope is not None and (observer := current_observer.get() if context is None else context.get(current_observer)):
+        return schedule(run_observed, observer, callback, *arguments, context=context)
     return schedule(callback, *arguments, context=context)
 
 

@@ -14,6 +14,7 @@ from datetime import datetime, timezone
 from typing import Any, Generic, NoReturn, TypeVar, overload
 
 from .. import _threads
+from .._changes._roots import data_of_call
 from .._errors import ContinueAsNew, InvalidInput, InvalidOutput, from_wire
 from .._values import _arguments, _json, _shown
 from .._values._durations import SLEEP_MS_MAX, Seconds, milliseconds
@@ -193,11 +194,22 @@ class Methods(Steps):
         keeps = returns is not Any and self._execution.handler.keep_types
         if returns is None and adapter is None and not keeps:
             self._execution.has_plain_results = True
-        key = scope.key(name)
+        key, data = scope.key(name), data_of_call(function, args, kwargs)
         if options is None:
-            return self._watch("step", run_step(self._execution, scope, key, fields, body, adapter, policy, keeps))
+            return self._watch(
+                "step", run_step(self._execution, scope, key, fields, body, adapter, policy, keeps, data=data)
+            )
         tries = run_tries(
-            self._execution, scope, key, fields, body, options, adapter=adapter, retry=policy, keep_types=keeps
+            self._execution,
+            scope,
+            key,
+            fields,
+            body,
+            options,
+            adapter=adapter,
+            retry=policy,
+            keep_types=keeps,
+            data=data,
         )
         return self._watch("step", tries)
 

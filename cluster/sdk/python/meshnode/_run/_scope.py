@@ -9,6 +9,7 @@ from __future__ import annotations
 import asyncio
 import hashlib
 import sys
+import threading
 import weakref
 import zlib
 from collections.abc import Callable
@@ -95,6 +96,8 @@ class Scope:
         self.created_by: tuple[str, Scope] | None = None
         """For the scope of a task: the top-level package of its function, and its creator's scope."""
         self.prefix, self.timeouts, self._outer = prefix, timeouts, outer
+        self.thread = threading.get_ident()
+        """The one that has created it."""
         self.active_at = 0.0
         """When a request in or below this scope was last sent or answered. Kept only while a replay needs it."""
         self.timers: list[Timer] = []

@@ -7,6 +7,7 @@ from collections.abc import Awaitable, Callable, Coroutine
 from typing import Any, Concatenate, ParamSpec, TypeVar, overload
 
 from .._threads import block
+from ._jobs import thread_call
 from ._options import Options, Retry
 
 A = TypeVar("A")
@@ -168,4 +169,5 @@ class BlockingSteps:
     @overload
     def step(self, name: str, function: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> T: ...
     def step(self, name: str, function: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:
-        return block(self._loop, lambda: self._steps.step(name, function, *args, **kwargs))
+        with thread_call(str(name), function, args, kwargs):
+            return block(self._loop, lambda: self._steps.step(name, function, *args, **kwargs))

@@ -7,7 +7,7 @@ import contextlib
 import functools
 import inspect
 import time
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Mapping
 from contextvars import ContextVar
 from dataclasses import dataclass, field
 from typing import Any
@@ -23,6 +23,7 @@ from ._cancels import cancel_count, cancel_step, note_ignored, was_ignored
 from ._execution import Execution
 from ._options import Retry
 from ._scope import Scope, StepScope, current_scope
+from ._step_changes import StepChanges, watching
 
 _ARGUMENT_CHARACTERS_MAX = 16 << 10
 _TRIES_MAX = 63
@@ -82,15 +83,18 @@ async def run_step(
     keep_types: bool = False,
     is_retried: Callable[[Exception], bool] | None = None,
     on_value: Callable[[Any], Awaitable[None]] | None = None,
+    data: Mapping[str, Any] | None = None,
 ) -> Any:
     """The step's value as a replay sees it. `fields` are those of the `step` frame.
 
     `is_retried` tells whether another step will repeat this one after an error, and stream its chunks again.
     `on_value` gets a recorded value, also if the step was canceled while it ended.
+    `data` names the objects whose changes are recorded with the step.
     """
     what = f"the result of the step '{key}'"
 
     async def replay(answer: dict[str, Any]) -> Any:
+        await changes.replay(answer)
         if "files" in answer:
             execution.files.replay(answer["files"], current_view.get(None) or View(execution.files))
         if answer.get("error"):
@@ -105,33 +109,36 @@ async def run_step(
             await on_value(value)
         return value
 
-    try:
-        answer = await execution.request("step", key, fields, shield=was_ignored(execution, key))
-    except asyncio.CancelledError:
-        if (ended := await cancel_step(execution, key, has_ended=False)) is not None:
-            with contextlib.suppress(Exception):
-                await replay(ended)
-        raise
-    if answer["type"] == "result":
-        return await replay(answer)
-    step = ActiveStep(key, answer["idempotency_key"], answer.get("traceparent"))
-    step.is_recorded = execution.handler.records_steps
-    step.wants_arguments = execution.handler.records_arguments or answer.get("record_input", False)
-    try:
-        with _tracing.continuing(step.traceparent):
-            result = await _execute(execution, scope.below(key), step, body, retry)
-        recorded, value = _results.record(result, adapter, what, keep_types)
-    except asyncio.CancelledError:
-        await cancel_step(execution, key, has_ended=False)
-        raise
-    except Exception as error:
-        if step.has_chunks and is_retried is not None and is_retried(error):
-            execution.send("reset", key, {})
-        await _record(execution, step, {"error": _exceptions.record(error)})
-        execution.failed(key, error)
-        raise
-    await _record(execution, step, {"value": recorded})
-    return value
+    with watching(execution, key, data) as changes:
+        fields = changes.step_fields(fields)
+        try:
+            answer = await execution.request("step", key, fields, shield=was_ignored(execution, key))
+        except asyncio.CancelledError:
+            if (ended := await cancel_step(execution, key, has_ended=False)) is not None:
+                with contextlib.suppress(Exception):
+                    await replay(ended)
+            raise
+        if answer["type"] == "result":
+            return await replay(answer)
+        step = ActiveStep(key, answer["idempotency_key"], answer.get("traceparent"))
+        step.is_recorded = execution.handler.records_steps
+        step.wants_arguments = execution.handler.records_arguments or answer.get("record_input", False)
+        try:
+            with _tracing.continuing(step.traceparent), changes.executing():
+                result = await _execute(execution, scope.below(key), step, body, retry)
+            await changes.settle()
+            recorded, value = _results.record(result, adapter, what, keep_types)
+        except asyncio.CancelledError:
+            await cancel_step(execution, key, has_ended=False)
+            raise
+        except Exception as error:
+            if step.has_chunks and is_retried is not None and is_retried(error):
+                execution.send("reset", key, {})
+            await _record(execution, step, changes, {"error": _exceptions.record(error)})
+            execution.failed(key, error)
+            raise
+        await _record(execution, step, changes, {"value": recorded})
+        return value
 
 
 def tool_fields(execution: Execution, name: str, arguments: str) -> dict[str, Any]:
@@ -142,7 +149,13 @@ def tool_fields(execution: Execution, name: str, arguments: str) -> dict[str, An
 
 
 def run_tool(
-    execution: Execution, scope: Scope, key: str, name: str, arguments: str, body: Callable[[], Awaitable[Any]]
+    execution: Execution,
+    scope: Scope,
+    key: str,
+    name: str,
+    arguments: str,
+    body: Callable[[], Awaitable[Any]],
+    data: Mapping[str, Any] | None = None,
 ) -> Awaitable[Any]:
     """A model's call of a tool, as a step that keeps its result's type. The run parks while the tool only waits."""
     fields = {"kind": "tool", "name": name[:128], "parks": True, **tool_fields(execution, name, arguments)}
@@ -153,7 +166,7 @@ def run_tool(
         note_input(lambda: _shown.of_model(arguments), always=True)
         return body()
 
-    return run_step(execution, scope, key, fields, call, keep_types=True)
+    return run_step(execution, scope, key, fields, call, keep_types=True, data=data)
 
 
 async def _execute(
@@ -209,12 +222,13 @@ async def _execute(
         current_view.set(outer_view)
 
 
-async def _record(execution: Execution, step: ActiveStep, outcome: dict[str, Any]) -> None:
+async def _record(execution: Execution, step: ActiveStep, changes: StepChanges, outcome: dict[str, Any]) -> None:
     files = execution.files.step_fields(step.changed_files)
+    fields = changes.end_fields({**outcome, **step.shown, **step.usage.fields()})
     if cancel_count() > step.cancels:
         note_ignored(execution, step.key)
     try:
-        answer = await execution.request("end", step.key, {**outcome, **step.shown, **step.usage.fields(), **files})
+        answer = await execution.request("end", step.key, fields | files)
     except asyncio.CancelledError:
         await cancel_step(execution, step.key, has_ended=True)
         raise

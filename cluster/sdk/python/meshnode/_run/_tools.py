@@ -12,6 +12,7 @@ from pydantic import ConfigDict, Field, PydanticUserError, TypeAdapter, create_m
 from pydantic_core import PydanticSerializationError, to_json
 
 from .. import _threads
+from .._changes._roots import data_of_call
 from .._errors import InvalidInput, InvalidOutput
 from .._values import _json
 from ._blocking import BlockingMethods
@@ -26,6 +27,7 @@ class Tool:
 
     def __init__(self, function: Callable[..., Any]) -> None:
         self._function = inner = function
+        self.data = data_of_call(function)
         bound: set[str] = set()
         while isinstance(inner, functools.partial):
             bound.update(inner.keywords)

@@ -163,13 +163,13 @@ def _follow_threads() -> None:
         if (view := view_here()) is None:
             return submit(pool, function, *args, **options)
         # The view goes with the job. A thread that the pool starts now will serve other runs too.
-        return _within(None, submit, pool, _within, view, function, *args, **options)
+        return within(None, submit, pool, within, view, function, *args, **options)
 
     _patches.set(threading.Thread, "start", start_with_view)
     _patches.set(concurrent.futures.ThreadPoolExecutor, "submit", submit_with_view)
 
 
-def _within(view: View | None, function: Callable[..., Any], /, *args: Any, **options: Any) -> Any:
+def within(view: View | None, function: Callable[..., Any], /, *args: Any, **options: Any) -> Any:
     token = current_view.set(view)
     try:
         return function(*args, **options)

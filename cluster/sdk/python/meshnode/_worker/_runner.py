@@ -8,6 +8,7 @@ import logging
 from collections.abc import Callable
 
 from .. import _tracing
+from .._changes._tracker import Tracker
 from .._errors import MeshError, from_wire
 from .._network._connection import Connection, Frame
 from .._run import _stalls
@@ -15,11 +16,13 @@ from .._run._context import Context, current_context
 from .._run._execution import Execution
 from .._run._order import Order
 from .._run._scope import Scope, current_scope
+from .._run._thread_keys import ThreadKeys, current_keys
 from .._run._timeouts import Timeouts
 from .._run._undo import Undo
 from .._run._unordered_timeouts import UnorderedTimeouts
 from .._run._watchdog import Watchdog
 from .._state._files import Files, View, current_view
+from .._threads import current_observer
 from .._values import _exceptions, _json, _results
 from ._handler import Handler
 
@@ -89,6 +92,7 @@ class Runner(Execution):
         try:
             with _tracing.continuing(self.frame.get("traceparent")):
                 current_view.set(View(self.files))
+                self._follow_data_and_threads()
                 current_context.set(context := Context(self))
                 if self.undo is None:
                     output = await self._execute(context)
@@ -113,6 +117,15 @@ class Runner(Execution):
             self._fail(failure)
         else:
             self._finish(self.files.finish_fields(), None if output is None else "output", output or b"")
+
+    def _follow_data_and_threads(self) -> None:
+        handler, tracker, keys = self.handler, None, None
+        if self.order is not None:
+            tracker = Tracker.of_handler(handler.function, handler.package, self.warn)
+            recorded = [*self.frame["order"]["ended"], *self.frame["order"]["open"]]
+            keys = ThreadKeys(self.order, recorded, handler.package) if self.is_ordered else None
+        current_observer.set(tracker)
+        current_keys.set(keys)
 
     async def _execute(self, context: Context) -> bytes | None:
         handler = self.handler

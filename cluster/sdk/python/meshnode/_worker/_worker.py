@@ -16,6 +16,7 @@ from .._errors import ConnectionDenied, ConnectionFailed, MeshError, from_wire
 from .._network._address import Address
 from .._network._connection import Connection, Frame
 from .._network._http import NETWORK_ERRORS, Transport, backoff, unreachable
+from .._run._jobs import follow_jobs
 from .._run._loop import prepare_loop
 from .._state._system import FileSystem, StateMode
 from ._activation import Activation
@@ -44,6 +45,7 @@ class Worker:
         on_error: Callable[[Handler, MeshError], None],
         state: StateMode | None = None,
     ) -> None:
+        follow_jobs()
         self.file_system = FileSystem(transport, state)
         self.agents, self.actors, self.on_error = agents, actors, on_error
         self.attached = asyncio.Event()

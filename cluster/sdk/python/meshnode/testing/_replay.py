@@ -52,7 +52,9 @@ def differs(recorded: Frame, asked: Frame) -> bool:
     """The second part of a digest counts only after a change of code, which a test does not have."""
     digests = [frame.get("digest", "").partition(".")[0] for frame in (recorded, asked)]
     names = ("type", "kind", "prompt", "agent")
-    return digests[0] != digests[1] or any(recorded.get(name) != asked.get(name) for name in names)
+    return (digests[0] != digests[1] and "*" not in digests) or any(
+        recorded.get(name) != asked.get(name) for name in names
+    )
 
 
 def first_unasked(steps: Mapping[str, Step], asked: set[str], skipped: list[str]) -> str | None:

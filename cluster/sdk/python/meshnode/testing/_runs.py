@@ -438,7 +438,7 @@ class FakeRun:
         """False if the execution ends here."""
         if self._crashes(key, "unrecorded"):
             return False
-        self.steps[key].result = {name: frame[name] for name in ("value", "error", "files") if name in frame}
+        self.steps[key].result = {name: frame[name] for name in ("value", "error", "files", "changes") if name in frame}
         if self.steps[key].frame.get("undo") and "error" not in frame:
             self._effects.append(key)
         self._announce(key, has_ended=True)

@@ -1,0 +1,119 @@
+"""Follows a run's code into the threads that it starts, and into the jobs that it gives to a `ThreadPoolExecutor`."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import contextvars
+import functools
+import sys
+import threading
+import traceback
+from collections.abc import Callable, Iterator
+from concurrent.futures import Future, ThreadPoolExecutor
+from types import FrameType
+from typing import Any
+
+from .._state._intercept import within
+from .._threads import block, current_observer, observed
+from ._scope import Scope, current_scope
+from ._thread_keys import Job, current_keys
+
+_FORWARDERS = ("asyncio.base_events", within.__module__, __name__)
+# Their threads execute jobs, or calls that a task awaits.
+_POOLS = ("concurrent", "anyio")
+
+
+class _Current(threading.local):
+    """Not a context variable, since a job enters a context that was copied before its submission."""
+
+    job: Job | None = None
+
+
+_current = _Current()
+
+
+@functools.cache
+def follow_jobs() -> None:
+    """Call it before a `FileSystem` wraps the same methods, since that restores what it has found."""
+    submit: Callable[..., Future[Any]] = ThreadPoolExecutor.submit
+    start = threading.Thread.start
+
+    @functools.wraps(submit)
+    def submit_job(pool: ThreadPoolExecutor, function: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Future[Any]:
+        scope = current_scope.get()
+        # The jobs of an InterpreterPoolExecutor are pickled, and have no context.
+        if scope is None or current_observer.get() is None or type(pool).__module__ == "concurrent.futures.interpreter":
+            return submit(pool, function, *args, **kwargs)
+        call, origin = functools.partial(function, *args, **kwargs), _origin(sys._getframe())
+        # These only continue a task or a graph's node, which has keys of its own.
+        is_awaited = origin in ("meshnode", "langgraph") or (origin != scope.package and asyncio._get_running_loop())
+        return submit(pool, _run, None if is_awaited else _job(scope, call), current_observer.get(), call)
+
+    @functools.wraps(start)
+    def start_job(thread: Any) -> None:
+        scope, observer = current_scope.get(), current_observer.get()
+        if scope is not None and observer is not None and _origin(sys._getframe()) not in _POOLS:
+            target = functools.partial(getattr(thread, "_target", None) or thread.run, *getattr(thread, "_args", ()))
+            thread.run = functools.partial(_run, _job(scope, target), observer, thread.run)
+        start(thread)
+
+    ThreadPoolExecutor.submit = submit_job  # type: ignore[method-assign, assignment]
+    threading.Thread.start = start_job  # type: ignore[method-assign, assignment]
+
+
+@contextlib.contextmanager
+def thread_call(name: str, *given: Any) -> Iterator[None]:
+    """Surrounds a call that takes keys. In a thread that runs beside others, it gets a scope of its own."""
+    keys, scope, job = current_keys.get(), current_scope.get(), _current.job
+    if keys is None or scope is None or scope.thread == threading.get_ident() or (job is None and _is_pool_thread()):
+        yield
+        return
+    if asyncio._get_running_loop() is keys.loop:
+        yield
+        return
+    caller = job if job is not None and job.keys is keys else keys.stranger
+    claim = caller.claim(name, given)
+    with caller.calling():
+        prefix = block(keys.loop, lambda: keys.prefix_for(scope, claim))
+        token = current_scope.set(Scope(scope.package, scope.timeouts, prefix, scope))
+        try:
+            yield
+        finally:
+            current_scope.reset(token)
+
+
+def _job(scope: Scope, call: Callable[[], Any]) -> Job | None:
+    keys, outer = current_keys.get(), _current.job
+    if keys is None:
+        return None
+    return keys.job(scope, outer if outer and outer.keys is keys else None, *_unwrapped(call, ()))
+
+
+def _run(job: Job | None, observer: Any, function: Callable[[], Any]) -> Any:
+    _current.job = job
+    try:
+        with job.running() if job else contextlib.nullcontext(), observed(observer):
+            return function()
+    finally:
+        _current.job = None
+
+
+def _origin(frame: FrameType) -> str:
+    modules = (str(each.f_globals.get("__name__")) for each, _ in traceback.walk_stack(frame))
+    return next((each for each in modules if not each.startswith(_FORWARDERS)), "").partition(".")[0]
+
+
+def _is_pool_thread() -> bool:
+    frames = traceback.walk_stack(sys._getframe())
+    return any(str(frame.f_globals.get("__name__")).partition(".")[0] in _POOLS for frame, _ in frames)
+
+
+def _unwrapped(function: Any, arguments: tuple[Any, ...]) -> tuple[Any, tuple[Any, ...]]:
+    if isinstance(function, functools.partial):
+        return _unwrapped(function.func, (*function.args, *arguments, *function.keywords.values()))
+    if function is within:
+        return _unwrapped(arguments[1], arguments[2:])
+    if arguments and isinstance(getattr(function, "__self__", None), contextvars.Context):
+        return _unwrapped(arguments[0], arguments[1:])
+    return function, arguments

@@ -1,0 +1,249 @@
+"""What a step changes in its arguments is there after a replay."""
+
+import asyncio
+import contextlib
+import functools
+import threading
+import time
+from collections.abc import Callable
+from dataclasses import dataclass, field
+from typing import Any
+
+import pytest
+from pydantic import BaseModel, SecretStr
+
+from meshnode import AgentMesh, Context, Retry
+from meshnode.testing import FakeNode, ToolCall, crash_at_every_step
+
+
+class Order(BaseModel):
+    total: int = 100
+    notes: list[str] = []
+
+    def discount(self, amount: int) -> None:
+        self.total -= amount
+        self.notes.append(f"-{amount}")
+
+
+@dataclass
+class Tally:
+    items: list[Any] = field(default_factory=list)
+    groups: dict[int, list[int]] = field(default_factory=dict)
+    count: int = 0
+
+    def add(self, number: int) -> None:
+        self.items.append(number)
+        self.groups.setdefault(number % 2, []).append(number)
+        self.count += 1
+
+    def add_in_thread(self, number: int) -> None:
+        time.sleep(number % 3 / 500)
+        self.add(number)
+        time.sleep(number % 4 / 500)
+
+    async def add_in_task(self, number: int) -> None:
+        await asyncio.sleep(number % 3 / 500)
+        self.add(number)
+        await asyncio.sleep(number % 4 / 500)
+
+
+async def replayed(function: Callable[[Context], Any]) -> Any:
+    """The function's value, which must be the same when another worker replays it."""
+    seen = []
+
+    async def agent(ctx: Context) -> None:
+        seen.append(await function(ctx))
+        await ctx.ask_human("Go on?", bool)
+
+    async with FakeNode() as node:
+        mesh = AgentMesh(f"unix:{node.socket}")
+        mesh.agent(agent)
+        async with mesh:
+            run = await mesh.start("agent")
+            await run.wait()
+        async with mesh:
+            await run.resume(True)
+            await run.result()
+    assert len(seen) > 1 and seen[-1] == seen[0]
+    return seen[0]
+
+
+async def outputs(mesh: AgentMesh, function: Any, **options: Any) -> list[Any]:
+    """The different ones among all crashes."""
+    found = []
+    for trial in await crash_at_every_step(mesh, mesh.agent(function), **options):
+        assert trial.error is None, trial
+        found += [] if trial.output in found else [trial.output]
+    return found
+
+
+async def test_every_kind_of_argument_is_restored_in_place() -> None:
+    @dataclass
+    class Local:
+        text: str
+
+    async def buy(ctx: Context) -> Any:
+        order, large = Order(), list[Local]()
+        notes = order.notes
+        await ctx.step("positional", Order.discount, order, 1)
+        await ctx.step("keyword", lambda to: to["order"][0].discount(2), to={"order": (order,)})
+        await ctx.step("partial", functools.partial(Order.discount, order), 3)
+        await ctx.with_options(timeout=30).step("method", order.discount, 4)
+        await ctx.step("builtin", notes.reverse)
+        await ctx.step("large", lambda items: items.append(Local("x" * 200_000)), large)
+        return order.total, notes, len(large[0].text)
+
+    assert await replayed(buy) == (90, ["-4", "-3", "-2", "-1"], 200_000)
+
+
+@pytest.mark.fake_only("only FakeNode crashes at a step")
+async def test_failed_retried_and_nested_steps_change_once(mesh: AgentMesh) -> None:
+    def fail(order: Order) -> None:
+        order.discount(1)
+        raise ValueError
+
+    async def buy(ctx: Context) -> Any:
+        async def outer(order: Order) -> None:
+            order.discount(2)
+            await ctx.step("inner", order.discount, 3)
+            order.discount(4)
+
+        order = Order()
+        with contextlib.suppress(ValueError):
+            await ctx.step("memory", fail, order, retry=Retry(2, delay=0))
+        with contextlib.suppress(ValueError):
+            await ctx.with_options(retry=Retry(2, delay=0)).step("durable", fail, order)
+        await ctx.step("outer", outer, order)
+        return order
+
+    assert await outputs(mesh, buy) == [{"total": 87, "notes": [*["-1"] * 4, "-2", "-3", "-4"]}]
+
+
+@pytest.mark.fake_only("it needs a fake model")
+async def test_a_tool_changes_what_it_is_bound_to(mesh: AgentMesh) -> None:
+    async def buy(ctx: Context) -> int:
+        order = Order()
+        await ctx.chat("small", "Haggle", tools=[order.discount])
+        return order.total
+
+    assert await outputs(mesh, buy, replies=[ToolCall("discount", amount=20), "Done"]) == [80]
+
+
+@pytest.mark.parametrize("add", [Tally.add_in_task, Tally.add_in_thread])
+async def test_ten_steps_and_their_handler_share_a_list(add: Any) -> None:
+    async def collect(ctx: Context) -> Any:
+        async def one(number: int) -> None:
+            await ctx.step("add", add, tally, number)
+            tally.add(number + 10)
+
+        tally = Tally()
+        await asyncio.gather(*map(one, range(10)))
+        return tally
+
+    tally = await replayed(collect)
+    assert (sorted(tally.items), tally.count) == (list(range(20)), 20)
+
+
+async def test_steps_take_large_items_from_a_list_that_the_handler_extends() -> None:
+    async def work(queue: list[Order], done: list[Order]) -> None:
+        done.append(order := queue.pop(0))
+        order.total += 1
+        order.notes.append("x" * 70_000)
+
+    async def collect(ctx: Context) -> Any:
+        async def one() -> None:
+            await ctx.step("work", work, queue, done)
+            queue.append(Order())
+
+        queue, done = [Order(total=10 * number) for number in range(4)], list[Order]()
+        await asyncio.gather(*(one() for _ in queue))
+        return [(each.total, len(each.notes)) for each in done + queue]
+
+    assert await replayed(collect) == [(1, 1), (11, 1), (21, 1), (31, 1), *[(100, 0)] * 4]
+
+
+async def test_branches_in_threads_share_a_list() -> None:
+    async def collect(ctx: Context) -> Any:
+        def one(number: int) -> None:
+            ctx.blocking.step("add", items.append, number)
+            items.append(number + 10)
+
+        items: list[int] = []
+        await asyncio.gather(*(asyncio.to_thread(one, number) for number in range(10)))
+        return sorted(items)
+
+    assert await replayed(collect) == list(range(20))
+
+
+@pytest.mark.fake_only("only FakeNode crashes at a step")
+@pytest.mark.parametrize("add", [Tally.add_in_task, Tally.add_in_thread, Tally.add])
+async def test_a_step_that_is_executed_again_changes_shared_data_once(mesh: AgentMesh, add: Any) -> None:
+    async def collect(ctx: Context) -> Any:
+        tally = Tally()
+        await asyncio.gather(*(ctx.step("add", add, tally, number) for number in range(4)))
+        await ctx.sleep(60)
+        return sorted(tally.items), sorted(tally.groups[1]), tally.count
+
+    for items, odd, count in await outputs(mesh, collect):
+        assert (items, odd) == ([0, 1, 2, 3], [1, 3])
+        if add is Tally.add_in_task:  # Of threads that count at the same moment, it is unknown which has added what.
+            assert count == 4
+
+
+async def test_a_step_may_be_given_a_list_that_another_is_changing() -> None:
+    async def collect(ctx: Context) -> Any:
+        async def slow(items: list[str]) -> None:
+            items.append("slow")
+            begun.set()
+            await ended.wait()
+
+        items, begun, ended = list[str](), asyncio.Event(), asyncio.Event()
+        task = asyncio.create_task(ctx.step("slow", slow, items))
+        await ctx.step("wait", begun.wait)
+        await ctx.step("quick", list.append, items, "quick")
+        await asyncio.sleep(0.05)  # A replay has the slow step's outcome before this ends.
+        items.append("handler")
+        ended.set()
+        await task
+        return items
+
+    assert await replayed(collect) == ["slow", "quick", "handler"]
+
+
+async def test_a_list_that_outlives_the_execution_is_not_changed_twice() -> None:
+    registry: dict[str, list[str]] = {"sent": []}
+
+    async def send(ctx: Context) -> None:
+        await ctx.step("send", registry["sent"].append, "mail")
+
+    await replayed(send)
+    assert registry["sent"] == ["mail"]
+
+
+async def test_secrets_clients_and_unchanged_or_lasting_data_are_not_recorded(mesh: AgentMesh) -> None:
+    class Client(contextlib.AbstractContextManager[Any]):
+        session = ""
+
+        def __exit__(self, *_: object) -> None: ...
+
+    def log_in(state: dict[str, Any]) -> None:
+        state["client"].session = "hunter2"
+        state.update(api_key="hunter2", pin=SecretStr("hunter2"), url="db://me:hunter2@host", lock=threading.Lock())
+        state.update(new={"password": "hunter2", "headers": [("Authorization", "hunter2")]}, page_token="second")
+
+    lasting = Tally()
+
+    @mesh.agent
+    async def agent(ctx: Context) -> Any:
+        state: dict[str, Any] = {"client": Client()}
+        await ctx.step("read", len, [Order()])
+        await ctx.step("lasting", lasting.add, 1)
+        await ctx.step("log-in", log_in, state)
+        await ctx.sleep(60)
+        return state["page_token"]
+
+    async with FakeNode(mesh) as node:
+        frames = node.frames
+        assert await mesh.call(agent) == "second"
+    assert {frame["key"] for _, frame in frames if "changes" in frame} == {"log-in#0"}
+    assert "hunter2" not in str(frames) and lasting.count == 1
