@@ -250,7 +250,7 @@ class Execution:
         return await self.step(number, lambda: Execution(self.trial, self.ctx, number).block(block))
 
 
-async def search(seeds, *, real_node=False, stops_at_first=False):
+async def search(seeds, *, real_node=False, stops_at_first=False, timeout=40):
     """What went wrong, one line for each run."""
     mesh, trials, problems = Mesh(), {}, []
 
@@ -276,7 +276,7 @@ async def search(seeds, *, real_node=False, stops_at_first=False):
                 with contextlib.suppress(MeshError):  # The run may have ended.
                     await run.signal(f"s{number}", value)
         try:
-            await run.result(timeout=40)
+            await run.result(timeout=timeout)
         except MeshError as error:
             trial.problems.append(f"{error} {(await run.get()).stalled or ''}")
         problems.extend(f"{name}: {each}" for each in trial.problems[:1])

@@ -93,4 +93,4 @@ def _action(order: Order, scope: Scope, event: Position) -> Action | None:
         return lambda: None
     if scope.taken < taken or depth >= len(timers) or not order.asked.issuperset(event.needs):
         return None
-    return timers[depth].fire
+    return timers[int(depth)].fire
