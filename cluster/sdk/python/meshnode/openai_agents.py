@@ -21,11 +21,12 @@ from agents.usage import Usage
 from openai.types.responses import Response, ResponseStreamEvent
 from pydantic import TypeAdapter
 
+from ._changes._data import entries, is_secret, reader_of
 from ._run._context import BlockingContext, Context, current_context
 from ._run._jobs import thread_call
 from ._run._scope import Scope, current_scope
 from ._run._steps import note_input, run_step, run_tool
-from ._threads import block
+from ._threads import block, current_observer
 from ._values import _shown
 from ._values._typed import Packer, Unpackable, Unpacker
 
@@ -311,18 +312,25 @@ async def _invoke_tool(**given: Any) -> Any:
         with _entered(replace(recording, scope=scope.below(key), provider=None)):
             return await invoke()
     fields, has_executed = _fields_of(context.context), False
+    execution = recording.context._execution
+    # A journal of 0.2.0 has no place for a step's changes, so whole fields are part of the result there.
+    carried = fields if current_observer.get() is None else {}
 
     async def body() -> dict[str, Any]:
         nonlocal has_executed
-        has_executed, before = True, _packed(fields)
+        has_executed, before = True, _packed(carried)
         with _entered(replace(recording, scope=recording.context._scope(), provider=None)):
             result = await invoke()
-        changed = {name: value for name, value in _packed(fields).items() if (name, value) not in before.items()}
+        changed = {
+            name: value
+            for name, value in _packed(carried).items()
+            if (name, value) not in before.items() and not _has_secret(name, carried.get(name), scope.package)
+        }
         # The model gets the text of an object, so that is enough of one that cannot be recorded.
         output = _packed({"output": result.output}).get("output", str(result.output))
         return {"output": output, "is_error": result.is_sdk_generated_error, "context": changed}
 
-    record = await run_tool(recording.context._execution, scope, key, name, arguments, body)
+    record = await run_tool(execution, scope, key, name, arguments, body, {"context": context.context})
     if not has_executed:
         fields.update({name: Unpacker().unpack(value) for name, value in record["context"].items()})
     return _FunctionToolInvocationResult(Unpacker().unpack(record["output"]), record["is_error"])
@@ -333,6 +341,14 @@ def _fields_of(context: Any) -> dict[str, Any]:
     if isinstance(context, Context | BlockingContext):
         return {}
     return context if isinstance(context, dict) else getattr(context, "__dict__", {})
+
+
+def _has_secret(name: object, value: Any, package: str, depth: int = 16) -> bool:
+    kind: type = type(value)
+    if is_secret(name, value) or hasattr(kind, "get_secret_value"):
+        return True
+    read = reader_of(kind, package) if depth else None
+    return read is not None and any(_has_secret(*each, package, depth - 1) for each in entries(read(value)))
 
 
 def _packed(fields: dict[str, Any]) -> dict[str, Any]:

@@ -5,18 +5,22 @@ from __future__ import annotations
 import asyncio
 import contextlib
 from collections.abc import AsyncIterable, AsyncIterator, Awaitable, Callable, Iterator, Mapping
+from concurrent.futures import Executor, Future
 from contextvars import ContextVar, copy_context
 from typing import Any, ClassVar
 
+from ._changes._tracked import TrackedCoroutine
+from ._changes._tracker import Tracker
 from ._run._context import Context, current_context
 from ._run._jobs import thread_call
 from ._run._scope import current_scope
 from ._run._steps import current_step, note_input, tool_fields
-from ._threads import is_async, on_loop
+from ._threads import current_observer, is_async, observed, on_loop
 from ._values import _shown
 
 try:
-    from pydantic_ai import AgentRunResult, DeferredToolRequests, DeferredToolResults, RunContext, ToolDenied
+    from anyio import to_thread
+    from pydantic_ai import Agent, AgentRunResult, DeferredToolRequests, DeferredToolResults, RunContext, ToolDenied
     from pydantic_ai.agent import EventStreamHandler
     from pydantic_ai.capabilities import WrapRunHandler
     from pydantic_ai.durable_exec import (
@@ -169,11 +173,14 @@ class _Steps(JournalCallableOperationBackend[None]):
             elif isinstance(operation_id, ModelRequestId):
                 messages = next((each for each in cache_key if isinstance(each, list)), None)
                 note_input(lambda: _shown.of_model({"messages": messages}))
-            result = await on_loop(loop, body)
+            with _observing_threads():
+                result = await on_loop(loop, body)
             if isinstance(operation_id, ModelRequestId | ModelCompactMessagesId) and isinstance(result, dict):
                 _report_usage(ctx, JSON_CODEC.load(ModelResponse, result.get("response", result)))
             return result
 
+        run = next((each for each in cache_key if isinstance(each, RunContext)), None)
+        data = {"deps": run.deps} if run is not None else None
         name, fields = name.removeprefix(f"{self._agent}__"), {}
         if call is not None and isinstance(operation_id, ToolsetCallToolId):
             fields = tool_fields(ctx._execution, call.tool_name, call.args_as_json_str())
@@ -181,10 +188,28 @@ class _Steps(JournalCallableOperationBackend[None]):
             fields = {"purpose": {"kind": "model"}}
         with thread_call(name):
             result = await on_loop(
-                ctx._execution.loop, lambda: ctx._take_step(name, step, (), {}, None, False, None, None, fields)
+                ctx._execution.loop, lambda: ctx._take_step(name, step, (), {}, None, False, None, None, fields, data)
             )
         record_durable_unit(executed=has_executed)
         return result
+
+
+class _ObservedThreads(Executor):
+    """Executes a `def` tool in one of AnyIO's threads, as pydantic-ai does, and says which step that works for."""
+
+    def submit(self, function: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Future[Any]:
+        def call() -> Any:
+            with observed(current_observer.get()):
+                return function(*args, **kwargs)
+
+        return asyncio.run_coroutine_threadsafe(to_thread.run_sync(call), asyncio.get_running_loop())
+
+
+def _observing_threads() -> contextlib.AbstractContextManager[None]:
+    """The jobs of a pool that the user has chosen are observed already."""
+    if current_observer.get() is None or any(isinstance(each, Executor) for each in copy_context().values()):
+        return contextlib.nullcontext()
+    return Agent.using_thread_executor(_ObservedThreads())
 
 
 def _loop_for(ctx: Context, toolset_kind: str | None) -> asyncio.AbstractEventLoop:
@@ -204,11 +229,13 @@ def _loop_for(ctx: Context, toolset_kind: str | None) -> asyncio.AbstractEventLo
 
 
 def _scoped_task(loop: asyncio.AbstractEventLoop, coroutine: Any, **options: Any) -> asyncio.Task[Any]:
-    """Gives the tasks inside a tool the keys that they would have on the worker's loop."""
+    """Gives the tasks inside a tool the keys and the tracker that they would have on the worker's loop."""
     context = options.pop("context", None) or copy_context()
     if _current_call.get() and current_step.get() and (scope := current_scope.get()):
         context = context.copy()
         context.run(current_scope.set, scope.for_task(coroutine))
+        if isinstance(tracker := current_observer.get(), Tracker):
+            coroutine = TrackedCoroutine(coroutine, tracker)
     return asyncio.Task(coroutine, loop=loop, **{**options, "context": context})
 
 

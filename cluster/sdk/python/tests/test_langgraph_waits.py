@@ -232,3 +232,32 @@ async def test_a_guess_is_logged(mesh: AgentMesh, caplog: pytest.LogCaptureFixtu
         async with FakeNode(mesh):
             await (await mesh.start(job)).wait()
     assert ("ask=False" in caplog.text) == (ask is None)
+
+
+@both_ways
+async def test_a_node_that_starts_over_keeps_its_steps(mesh: AgentMesh, saver: MeshSaver, is_async: bool) -> None:
+    effects: list[str] = []
+
+    def look_up(name: str, found: list[str]) -> None:
+        effects.append(name)
+        found.append(name)
+
+    @mesh.agent
+    async def job(ctx: Context) -> Any:
+        def act(name: str) -> str:
+            """Takes a step in a thread, and then asks."""
+            found: list[str] = []
+            ctx.blocking.step("look_up", look_up, name, found)
+            return str(interrupt(name) + found[0])
+
+        builder = StateGraph(MessagesState).add_node("tools", ToolNode([act])).add_edge(START, "tools")
+        calls = [{"name": "act", "args": {"name": name}, "id": name} for name in "ab"]
+        state = await call(builder.compile(saver), {"messages": [AIMessage("", tool_calls=calls)]}, is_async)
+        return [each.content for each in state["messages"][1:]]
+
+    async with FakeNode(mesh):
+        run = await mesh.start(job)
+        for _ in "ab":
+            await run.resume((await run.wait()).questions[0].prompt.upper())
+        assert await run.result() == ["Aa", "Bb"]
+    assert sorted(effects) == ["a", "b"]

@@ -175,3 +175,37 @@ def test_another_version_of_the_sdk_is_refused(monkeypatch: pytest.MonkeyPatch, 
     with pytest.raises(ImportError, match="pip install 'openai-agents>="):
         importlib.import_module("meshnode.openai_agents")
     assert run_loop.get_model is get_model
+
+
+async def test_a_replay_has_what_tools_changed_in_the_context(mesh: AgentMesh) -> None:
+    @function_tool
+    async def confirm(wrapper: RunContextWrapper[Any]) -> str:
+        wrapper.context["log"].append("asking")
+        wrapper.context["log"].append(await wrapper.context["ctx"].ask_human("Sure?"))
+        wrapper.context["login"] = {"user": "ann", "password": "hunter2"}
+        return "confirmed"
+
+    @function_tool(failure_error_function=None)
+    def fail(wrapper: RunContextWrapper[Any]) -> str:
+        wrapper.context["log"].append(wrapper.context.pop("draft"))
+        raise OSError("down")
+
+    async with scripted([]) as model:
+        clerk = Agent("clerk", instructions="clerk confirm fail", tools=[confirm, fail], model=model)
+
+        @mesh.agent
+        async def job(ctx: Context) -> Any:
+            log: list[str] = []
+            context = {"log": log, "ctx": ctx, "draft": "failing", "model": model}
+            with pytest.raises(Exception, match="down"):
+                await MeshRunner.run(clerk, "Hi", context=context)
+            return log, "draft" in context
+
+        for trial in await crash_at_every_step(mesh, job, answer=lambda _: "yes"):
+            assert trial.output == [["asking", "yes", "failing"], False], trial
+        async with FakeNode(mesh) as node:
+            run = await mesh.start(job)
+            await run.wait()
+            await run.resume("yes")
+            await run.result()
+            assert "hunter2" not in str(node.frames)

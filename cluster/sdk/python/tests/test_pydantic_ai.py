@@ -5,6 +5,7 @@ import contextlib
 import json
 import sqlite3
 from collections.abc import AsyncIterable, AsyncIterator
+from dataclasses import dataclass, field
 from typing import Any
 
 import pytest
@@ -245,3 +246,46 @@ async def test_steps_state_their_purpose(mesh: AgentMesh, records: bool) -> None
         purposes = [frame["purpose"] for _, frame in node.frames if frame["type"] == "step"]
     tool = {"kind": "tool", "name": "refund", **({"arguments": '{"order":0}'} if records else {})}
     assert purposes == [{"kind": "model"}, tool, {"kind": "model"}]
+
+
+@dataclass
+class Trip:
+    cities: list[str] = field(default_factory=list)
+    api_key: str = ""
+
+
+@pytest.mark.parametrize("handler", ["awaiting", "blocking"])
+@pytest.mark.parametrize("is_async", [True, False])
+async def test_a_replay_has_what_tools_changed_in_deps(mesh: AgentMesh, handler: str, is_async: bool) -> None:
+    agent = Agent(weather_model([]), name="guide", deps_type=Trip, capabilities=[MeshDurability()])
+
+    def weather(run: RunContext[Trip], city: str) -> str:
+        run.deps.cities.append(city)
+        run.deps.api_key = "hunter2"
+        if city == "Rome":
+            raise ModelRetry("no data")
+        return "dry"
+
+    async def awaited(run: RunContext[Trip], city: str) -> str:
+        try:
+            return weather(run, city)
+        finally:
+            await asyncio.sleep(0)
+
+    agent.tool(name="weather")(awaited if is_async else weather)
+
+    @mesh.agent
+    async def awaiting() -> list[str]:
+        await agent.run("Hi", deps=(trip := Trip()))
+        return sorted(trip.cities)
+
+    @mesh.agent
+    def blocking() -> list[str]:
+        agent.run_sync("Hi", deps=(trip := Trip()))
+        return sorted(trip.cities)
+
+    for trial in await crash_at_every_step(mesh, handler):
+        assert trial.output == ["Oslo", "Rome"], trial
+    async with FakeNode(mesh) as node:
+        await mesh.call(handler)
+        assert "hunter2" not in str(node.frames)

@@ -53,6 +53,14 @@ class Tracker:
     def enter(self) -> None:
         self._ledger.switch(self._author)
 
+    def call(self, function: Callable[..., Any], *arguments: Any) -> Any:
+        """Executes some of its code in a thread that otherwise works for another."""
+        previous = self._ledger.switch(self._author)
+        try:
+            return function(*arguments)
+        finally:
+            self._ledger.switch(previous)
+
     def leave(self) -> bool:
         return self._ledger.activity.author_here() is not None and self._ledger.switch(None) is not None
 

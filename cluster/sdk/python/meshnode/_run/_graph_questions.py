@@ -17,6 +17,7 @@ from langgraph._internal._scratchpad import PregelScratchpad
 from langgraph.types import interrupt
 from langgraph.version import __version__
 
+from ._jobs import job_name
 from ._scope import Scope, current_scope
 
 RESUME = "__resume__"
@@ -90,7 +91,7 @@ class Answers:
         if sys.version_info >= (3, 11):  # The node's own task has another number in each try of a `RetryPolicy`.
             branch = _NODE_TASK.sub("", branch)
         metadata = (var_child_runnable_config.get() or {}).get("metadata") or {}
-        return f"{branch}{metadata.get('lc_tool_call_id') or ''}"
+        return f"{branch}{job_name(self._scope)}{metadata.get('lc_tool_call_id') or ''}"
 
     def _next_index(self) -> int:
         asker = self._asker()

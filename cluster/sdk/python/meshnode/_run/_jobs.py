@@ -83,6 +83,11 @@ def thread_call(name: str, *given: Any) -> Iterator[None]:
             current_scope.reset(token)
 
 
+def job_name(scope: Scope) -> str:
+    """That of this thread's job, if it runs beside the thread of the scope."""
+    return _current.job.name if _current.job and scope.thread != threading.get_ident() else ""
+
+
 def _job(scope: Scope, call: Callable[[], Any]) -> Job | None:
     keys, outer = current_keys.get(), _current.job
     if keys is None:

@@ -161,6 +161,7 @@ class Methods(Steps):
         returns: Any,
         options: Options | None,
         more_fields: dict[str, Any] | None = None,
+        data: dict[str, Any] | None = None,
     ) -> Pending[Any]:
         if not isinstance(name, str) or not name or not callable(function):
             raise TypeError('a step takes a name, a function and its arguments: ctx.step("fetch", fetch, url)')
@@ -194,7 +195,7 @@ class Methods(Steps):
         keeps = returns is not Any and self._execution.handler.keep_types
         if returns is None and adapter is None and not keeps:
             self._execution.has_plain_results = True
-        key, data = scope.key(name), data_of_call(function, args, kwargs)
+        key, data = scope.key(name), data or data_of_call(function, args, kwargs)
         if options is None:
             return self._watch(
                 "step", run_step(self._execution, scope, key, fields, body, adapter, policy, keeps, data=data)
