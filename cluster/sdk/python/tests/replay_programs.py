@@ -1,3 +1,5 @@
+# Tests need no type annotations.
+# mypy: ignore-errors
 """Generates concurrent programs, crashes them at every position, and compares what their executions saw.
 
     python replay_programs.py [--seed N] [--programs N] [--real-node]

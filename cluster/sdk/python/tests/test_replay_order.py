@@ -1,3 +1,5 @@
+# Tests need no type annotations.
+# mypy: ignore-errors
 """A replay is the same execution. `replay_programs.py` runs longer series."""
 
 import logging

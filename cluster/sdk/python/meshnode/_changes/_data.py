@@ -137,7 +137,8 @@ def _names_credential(name: str) -> bool:
 
 
 def _attributes(slots: list[str], derived: list[str], value: Any) -> Content:
-    content = dict(vars(value)) if type(value).__dictoffset__ else {}
+    # A type may have a dictionary, and hide it.
+    content = dict(getattr(value, "__dict__", ())) if type(value).__dictoffset__ else {}
     for name in slots:
         if (item := getattr(value, name, ABSENT)) is not ABSENT:
             content[name] = item
