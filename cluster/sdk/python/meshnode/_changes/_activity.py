@@ -53,8 +53,9 @@ class Activity:
             if instruction is None or instruction != thread.instruction:
                 _note(self._moved, thread.author, now)
             cpu_time = now
-            with contextlib.suppress(OSError):
-                cpu_time = now if thread.clock is None else time.clock_gettime_ns(thread.clock)
+            if sys.platform != "win32" and thread.clock is not None:
+                with contextlib.suppress(OSError):
+                    cpu_time = time.clock_gettime_ns(thread.clock)
             if cpu_time != thread.cpu_time:
                 _note(self._woke, thread.author, now)
             thread.instruction, thread.cpu_time = instruction, cpu_time
