@@ -81,7 +81,7 @@ extension Attempt {
         return try await self.execute(start, mode: .lazy) { [isNew] _ in .bool(isNew) }.result?.value ?? false
     }
 
-    /// Logs the warning and puts it on the run, once. Whoever may read the run sees it, so it must quote no step's values.
+    /// Logs the warning and puts it on the run, once. Every reader of the run sees it, so it must quote no step's values.
     package func warn(_ message: String, at step: String? = nil) async {
         let warning = RunWarning(at: step, Secrets.redactor.redact(message))
         let isNew = self.state.withLock { state in
