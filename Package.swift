@@ -53,7 +53,6 @@ let http: [Target.Dependency] = [
     .product(name: "NIOWebSocket", package: "swift-nio"),
 ]
 let tls: Target.Dependency = .product(name: "NIOSSL", package: "swift-nio-ssl")
-let jwt: Target.Dependency = .product(name: "JWTKit", package: "jwt-kit")
 let httpClient: Target.Dependency = .product(name: "AsyncHTTPClient", package: "async-http-client")
 let http1: Target.Dependency = .product(name: "NIOHTTP1", package: "swift-nio")
 let subprocess: Target.Dependency = .product(name: "Subprocess", package: "swift-subprocess")
@@ -62,16 +61,20 @@ let signals: Target.Dependency = .product(name: "UnixSignals", package: "swift-s
 let lifecycle: Target.Dependency = .product(name: "ServiceLifecycle", package: "swift-service-lifecycle")
 let arguments: Target.Dependency = .product(name: "ArgumentParser", package: "swift-argument-parser")
 
-/// The tests of these use `@testable`, which release builds must be told to allow.
-let testable: Set = [
-    "MeshAgents", "MeshEngine", "MeshStore", "MeshAstromesh", "MeshDaemon", "MeshDocuments", "MeshGateway",
-    "MeshServing", "MeshServices", "MeshProtocols", "MeshTransport", "Mesh",
+/// Tests use `@testable`, which release builds must be told to allow. It keeps the optimizer from removing code, so
+/// only the scripts that build tests in release set the variable.
+let testing = Context.environment["MESHNODE_TESTABLE"] == "1" ? ["-enable-testing"] : []
+
+/// Above the engine, inlining across modules would only lengthen the build.
+let notInlined: Set = [
+    "MeshAgents", "MeshAstromesh", "MeshDaemon", "MeshGateway", "MeshModels", "MeshProtocols", "MeshServices",
+    "MeshServing",
 ]
 
 func module(
     _ name: String, _ dependencies: [Target.Dependency] = [], exclude: [String] = [], resources: [Resource]? = nil
 ) -> Target {
-    let flags = ["-cross-module-optimization"] + (testable.contains(name) ? ["-enable-testing"] : [])
+    let flags = testing + (notInlined.contains(name) ? [] : ["-cross-module-optimization"])
     // Unoptimized, the JSON coder and the core would take most of the time of the process tests.
     let isOptimized = ["MeshAPI", "MeshCore"].contains(name)
     let optimized: [SwiftSetting] = isOptimized ? [.unsafeFlags(["-O"], .when(configuration: .debug))] : []
@@ -80,9 +83,11 @@ func module(
         swiftSettings: settings + optimized + [.unsafeFlags(flags, .when(configuration: .release))])
 }
 func program(_ name: String, _ dependencies: [Target.Dependency], linking: [LinkerSetting] = []) -> Target {
-    // A program exports nothing, so its tests look inside with `@testable`, which release builds must be told to allow.
-    .executableTarget(
-        name: name, dependencies: dependencies, swiftSettings: settings + [.unsafeFlags(["-enable-testing"])],
+    // The daemon's program is only its command line.
+    let flags = testing + (name == "meshnode" ? ["-Osize"] : [])
+    return .executableTarget(
+        name: name, dependencies: dependencies,
+        swiftSettings: settings + [.unsafeFlags(flags, .when(configuration: .release))],
         linkerSettings: linking)
 }
 func tests(_ name: String, _ dependencies: [Target.Dependency]) -> Target {
@@ -189,13 +194,13 @@ let package = Package(
         .package(url: "https://github.com/swiftlang/swift-subprocess", .upToNextMinor(from: "1.0.2")),
         .package(url: "https://github.com/apple/swift-system", .upToNextMinor(from: "1.8.1")),
         .package(url: "https://github.com/apple/swift-nio-ssl", .upToNextMinor(from: "2.37.6")),
-        .package(url: "https://github.com/vapor/jwt-kit", .upToNextMinor(from: "5.7.1")),
     ],
     targets: [
         .systemLibrary(name: "CSodium", pkgConfig: "libsodium", providers: [.apt(["libsodium-dev"])]),
         .systemLibrary(name: "CLZ4", pkgConfig: "liblz4", providers: [.apt(["liblz4-dev"])]),
         .systemLibrary(name: "CYAML", pkgConfig: "yaml-0.1", providers: [.apt(["libyaml-dev"])]),
         .systemLibrary(name: "CPCRE2", pkgConfig: "libpcre2-8", providers: [.apt(["libpcre2-dev"])]),
+        .systemLibrary(name: "CLibcrypto", pkgConfig: "libcrypto", providers: [.apt(["libssl-dev"])]),
         .systemLibrary(name: "CEditLine", providers: [.apt(["libedit-dev"])]),
         .systemLibrary(name: "CRocksDB", pkgConfig: "rocksdb", providers: [.apt(["librocksdb-dev"])]),
         // Types of NVIDIA's management library, which is opened at run time.
@@ -241,7 +246,7 @@ let package = Package(
             "MeshGateway",
             [
                 "MeshServing", "MeshAgents", "MeshModels", "MeshWorkers", "MeshAPI", "MeshCore", "CSodium", httpClient,
-                tls, jwt, logging, metrics, "COpenAPI", "CDashboard", "MeshDocuments", "MeshSupport",
+                tls, "CLibcrypto", logging, metrics, "COpenAPI", "CDashboard", "MeshDocuments", "MeshSupport",
             ] + http + nio, exclude: ["Dashboard/Files"]),
         module(
             "MeshServing",

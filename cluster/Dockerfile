@@ -14,11 +14,11 @@ ARG BINARY=build
 
 FROM ${BUILD_IMAGE} AS build
 RUN apt-get update -qq \
-    && apt-get install -y -qq --no-install-recommends librocksdb-dev libsodium-dev liblz4-dev libyaml-dev libpcre2-dev libedit-dev pkg-config \
+    && apt-get install -y -qq --no-install-recommends librocksdb-dev libsodium-dev liblz4-dev libyaml-dev libpcre2-dev libedit-dev libssl-dev pkg-config \
     && rm -rf /var/lib/apt/lists/*
 WORKDIR /source
 COPY . .
-RUN MESHNODE_STATIC=1 SWIFT_DETERMINISTIC_HASHING=1 swift build --configuration release --product meshnode \
+RUN MESHNODE_STATIC=1 SWIFT_DETERMINISTIC_HASHING=1 swift build --configuration release -debug-info-format none --product meshnode \
     && cluster/collect-binary "$(swift build --configuration release --show-bin-path)/meshnode" /image
 
 FROM scratch AS host
@@ -29,7 +29,7 @@ FROM ${BINARY} AS binary
 FROM ${RUN_IMAGE} AS base
 # What the daemon is linked against, certificates for model providers, time zones for schedules, the interpreter of the
 # example actors, the readers of PDF and DOCX, and the sandbox. An image that has all of it needs no package archive.
-ARG RUN_PACKAGES="librocksdb7.8 libsodium23 liblz4-1 libstdc++6 libyaml-0-2 libpcre2-8-0 libedit2 ca-certificates tzdata python3 python3-venv poppler-utils pandoc bubblewrap libseccomp2"
+ARG RUN_PACKAGES="librocksdb7.8 libsodium23 liblz4-1 libstdc++6 libyaml-0-2 libpcre2-8-0 libedit2 libssl3 ca-certificates tzdata python3 python3-venv poppler-utils pandoc bubblewrap libseccomp2"
 RUN dpkg -s ${RUN_PACKAGES} >/dev/null 2>&1 \
     || { apt-get update -qq && apt-get install -y -qq --no-install-recommends ${RUN_PACKAGES} \
     && rm -rf /var/lib/apt/lists/*; }

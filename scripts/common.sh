@@ -1,13 +1,13 @@
 # Shared by the scripts beside it; sourced from the repository's root.
 
 # Nothing here reads an index for editors or debug information, and both take long to write.
-build_flags=(--explicit-target-dependency-import-check error --disable-index-store)
+build_flags=(--explicit-target-dependency-import-check error --disable-index-store -debug-info-format none)
 
 # SwiftPM writes the flags of package traits in hash order; unless that order is fixed, half of all builds compile
 # Hummingbird, and everything that imports it, again.
 swift_build() { SWIFT_DETERMINISTIC_HASHING=1 swift build "$@"; }
 
-# Two dependencies each bring a BoringSSL, whose files spend half of their time in these headers. Prints the path of
+# swift-nio-ssl brings BoringSSL, whose files spend half of their time in these headers. Prints the path of
 # their precompiled form, which is good only for one compiler and one version of the system's headers.
 precompiled_headers() {
     local clang text place flags=(-x c++-header -std=c++17 -fblocks -fPIC -O0)
@@ -28,8 +28,7 @@ precompiled_headers() {
 build() {
     local headers flags=("${build_flags[@]}")
     if headers="$(precompiled_headers)"; then flags+=(-Xcxx -include-pch -Xcxx "$headers"); fi
-    swift_build --configuration debug "${flags[@]}" -debug-info-format none \
-        -Xswiftc -driver-batch-size-limit -Xswiftc 500 "$@"
+    swift_build --configuration debug "${flags[@]}" -Xswiftc -driver-batch-size-limit -Xswiftc 500 "$@"
 }
 # Built alone, the daemon has the Swift runtime linked in, as in the packages.
 build_release() {

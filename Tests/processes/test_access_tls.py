@@ -3,6 +3,7 @@
 import asyncio
 import functools
 import json
+import random
 import shutil
 import socket
 import ssl
@@ -237,6 +238,39 @@ class TLSAndJWT(AccessCase):
             self.assertIn('error="invalid_token"', refusal.headers["WWW-Authenticate"])
         refusal = self.fetch(token(scope="email", roles=["meshnode:admin"]), "GET", "/v1/agents", status=403)
         self.assertIn('error="insufficient_scope"', refusal.headers["WWW-Authenticate"])
+
+    def test_every_algorithm_accepts_only_its_own_signatures(self):
+        signers = {name + bits: SIGNERS["RS256"] for name in ("RS", "PS") for bits in ("256", "384", "512")}
+        signers |= {"ES384": ec.generate_private_key(ec.SECP384R1()), "ES512": ec.generate_private_key(ec.SECP521R1())}
+        signers |= SIGNERS
+        weak = rsa.generate_private_key(65537, 1024)
+        added = [{**public_jwk(key, name, "only-" + name), "alg": name} for name, key in signers.items()]
+        added += [public_jwk(weak, "RS256", "weak"), {**public_jwk(SIGNERS["ES256"], "ES256", "enc"), "use": "enc"}]
+        added += [{**public_jwk(SIGNERS["ES256"], "ES256", "off"), "y": "AQ"}, {"kty": "RSA"}, 7]
+        self.addCleanup(setattr, self.issuer, "keys", self.issuer.keys)
+        self.issuer.keys = [*self.issuer.keys, *added]
+
+        def status(text):
+            return self.fetch(text, "GET", "/v1/whoami", status=None).status
+
+        self.node.wait_until("the keys", lambda: status(token(kid="only-RS256")) == 200, poll=0.2)
+        generator = random.Random(1)
+        for name, key in signers.items():
+            # Half of the numbers in signatures of ES512 begin with a zero byte.
+            for _ in range(8 if name.startswith("ES") else 1):
+                good = token(name, key, "only-" + name)
+                self.assertEqual(status(good), 200, name)
+            signed, _, text = good.rpartition(".")
+            signature = jwt.utils.base64url_decode(text)
+            flipped = bytearray(signature)
+            flipped[generator.randrange(len(flipped))] ^= 1 << generator.randrange(8)
+            for bad in (flipped, signature[:-1], signature + b"\0", bytes(len(signature)), b""):
+                self.assertEqual(status(f"{signed}.{jwt.utils.base64url_encode(bytes(bad)).decode()}"), 401, name)
+            other = token(name, key, "only-" + name, sub="eve").rpartition(".")[0]
+            self.assertEqual(status(f"{other}.{text}"), 401, name)
+        self.assertEqual(status(token("PS256", SIGNERS["RS256"], "only-RS256")), 401)
+        for refused in (token("RS256", weak, "weak"), token("ES256", kid="enc"), token("ES256", kid="off")):
+            self.assertEqual(status(refused), 401)
 
     def test_the_issuer_rotates_a_key(self):
         old, new = (ec.generate_private_key(ec.SECP256R1()) for _ in range(2))

@@ -1,35 +1,22 @@
 internal import AsyncHTTPClient
-internal import JWTKit
 internal import Logging
 internal import MeshAPI
 internal import MeshCore
 
 /// An issuer's public keys. They are read every minute, and when a token names a key that is not known.
 actor JWKSource {
-    /// One key with one algorithm, so that a token cannot choose how it is checked.
-    private struct Key {
-        var id: String?
-        var algorithm: String
-        var verifier: JWTKeyCollection
-    }
-
     private static let period = Duration.seconds(60)
     /// Between reads, however many unknown keys the tokens name.
     private static let pause = Duration.seconds(2)
     private static let timeout = Duration.seconds(3)
     private static let bytesMax = 256 << 10
-    /// By the key's curve or type. There are no symmetric ones.
-    private static let algorithms = [
-        "RSA": ["RS256", "RS384", "RS512", "PS256", "PS384", "PS512"], "P-256": ["ES256"], "P-384": ["ES384"],
-        "P-521": ["ES512"], "Ed25519": ["EdDSA"],
-    ]
 
     private let issuer: String
     /// Nil takes it from the issuer's metadata.
     private let location: String?
     private let logger: Logger
     /// Nil until the first read succeeds. A later failure keeps them.
-    private var keys: [Key]?
+    private var keys: [SigningKey]?
     private var reading: Task<Void, Never>?
     private var lastRead: ContinuousClock.Instant?
     private var lastError: String?
@@ -42,15 +29,17 @@ actor JWKSource {
         repeat { await self.refresh() } while (try? await Task.sleep(for: Self.period)) != nil
     }
 
-    func keys(id: String?, algorithm: String) async throws(MeshError) -> [JWTKeyCollection] {
-        let fits = { (key: Key) in key.algorithm == algorithm && (id == nil || key.id == nil || key.id == id) }
+    func keys(id: String?, algorithm: String) async throws(MeshError) -> [SigningKey] {
+        let fits = { (key: SigningKey) in
+            key.algorithms.contains(algorithm) && (id == nil || key.id == nil || key.id == id)
+        }
         if self.keys?.contains(where: fits) != true { await self.refresh() }
         guard let keys = self.keys else {
             throw MeshError(
                 .unavailable, "this node has not yet read the keys of the JWT issuer", hint: "its log says why",
                 retryAfter: Self.pause)
         }
-        return keys.filter(fits).map(\.verifier)
+        return keys.filter(fits)
     }
 
     /// Concurrent callers share one read.
@@ -58,7 +47,7 @@ actor JWKSource {
         if self.reading == nil, self.lastRead.map({ .now - $0 >= Self.pause }) ?? true {
             self.reading = Task {
                 do {
-                    self.keys = try await Self.keys(in: self.read())
+                    self.keys = try Self.keys(in: await self.read())
                     self.lastError = nil
                 } catch {
                     if self.lastError != "\(error)" {
@@ -88,23 +77,11 @@ actor JWKSource {
         return body
     }
 
-    /// Leaves out the keys that are not for signatures, or that jwt-kit cannot use.
-    private static func keys(in document: JSONValue) async throws -> [Key] {
+    /// Leaves out the keys that are not for signatures, or that cannot be used.
+    private static func keys(in document: JSONValue) throws -> [SigningKey] {
         guard let list = document["keys"]?.array else {
             throw MeshError(.invalidArgument, "it is not a JSON object with the list 'keys'")
         }
-        var keys: [Key] = []
-        for jwk in list.compactMap(\.object) where jwk["use"]?.string ?? "sig" == "sig" {
-            let possible = self.algorithms[(jwk["crv"] ?? jwk["kty"])?.string ?? ""] ?? []
-            for algorithm in possible where jwk["alg"]?.string ?? algorithm == algorithm {
-                var pinned = jwk.filter { ["kty", "crv", "n", "e", "x", "y"].contains($0.key) }
-                (pinned["kid"], pinned["alg"]) = ("key", .string(algorithm))
-                guard let parsed = try? JSON.decode(JWK.self, from: JSON.encode(JSONValue.object(pinned))),
-                    let verifier = try? await JWTKeyCollection().add(jwk: parsed)
-                else { continue }
-                keys.append(Key(id: jwk["kid"]?.string, algorithm: algorithm, verifier: verifier))
-            }
-        }
-        return keys
+        return list.compactMap(SigningKey.init)
     }
 }

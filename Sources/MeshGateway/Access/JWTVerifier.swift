@@ -1,5 +1,3 @@
-internal import FoundationEssentials
-internal import JWTKit
 public import Logging
 internal import MeshAPI
 internal import MeshCore
@@ -7,15 +5,6 @@ internal import MeshEngine
 
 /// Checks the JWTs of one issuer, and reads the caller from their claims.
 public struct JWTVerifier: Sendable {
-    private struct Claims: JWTPayload {
-        var json: JSONValue
-
-        init(from decoder: any Decoder) throws { self.json = try JSONValue(from: decoder) }
-        func encode(to encoder: any Encoder) throws { try self.json.encode(to: encoder) }
-        /// `claims(of:)` checks the claims, with errors that name the cause.
-        func verify(using algorithm: some JWTAlgorithm) {}
-    }
-
     /// For clocks that differ, in seconds.
     private static let leeway = 5.0
 
@@ -107,14 +96,17 @@ public struct JWTVerifier: Sendable {
     /// The claims of a token whose signature is right.
     private func verified(_ token: String) async throws -> JSONValue {
         let parts = token.split(separator: ".", omittingEmptySubsequences: false)
-        let text = parts[0].replacing("-", with: "+").replacing("_", with: "/")
-        guard parts.count == 3,
-            let bytes = Data(base64Encoded: String(text) + String(repeating: "=", count: -text.utf8.count & 3)),
-            let header = try? JSON.decode(JSONValue.self, from: bytes), let algorithm = header["alg"]?.string,
-            header["crit"] == nil
+        let decoded = parts.compactMap(SigningKey.bytes(base64URL:))
+        guard parts.count == 3, decoded.count == 3, let header = try? JSON.decode(JSONValue.self, from: decoded[0]),
+            let algorithm = header["alg"]?.string, header["crit"] == nil
         else { throw Self.refusal("is malformed") }
-        for key in try await self.keys.keys(id: header["kid"]?.string, algorithm: algorithm) {
-            if let claims = try? await key.verify(token, as: Claims.self) { return claims.json }
+        let message = Array("\(parts[0]).\(parts[1])".utf8)
+        for key in try await self.keys.keys(id: header["kid"]?.string, algorithm: algorithm)
+        where key.hasSigned(message, with: algorithm, as: decoded[2]) {
+            guard let claims = try? JSON.decode(JSONValue.self, from: decoded[1]) else {
+                throw Self.refusal("is malformed")
+            }
+            return claims
         }
         throw Self.refusal("is not signed with a key of its issuer")
     }

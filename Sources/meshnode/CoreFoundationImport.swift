@@ -1,3 +1,0 @@
-// JWTKit loads CoreFoundation, and the compiler then attributes the members of C structs such as `stat` to that module
-// instead of Glibc. This makes them visible in every file of the target.
-@_exported public import CoreFoundation
