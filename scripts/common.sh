@@ -42,7 +42,11 @@ export MESHNODE_CACHE="${XDG_CACHE_HOME:-${HOME:-/tmp}/.cache}/meshnode"
 command -v promtool >/dev/null || export MESHNODE_TEST_PROMTOOL="$MESHNODE_CACHE/promtool"
 export MESHNODE_TEST_PYTHON="${MESHNODE_TEST_PYTHON:-$MESHNODE_CACHE/venv/bin/python3}"
 export MESHNODE_BIOME="$MESHNODE_CACHE/biome/bin/biome"
+export MESHNODE_TYPESCRIPT="$MESHNODE_CACHE/typescript" # bin/node, bin/npm and TypeScript's compiler
 export MESHNODE_OLDER_CLIENTS="$MESHNODE_CACHE/older-clients/bin/python3"
+
+tsc() { "$MESHNODE_TYPESCRIPT/bin/node" "$MESHNODE_TYPESCRIPT/lib/node_modules/typescript/bin/tsc" "$@"; }
+biome_format() { "$MESHNODE_BIOME" format --config-path .biome.jsonc "$@" cluster scripts Tests; }
 
 # The oldest and the newest Python that the SDK supports. Each has an environment $MESHNODE_CACHE/sdk-VERSION.
 sdk_pythons=(3.10 3.15)

@@ -1,0 +1,114 @@
+// The parts of Node's API that this package and its tests use. The published declarations mention none of them.
+
+interface NodeStream extends AsyncIterable<Uint8Array> {
+  on(event: "data", listener: (data: Uint8Array) => void): this;
+  on(event: "end" | "close" | "error", listener: () => void): this;
+  write(text: string): boolean;
+  end(text?: string): void;
+  resume(): this;
+  unref?(): void;
+}
+
+declare const process: {
+  readonly argv: string[];
+  readonly env: Record<string, string | undefined>;
+  readonly execPath: string;
+  readonly pid: number;
+  readonly version: string;
+  readonly stdin: NodeStream;
+  readonly stdout: NodeStream;
+  readonly stderr: NodeStream;
+  exitCode: number | undefined;
+  cwd(): string;
+  exit(code?: number): never;
+  geteuid?(): number;
+  getBuiltinModule(name: "node:fs"): typeof import("node:fs");
+  kill(pid: number, signal?: string | number): boolean;
+  on(event: string, listener: (...values: never[]) => void): void;
+  once(event: string, listener: (...values: never[]) => void): void;
+  off(event: string, listener: (...values: never[]) => void): void;
+};
+
+interface ImportMeta {
+  readonly dirname: string;
+  readonly filename: string;
+  readonly main?: boolean;
+}
+
+declare module "node:assert/strict" {
+  type Expected = RegExp | object | ((error: never) => boolean);
+  interface Assert {
+    (value: unknown, message?: string): asserts value;
+    ok(value: unknown, message?: string): asserts value;
+    equal(actual: unknown, expected: unknown, message?: string): void;
+    notEqual(actual: unknown, expected: unknown, message?: string): void;
+    deepEqual(actual: unknown, expected: unknown, message?: string): void;
+    match(actual: string, pattern: RegExp, message?: string): void;
+    throws(action: () => unknown, expected?: Expected, message?: string): void;
+    rejects(action: Promise<unknown> | (() => Promise<unknown>), expected?: Expected, message?: string): Promise<void>;
+    fail(message?: string): never;
+  }
+  const assert: Assert;
+  export default assert;
+}
+
+declare module "node:async_hooks" {
+  export class AsyncLocalStorage<T> {
+    getStore(): T | undefined;
+    run<R>(store: T, action: () => R): R;
+    exit<R>(action: () => R): R;
+  }
+}
+
+declare module "node:child_process" {
+  export interface ChildProcess {
+    readonly pid?: number;
+    readonly exitCode: number | null;
+    readonly stdin: NodeStream;
+    readonly stdout: NodeStream;
+    readonly stderr: NodeStream;
+    kill(signal?: string): boolean;
+    on(event: "error", listener: (error: Error) => void): this;
+    on(event: "exit" | "close", listener: (code: number | null) => void): this;
+  }
+  interface Options {
+    cwd?: string;
+    env?: Record<string, string | undefined>;
+    stdio?: string | string[];
+  }
+  export function spawn(program: string, words: readonly string[], options?: Options): ChildProcess;
+}
+
+declare module "node:fs" {
+  export function existsSync(path: string): boolean;
+  export function lstatSync(path: string): { mtimeMs: number };
+  export function mkdirSync(path: string, options?: { recursive?: boolean }): void;
+  export function mkdtempSync(prefix: string): string;
+  export function readdirSync(path: string): string[];
+  export function readFileSync(path: string | URL, encoding: "utf8"): string;
+  export function realpathSync(path: string): string;
+  export function rmSync(path: string, options?: { recursive?: boolean; force?: boolean; maxRetries?: number }): void;
+  export function symlinkSync(target: string, path: string): void;
+  export function writeFileSync(path: string, text: string): void;
+}
+
+declare module "node:os" {
+  export function hostname(): string;
+  export function tmpdir(): string;
+}
+
+declare module "node:test" {
+  interface TestContext {
+    after(action: () => unknown): void;
+  }
+  type Body = (context: TestContext) => unknown;
+  export function test(name: string, body: Body): Promise<void>;
+  export function test(name: string, options: { timeout?: number; skip?: boolean | string }, body: Body): Promise<void>;
+  export function describe(name: string, options: { concurrency?: boolean | number }, body: () => void): void;
+  export function before(action: () => unknown): void;
+  export function after(action: () => unknown): void;
+}
+
+declare module "node:url" {
+  export function pathToFileURL(path: string): URL;
+}
