@@ -11,6 +11,7 @@ internal import MeshCore
     /// Of the database and of the tables that are read by key.
     nonisolated(unsafe) let pointer: OpaquePointer
     nonisolated(unsafe) private let log: OpaquePointer
+    nonisolated(unsafe) private let state: OpaquePointer
     nonisolated(unsafe) private let cache: OpaquePointer
     nonisolated(unsafe) private let tables: [OpaquePointer]
 
@@ -48,18 +49,26 @@ internal import MeshCore
         unsafe rocksdb_options_set_level_compaction_dynamic_level_bytes(options, 1)
         unsafe self.pointer = options
         unsafe self.log = Self.logOptions(options, table: byRange)
+        unsafe self.state = Self.stateOptions(options)
         unsafe self.cache = cache
         unsafe self.tables = [byKey, byRange]
     }
 
     deinit {
         unsafe rocksdb_options_destroy(self.log)
+        unsafe rocksdb_options_destroy(self.state)
         unsafe rocksdb_options_destroy(self.pointer)
         for index in unsafe self.tables.indices { unsafe rocksdb_block_based_options_destroy(self.tables[index]) }
         unsafe rocksdb_cache_destroy(self.cache)
     }
 
-    subscript(family: Family) -> OpaquePointer { unsafe family == .groupLog ? self.log : self.pointer }
+    subscript(family: Family) -> OpaquePointer {
+        switch family {
+        case .groupLog: unsafe self.log
+        case .groupState: unsafe self.state
+        case .node, .replicas: unsafe self.pointer
+        }
+    }
 
     func emptyCache() {
         let capacity = unsafe rocksdb_cache_get_capacity(self.cache)
@@ -93,11 +102,18 @@ internal import MeshCore
         return unsafe log
     }
 
+    /// Every replica looks up each new actor and idempotency key. A filter spares that the search of the memtable.
+    private static func stateOptions(_ base: OpaquePointer) -> OpaquePointer {
+        let state: OpaquePointer = unsafe rocksdb_options_create_copy(base)
+        unsafe rocksdb_options_set_memtable_prefix_bloom_size_ratio(state, 0.01)
+        return unsafe state
+    }
+
     /// The C interface has these only as text.
     private static func strictOptions() throws(StorageError) -> OpaquePointer {
         // Never resume by itself after a background error: what was not written must not look written later. What shall be in
         // files in the end is flushed by us.
-        let text = "max_bgerror_resume_count=0;avoid_flush_during_shutdown=true"
+        let text = "max_bgerror_resume_count=0;avoid_flush_during_shutdown=true;memtable_whole_key_filtering=true"
         let base: OpaquePointer = unsafe rocksdb_options_create()
         defer { unsafe rocksdb_options_destroy(base) }
         let strict: OpaquePointer = unsafe rocksdb_options_create()

@@ -49,7 +49,8 @@ struct Watermark: Hashable, Sendable {
         writer.write(self.node)
         writer.write(self.commits)
         writer.write(UInt32(self.tails.count))
-        for (group, tail) in self.tails.sorted(by: { $0.key < $1.key }) {
+        for group in self.tails.keys.sorted() {
+            guard let tail = self.tails[group] else { continue }
             writer.write(group.number)
             writer.write(tail.incarnation.counter)
             writer.write(tail.incarnation.id)
