@@ -16,6 +16,15 @@ struct Leadership: Sendable {
         var isOrdered = false
     }
 
+    /// Entries wait for the followers in reserve.
+    struct ReserveWait: Sendable {
+        var until: Instant
+        /// An entry that is not committed, and when the reserve is asked if it still is not.
+        var hedge: (index: LogIndex, at: Instant)?
+
+        var due: Instant { min(self.until, self.hedge?.at ?? .distantFuture) }
+    }
+
     /// Of every other replica of the latest configuration, and of those that its entry removes, until they know.
     /// In ascending order of id.
     var followers: [Progress]
@@ -33,8 +42,7 @@ struct Leadership: Sendable {
     /// keeps what it got of one that was given up.
     var snapshotSent: UInt64 = 0
     var tickAt: Instant
-    /// When the reserve gets what waits for it.
-    var reserveAt = Instant.distantFuture
+    var reserveWait: ReserveWait?
     /// An entry was late without the reserve: until then everybody gets everything at once, and for so long the next time.
     var hurriesUntil = Instant(nanoseconds: 0)
     var hurry: Duration
@@ -158,7 +166,7 @@ extension Raft {
         let noop = self.log.last.index + 1
         self.leadership = Leadership(
             followers: self.replicas.all.filter { $0 != self.id }.sorted().map { Progress($0, next: noop, at: now) },
-            noop: noop, tickAt: now + self.settings.tickInterval, hurry: self.settings.hurry.lowerBound, busyAt: now,
+            noop: noop, tickAt: self.settings.tick(after: now), hurry: self.settings.hurry.lowerBound, busyAt: now,
             since: now)
         self.chooseReserve()
         self.leadership?.uncommittedBytes = self.log.byteCount(after: self.commit, through: self.log.last.index)
@@ -180,7 +188,7 @@ extension Raft {
 
     mutating func tickIfDue(at now: Instant, into effects: inout Effects) {
         guard let leadership = self.leadership, leadership.tickAt <= now, !leadership.isAsleep else { return }
-        self.leadership?.tickAt = now + self.settings.tickInterval
+        self.leadership?.tickAt = self.settings.tick(after: now)
         guard self.hasQuorumContact(at: now) else {
             return self.becomeFollower(in: self.term, of: nil, at: now, into: &effects)
         }

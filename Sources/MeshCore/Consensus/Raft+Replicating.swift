@@ -225,7 +225,7 @@ extension Raft {
         // Its leader asks again when there is a log to answer for.
         guard !self.isReplacing else { return }
         self.noteAcknowledged(in: append, into: &effects)
-        self.isFed = !append.entries.isEmpty
+        self.isFed = append.entries.last.map { $0.index > append.commit } ?? false
         if append.previous.index < self.commit, self.log.term(at: append.previous.index) == nil {
             // Before the start of the own log: committed, hence the same.
             return self.answer(append, .matched(self.commit), into: &effects)

@@ -23,23 +23,31 @@ extension Raft {
         guard let first = self.firstOwedToReserve, let leadership = self.leadership, now >= leadership.hurriesUntil,
             self.isLittle(from: first), self.canSpareReserve
         else {
-            self.leadership?.reserveAt = .distantFuture
+            self.leadership?.reserveWait = nil
             return false
         }
-        let due = min(leadership.reserveAt, now + self.settings.reserveAfter)
-        guard now >= due else {
-            self.leadership?.reserveAt = due
+        let soon = now + self.settings.reserveAfter
+        var wait =
+            leadership.reserveWait
+            ?? .init(until: max(soon, self.settings.aligned(soon + self.settings.reserveLag, at: now)))
+        if self.commit >= self.log.last.index {
+            wait.hedge = nil
+        } else if wait.hedge == nil {
+            wait.hedge = (max(first, self.commit + 1), soon)
+        }
+        guard now >= wait.due else {
+            self.leadership?.reserveWait = wait
             return true
         }
-        self.leadership?.reserveAt = .distantFuture
-        self.noteSpeed(isLate: first > self.commit, first, at: now)
+        self.leadership?.reserveWait = nil
+        self.noteSpeed(late: wait.hedge.flatMap { $0.at <= now && $0.index > self.commit ? $0.index : nil }, at: now)
         return false
     }
 
     /// Who is often late by itself, for a slow disk of its own or a long way to everybody, seldom tries to do without the reserve.
-    private mutating func noteSpeed(isLate: Bool, _ index: LogIndex, at now: Instant) {
+    private mutating func noteSpeed(late index: LogIndex?, at now: Instant) {
         guard let hurry = self.leadership?.hurry else { return }
-        guard isLate else {
+        guard let index else {
             self.leadership?.hurry = max(hurry / 2, self.settings.hurry.lowerBound)
             return
         }

@@ -137,7 +137,7 @@ extension Raft {
     /// The leader has something to say again, or must listen.
     mutating func rouse(at now: Instant) {
         self.leadership?.busyAt = now
-        if self.leadership?.isAsleep == true { self.leadership?.tickAt = now + self.settings.tickInterval }
+        if self.leadership?.isAsleep == true { self.leadership?.tickAt = self.settings.tick(after: now) }
         self.rouseFollowers()
     }
 

@@ -129,7 +129,7 @@ public struct Raft: Sendable {
     /// Given to the state machine, not yet said to be applied.
     var handedOut: LogIndex
     var isLoadingToApply = false
-    /// The leader's last word had entries, so that there will be another.
+    /// The leader's last append had entries that were not committed yet, so another will follow.
     var isFed = false
     var hasReportedRemoval = false
     /// The loss that storage found is not on the disk yet; it must be before anything else is.
@@ -187,7 +187,8 @@ public struct Raft: Sendable {
     /// When the driver must call `step(.wake)` at the latest.
     public var nextWake: Instant {
         if let leadership = self.leadership {
-            return leadership.isAsleep ? .distantFuture : min(leadership.tickAt, leadership.reserveAt)
+            return leadership.isAsleep
+                ? .distantFuture : min(leadership.tickAt, leadership.reserveWait?.due ?? .distantFuture)
         }
         if self.owesState { return self.startedAt }
         return !self.isAsleep && (!self.replicas.voters.isEmpty || self.lastLeader != nil)

@@ -7,8 +7,13 @@ public struct RaftSettings: Sendable {
     public var electionTimeout: ClosedRange<Duration> = .milliseconds(600)...(.milliseconds(800))
     /// How often a leader looks after its followers.
     public var tickInterval = Duration.milliseconds(100)
+    /// Timers that may fire early do so at multiples of this, so that the groups of a node share the wake-up, the frames
+    /// and the write. Zero for a group that runs alone.
+    public var grid = Duration.zero
     /// So much later than others those followers get a few small entries that a quorum can do without; no more than that waits.
     public var reserveAfter = Duration.milliseconds(3)
+    /// Entries that are committed without the reserve wait up to this much longer, for a point of the grid.
+    public var reserveLag = Duration.zero
     public var reserveEntriesMax: LogIndex = 32
     public var reserveBytesMax = 8 << 10
     /// For so long everybody gets everything at once after an entry that was not committed by then; longer each time in a row.
@@ -65,6 +70,16 @@ public struct RaftSettings: Sendable {
     public var buggify = Buggify.off
 
     public init() {}
+
+    /// The last point of the grid up to `due`, or `due` itself if that point is not in the future.
+    public func aligned(_ due: Instant, at now: Instant) -> Instant {
+        let step = UInt64(clamping: self.grid.nanoseconds)
+        guard step > 0 else { return due }
+        let point = Instant(nanoseconds: due.nanoseconds - due.nanoseconds % step)
+        return point > now ? point : due
+    }
+
+    func tick(after now: Instant) -> Instant { self.aligned(now + self.tickInterval, at: now) }
 }
 
 public enum RaftFlaw: String, Sendable, CaseIterable {

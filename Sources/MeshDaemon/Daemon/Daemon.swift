@@ -127,6 +127,14 @@ package struct Daemon: Sendable {
             founders: mesh.founders, executors: self.loops.executors, seed: randomUInt64(), clock: settings.moment)
         partitions.replicas = configuration.replicas
         partitions.heartbeatExecutor = self.loops.heartbeats
+        let trial = { (name: String) in
+            ProcessInfo.processInfo.environment["MESHX_\(name)_MS"].flatMap { Int($0) }.map {
+                Duration.milliseconds($0)
+            }
+        }
+        if let grid = trial("GRID") { (partitions.shard.raft.grid, partitions.shard.raft.reserveLag) = (grid, grid) }
+        if let lag = trial("RESERVE") { partitions.shard.raft.reserveLag = lag }
+        if let delay = trial("WRITE") { partitions.shard.writeDelay = delay }
         if let memory = MemoryReading().room { partitions.fit(memory: memory.totalBytes) }
         self.storage = try RocksStorage(
             directory: directory.database, node: mesh.identity.id, memory: configuration.memory.bytes,

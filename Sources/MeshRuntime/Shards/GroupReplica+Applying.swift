@@ -24,7 +24,10 @@ extension GroupReplica {
             outcomes.count == entries.count, "\(self.group): \(outcomes.count) outcomes of \(entries.count) entries")
         self.unhanded = last.position
         self.noteCommit(last.position)
-        if self.writeAt == .distantFuture { self.writeAt = moment.now + self.environment.settings.writeDelay }
+        if self.writeAt == .distantFuture {
+            let due = moment.now + self.environment.settings.writeDelay
+            self.writeAt = self.environment.settings.raft.aligned(due, at: moment.now)
+        }
         if self.writeAt <= moment.now
             || self.batch.byteCount + self.values.unflushedBytes >= self.environment.settings.writeBytes
         {

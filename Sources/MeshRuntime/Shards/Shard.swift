@@ -187,8 +187,10 @@ public final class Shard<Lead: GroupLead> {
     }
 
     private func arm(_ replica: GroupReplica<Lead>, at moment: Moment) {
-        let due = replica.nextWake
-        guard due < replica.armedAt else { return }
+        let latest = replica.nextWake
+        guard latest < replica.armedAt else { return }
+        // Most timers have been put off by the time they fire. On the grid, one wake-up finds that out for many groups.
+        let due = self.environment.settings.raft.aligned(latest, at: moment.now)
         replica.armedAt = due
         self.wakes.add(GroupWake(group: replica.group, due: due, expected: max(due, moment.now)), due: due)
     }

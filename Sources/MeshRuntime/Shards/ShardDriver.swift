@@ -32,7 +32,8 @@ public final class ShardDriver<Lead: GroupLead>: Sendable {
         var shard: Shard<Lead>
         /// Out of the inbox, for this turn and those after it.
         var waiting: Deque<Input> = []
-        var wakeAt = Instant.distantFuture
+        /// The alarms that the executor has, the earliest last. None can be taken back, so none is set twice.
+        var alarms: [Instant] = []
     }
 
     /// What ends a turn though more waits: so that the disk begins with some of it while the rest is worked on, and clients
@@ -206,12 +207,12 @@ public final class ShardDriver<Lead: GroupLead>: Sendable {
     }
 
     private func arm(_ owned: inout Owned, at moment: Moment) {
-        if owned.wakeAt <= moment.now { owned.wakeAt = .distantFuture }
+        while let alarm = owned.alarms.last, alarm <= moment.now { owned.alarms.removeLast() }
         let due = owned.shard.nextWake
         // At once, which leaves the alarm as it is.
         guard due > moment.now else { return self.executor.execute { self.submit(.wake) } }
-        guard due < owned.wakeAt else { return }
-        owned.wakeAt = due
+        guard due < owned.alarms.last ?? .distantFuture else { return }
+        owned.alarms.append(due)
         self.executor.execute(at: due) { self.submit(.wake) }
     }
 

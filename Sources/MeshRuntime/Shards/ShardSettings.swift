@@ -6,7 +6,7 @@ public struct ShardSettings: Sendable {
     /// The meta group and one group per partition: what a stranger may name.
     public var groups = Partition.countDefault + 1
     /// How long applied state waits for more before it is written. A crash costs applying as much again from the log.
-    public var writeDelay = Duration.milliseconds(50)
+    public var writeDelay = Duration.milliseconds(250)
     /// It waits no longer once there is so much.
     public var writeBytes = 1 << 20
     /// Of each group, what may be under way to the disk.
@@ -21,6 +21,8 @@ public struct ShardSettings: Sendable {
 
     public init() {
         self.raft = RaftSettings()
+        self.raft.grid = .milliseconds(25)
+        self.raft.reserveLag = self.raft.grid
         // An entry must fit a frame.
         self.raft.payloadBytesMax = min(self.raft.payloadBytesMax, ConsensusFrame.payloadBytesMax)
     }

@@ -119,7 +119,7 @@ public struct ClusterScenario: Sendable {
         // Small, so that a slow disk fills them.
         settings.unwrittenBytesMax = 32 << 10
         settings.unwrittenBatchesMax = 4
-        settings.writeDelay = self.writesLate ? .milliseconds(50) : .zero
+        if !self.writesLate { settings.writeDelay = .zero }
         settings.writeBytes = 8 << 10
         return settings
     }

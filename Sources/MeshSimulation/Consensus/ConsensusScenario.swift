@@ -86,6 +86,9 @@ public struct ConsensusScenario: Sendable {
     var settings: RaftSettings {
         var settings = RaftSettings()
         settings.flaw = self.flaw
+        // As on a node.
+        settings.grid = .milliseconds(25)
+        settings.reserveLag = settings.grid
         // Small, so that windows, loads and chunks are met by a few hundred entries.
         settings.tailBytesMax = 2_048
         settings.appendBytesMax = 512

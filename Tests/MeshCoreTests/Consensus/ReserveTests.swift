@@ -4,8 +4,10 @@ import Testing
 @Suite("Followers in reserve")
 struct ReserveTests {
     /// Led by the first replica, with nothing left to say.
-    private func group(_ count: Int) -> TestGroup {
-        var group = TestGroup(count)
+    private func group(_ count: Int, grid: Duration = .zero) -> TestGroup {
+        var settings = RaftSettings()
+        (settings.grid, settings.reserveLag) = (grid, grid)
+        var group = TestGroup(count, settings: settings)
         group.elect(0)
         group.run(for: .milliseconds(500))
         group.clear()
@@ -35,6 +37,56 @@ struct ReserveTests {
         #expect(group.rafts.allSatisfy { $0.log.last == group.rafts[0].log.last })
         group.step(0, .wake)
         #expect(group.rafts[0].nextWake > group.now + .milliseconds(3), "nobody lacks anything")
+    }
+
+    /// At a point of a grid of 25 ms.
+    private func groupOnGrid() -> TestGroup {
+        var group = self.group(3, grid: .milliseconds(25))
+        group.pass(.nanoseconds(25_000_000 - group.now.nanoseconds % 25_000_000))
+        group.step(0, .wake)
+        group.settle()
+        group.clear()
+        return group
+    }
+
+    @Test("committed entries reach the reserve at the next point of the grid, and it applies them at once")
+    func lag() {
+        var group = self.groupOnGrid()
+        let point = group.now + .milliseconds(25)
+        for _ in 0..<5 {
+            group.pass(.milliseconds(4))
+            group.step(0, .wake)
+            group.propose(0)
+            group.settle()
+        }
+        #expect(Set(group.appends(0).map(\.to)).count == 1)
+        #expect(group.rafts[0].nextWake == point)
+        group.clear()
+        group.pass(.milliseconds(5))
+        group.step(0, .wake)
+        let late = group.appends(0)
+        #expect(late.map(\.entries) == [5])
+        group.settle()
+        #expect(group.rafts.first { $0.id == late.first?.to }?.applied == group.rafts[0].log.last.index)
+    }
+
+    @Test("an entry that is not committed does not wait for the grid")
+    func hedge() throws {
+        var group = self.groupOnGrid()
+        group.propose(0)
+        let needed = try #require(group.appends(0).first?.to)
+        let place = try #require(group.rafts.firstIndex { $0.id == needed })
+        group.settle()
+        group.pass(.milliseconds(5))
+        group.cut = [place]
+        group.propose(0)
+        group.settle()
+        #expect(group.rafts[0].commit < group.rafts[0].log.last.index)
+        #expect(group.rafts[0].nextWake == group.now + .milliseconds(3))
+        group.pass(.milliseconds(3))
+        group.step(0, .wake)
+        group.settle()
+        #expect(group.rafts[0].commit == group.rafts[0].log.last.index)
     }
 
     @Test("who is needed and late changes places with one in reserve")

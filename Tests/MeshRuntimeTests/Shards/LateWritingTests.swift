@@ -33,7 +33,7 @@ struct LateWritingTests {
         #expect(tally?.value == [0, 0, 0, 0, 0, 0, 0, 4])
         let jobs = mesh.nodes[0].disk.jobs
         for id in 30..<33 as Range<UInt64> { mesh.step(0, Self.add(id)) }
-        mesh.pass(.milliseconds(100))
+        mesh.pass(mesh.settings.writeDelay)
         let group = mesh.nodes[0].disk.groups[Self.group]
         #expect(group?.applied == group?.entries.last?.index)
         // A read of the key, three writes of entries, and one of the state.
