@@ -1,5 +1,6 @@
 internal import CRocksDB
 internal import Glibc
+internal import MeshCore
 
 /// A queue with a thread of its own, for calls that block. Whatever waits is handed over at once.
 ///
@@ -204,7 +205,8 @@ private struct Habit {
     var isBrief: Bool { self.usual <= Self.briefMax && self.rounds == 0 }
 
     mutating func note(_ took: Duration) {
-        self.usual += (min(took, Self.countedMax) - self.usual) / 8
+        // In 64 bits: dividing a duration looks up generic types at run time.
+        self.usual += .nanoseconds((min(took, Self.countedMax) - self.usual).nanoseconds / 8)
         self.rounds = max(0, self.rounds - 1)
     }
 
