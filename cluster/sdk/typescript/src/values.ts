@@ -1,0 +1,95 @@
+// What passes between callers and agents is JSON. A value that JSON would change is refused.
+
+import { type ErrorCode, MeshError } from "./errors.ts";
+
+export type Json = null | boolean | number | string | Json[] | { [key: string]: Json };
+
+export const DEPTH_MAX = 200;
+const FIXES = new Map([
+  ["Date", "send date.toISOString()"],
+  ["Map", "send Object.fromEntries(map), or [...map]"],
+  ["Set", "send [...set]"],
+  ["URL", "send url.href"],
+  ["Promise", "await it"],
+  ["Response", "send await response.json(), or its text"],
+]);
+
+export function isPlainObject(value: unknown): value is Record<string, unknown> {
+  if (typeof value !== "object" || value === null) return false;
+  const prototype = Object.getPrototypeOf(value);
+  // The second test admits the objects of another realm, as in a frame or a test runner.
+  return prototype === null || (Object.getPrototypeOf(prototype) === null && prototype.constructor?.name === "Object");
+}
+
+/** Whether every language reads the number's JSON as the same number. From 1e21 on, it is written as a float. */
+export function isExactNumber(value: number): boolean {
+  const size = Math.abs(value);
+  return size <= Number.MAX_SAFE_INTEGER || (size >= 1e21 && size < Infinity);
+}
+
+/** The error for a part of a value that cannot be sent. `path` leads to that part. */
+export function refusal(part: unknown, path: readonly (string | number)[], what: string, code: ErrorCode): MeshError {
+  const [problem, fix] = path.length > DEPTH_MAX ? ["a cycle, or too many levels", "send a tree"] : problemOf(part);
+  const place = path.length === 0 || path.length > DEPTH_MAX ? "" : ` at /${path.join("/").slice(0, 200)}`;
+  return new MeshError(code, `${what} ${path.length === 0 ? "is" : "has"} ${problem}${place}; ${fix}`);
+}
+
+function problemOf(value: unknown): [problem: string, fix: string] {
+  if (value === undefined) return ["undefined", "use null"];
+  if (typeof value === "bigint") return ["a BigInt", "send it as a string"];
+  if (typeof value === "string") return ["half of a surrogate pair", "cut text between characters, or use toWellFormed()"];
+  if (typeof value === "number") {
+    return Number.isFinite(value) ? ["an integer beyond 2^53", "send it as a string"] : [String(value), "use null"];
+  }
+  if (typeof value !== "object") return [`a ${typeof value}`, "send only data"];
+  if (value instanceof Error) return ["an error", "throw it, or send its message"];
+  if (ArrayBuffer.isView(value) || value instanceof ArrayBuffer) return ["bytes", "send them as base64, or as a file"];
+  const name = value?.constructor?.name || "unnamed class";
+  return [`an instance of ${name}`, FIXES.get(name) ?? "send a plain object with its fields"];
+}
+
+/**
+ * Throws unless JSON keeps the value. `what` names it in the error, as in "the input for 'refund'".
+ * A property that is `undefined` counts as absent, and so does the whole value.
+ */
+export function checkJson(value: unknown, what: string, code: ErrorCode = "invalid_input"): void {
+  const path: (string | number)[] = [];
+  const visit = (part: unknown): void => {
+    if (part === null || typeof part === "boolean") return;
+    if (typeof part === "string" ? part.isWellFormed() : typeof part === "number" && isExactNumber(part)) return;
+    const isList = Array.isArray(part);
+    if (path.length > DEPTH_MAX || !(isList || isPlainObject(part))) throw refusal(part, path, what, code);
+    for (const [key, item] of isList ? part.entries() : Object.entries(part)) {
+      visit(key);
+      path.push(key);
+      if (isList || item !== undefined) visit(item);
+      path.pop();
+    }
+  };
+  if (value !== undefined) visit(value);
+}
+
+/** The JSON text of a value that passes `checkJson`. `undefined` is `null`. */
+export function encode(value: unknown, what: string, code: ErrorCode = "invalid_input"): string {
+  checkJson(value, what, code);
+  return JSON.stringify(value ?? null);
+}
+
+/** Parses JSON without rounding: an integer beyond 2^53 becomes a BigInt, which `exact` refuses. */
+export function decode(text: string): unknown {
+  if (!/(?:^|[\s:,[-])\d{16}/.test(text)) return JSON.parse(text);
+  return JSON.parse(text, (_, value, context?: { source?: string }) => {
+    if (typeof value !== "number" || Math.abs(value) <= Number.MAX_SAFE_INTEGER) return value;
+    const source = context?.source ?? String(value);
+    return /^-?\d+$/.test(source) ? BigInt(source) : value;
+  });
+}
+
+/** Returns a part of what `decode` has read, unless it has an integer that a number cannot hold. */
+export function exact<T>(value: T, what: string, code: ErrorCode = "invalid_output"): T {
+  if (typeof value === "bigint") {
+    throw new MeshError(code, `${what} has the integer ${value}, which is beyond 2^53; send it as a string`);
+  }
+  if (typeof value === "object" && value !== null) for (const item of Object.values(value)) exact(item, what, code);
+  return value;
+}

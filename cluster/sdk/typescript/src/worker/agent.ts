@@ -1,0 +1,140 @@
+// The definition of an agent. It imports nothing from Node, so a browser may load one to call it with types.
+
+import type { Context } from "./context.ts";
+import { checkOptions, count, duration, text } from "./options.ts";
+import { type Accepted, jsonSchemaOf, type Parsed, type Schema } from "./schema.ts";
+
+export type ErrorClass = abstract new (...values: never[]) => Error;
+
+export interface AgentOptions {
+  /** Letters, digits, `_` and `-`, with single dots between its parts. */
+  name: string;
+  description?: string;
+  tags?: readonly string[];
+  /** Runs stay with the version that started them. Unless one is given, they use a digest of the agent's source. */
+  version?: string;
+  /** What an open run does while no worker has its version: replay on other code, which is the default, or wait. */
+  onNewVersion?: "replay" | "wait";
+  namespace?: string;
+  labels?: Record<string, string>;
+  /** How long a run may take, without the time that it waits in a queue or for a person. */
+  timeoutMs?: number;
+  /** Runs at once in the whole mesh. */
+  maxConcurrency?: number;
+  /** Each value of this key has its own `maxConcurrency`. */
+  concurrencyKey?: "user" | "session" | "owner" | `label.${string}`;
+  /** How many runs may begin in a period in the whole mesh, such as `100/m` or `5/10s`. Further runs wait. */
+  rate?: string;
+  /** Whether a run counts against `maxConcurrency` also while it waits for a person or sleeps. */
+  holdSlot?: boolean;
+  /** Whether `undo` functions also execute when a run fails, and include those of its completed children. */
+  undoOnFailure?: boolean;
+  /** A cron expression that starts the agent without input. */
+  schedule?: string;
+  /** The IANA time zone of `schedule`. The default is UTC. */
+  timezone?: string;
+  /** Webhooks that start the agent. */
+  channels?: readonly Record<string, unknown>[];
+  /** Whether the MCP server offers the agent as a tool. It does by default. */
+  mcp?: boolean;
+  /** Whether its steps show their input and output. They do by default. */
+  recordSteps?: boolean;
+  /** Error classes that `instanceof` must recognize after a step has thrown them. Built-in ones need no entry. */
+  errors?: readonly ErrorClass[];
+}
+
+/** An agent that takes `Input`, returns `Output`, and streams `Chunk`. Pass it to `serve`, or to a call for its types. */
+export interface Agent<Input = never, Output = unknown, Chunk = unknown> {
+  readonly name: string;
+  /** Only for the compiler. */
+  readonly "~types"?: { input: (input: Input) => void; output: Output; chunk: Chunk };
+}
+
+/** An agent as a worker sees it. */
+export interface Definition extends AgentOptions {
+  input?: Schema;
+  output?: Schema;
+  chunk?: Schema;
+  run(input: unknown, ctx: Context): unknown;
+  /** Its element of `hello`, without `source`. */
+  contract: Record<string, unknown> & { streaming: boolean };
+  hasTextChunks: boolean;
+  /** The stack at the definition, which names its file. */
+  stack: string;
+}
+
+type Or<S, Typed, Otherwise> = S extends Schema ? Typed : Otherwise;
+// biome-ignore lint/suspicious/noConfusingVoidType: a function without a result has this type
+type Sent<T> = T extends void ? null : T;
+type Result<O, C> = Or<O, Accepted<O>, unknown> extends infer T
+  ? Or<C, AsyncIterable<Accepted<C>>, T | Promise<T>>
+  : never;
+type ChunkOf<C> = Or<C, Parsed<C>, string>;
+type OutputOf<R, O, C> =
+  R extends AsyncIterable<unknown>
+    ? [ChunkOf<C>] extends [string]
+      ? string
+      : ChunkOf<C>[]
+    : Sent<Or<O, Parsed<O>, Awaited<R>>>;
+
+const OPTIONS =
+  "name input output chunk run description tags version onNewVersion namespace labels timeoutMs maxConcurrency " +
+  "concurrencyKey rate holdSlot undoOnFailure schedule timezone channels mcp recordSteps errors";
+
+/**
+ * Defines an agent. Its `run` starts from the top after every interruption, and gets the recorded results of its steps.
+ * So it must do its I/O, and read clocks and random numbers, inside steps.
+ *
+ * If `run` is an async generator, the agent streams what it yields: strings, or values of the schema `chunk`.
+ *
+ * @example
+ * export const shout = agent({
+ *   name: "shout",
+ *   input: { type: "string" },
+ *   async run(text, ctx) {
+ *     return await ctx.step("upper", () => text.toUpperCase());
+ *   },
+ * });
+ */
+export function agent<
+  const I extends Schema | undefined = undefined,
+  const O extends Schema | undefined = undefined,
+  const C extends Schema | undefined = undefined,
+  Input = unknown,
+  R extends Result<O, C> = Result<O, C>,
+>(
+  definition: AgentOptions & {
+    input?: I;
+    output?: O;
+    chunk?: C;
+    run: (input: I extends Schema ? Parsed<I> : Input, ctx: Context) => R;
+  },
+): Agent<Or<I, Accepted<I>, Input>, OutputOf<R, O, C>, ChunkOf<C>> {
+  checkOptions(definition, OPTIONS, "an agent");
+  const { input, output, chunk, run, errors, ...options } = definition;
+  const what = `the agent '${text(options.name, "an agent's name")}'`;
+  if (!/^[\w-]+(\.[\w-]+)*$/.test(options.name)) {
+    throw new TypeError(`${what} needs a name of letters, digits, '_' and '-', with single dots between its parts`);
+  }
+  if (typeof run !== "function") throw new TypeError(`${what} needs a function: async run(input, ctx) { ... }`);
+  const streaming = Object.prototype.toString.call(run).endsWith("GeneratorFunction]");
+  if (streaming ? output : chunk) {
+    throw new TypeError(`${what} takes \`chunk\` if its \`run\` is a generator, and otherwise \`output\``);
+  }
+  if (options.timezone && !options.schedule) throw new TypeError(`${what} has a timezone without a schedule`);
+  if (options.concurrencyKey && !options.maxConcurrency) throw new TypeError(`${what} needs maxConcurrency for its key`);
+  const snakeCase = (name: string) => name.replace(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`);
+  const chunkSchema = chunk ? jsonSchemaOf(chunk, "output", `the chunk of ${what}`) : { type: "string" };
+  const contract = {
+    ...Object.fromEntries(Object.entries(options).map(([name, value]) => [snakeCase(name), value])),
+    timeout_ms: duration(options.timeoutMs, "timeoutMs"),
+    max_concurrency: count(options.maxConcurrency, "maxConcurrency"),
+    input_schema: input ? jsonSchemaOf(input, "input", `the input of ${what}`) : run.length > 0 ? {} : undefined,
+    output_schema: output && jsonSchemaOf(output, "output", `the output of ${what}`),
+    chunk_schema: chunkSchema,
+    default_version: "0.1.0",
+    streaming,
+  };
+  const defined = { ...definition, contract, hasTextChunks: chunkSchema.type === "string", stack: new Error().stack };
+  return defined;
+}

@@ -1,0 +1,37 @@
+// Checks the arguments of callers whose types nobody has checked, as under Node's type stripping.
+
+import { isPlainObject } from "../values.ts";
+
+const YEAR_MS = 365 * 86_400_000;
+
+/** `names` are separated by spaces. */
+export function checkOptions(options: object, names: string, what: string): void {
+  if (!isPlainObject(options)) throw new TypeError(`the options of ${what} are an object, not ${shown(options)}`);
+  for (const name in options) {
+    if (!` ${names} `.includes(` ${name} `)) {
+      throw new TypeError(`${what} has no option '${name}'; it has ${names.replaceAll(" ", ", ")}`);
+    }
+  }
+}
+
+export function text(value: string, what: string): string {
+  if (typeof value === "string" && value !== "" && value.isWellFormed()) return value;
+  throw new TypeError(`${what} is a text that is not empty, not ${shown(value)}`);
+}
+
+export function count<T extends number | undefined>(value: T, what: string, least = 1): T {
+  if (value === undefined || (Number.isInteger(value) && value >= least && value < 2 ** 31)) return value;
+  throw new RangeError(`${what} is a whole number of at least ${least}, not ${shown(value)}`);
+}
+
+/** Rounds up to whole milliseconds. */
+export function duration<T extends number | undefined>(value: T, what: string, least = 1): T {
+  if (value === undefined) return value;
+  if (typeof value === "number" && value >= 0 && Math.ceil(value) >= least && value <= YEAR_MS) return Math.ceil(value) as T;
+  throw new RangeError(`${what} is a number of milliseconds from ${least} up to 365 days, not ${shown(value)}`);
+}
+
+function shown(value: unknown): string {
+  if (typeof value === "string") return JSON.stringify(value.slice(0, 80));
+  return Object(value) === value ? `a value of the type ${typeof value}` : String(value);
+}
